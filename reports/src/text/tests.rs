@@ -205,7 +205,7 @@ fn every_finding_has_its_sentence() {
         F::PlanDiffers { component: sink, rows: 1, example: None },
         F::OperatorDiffers {
             task,
-            difference: UserText("emitted nothing in place of (1)".into()),
+            difference: UserText("did not emit (1)".into()),
             root: Some(root),
         },
         F::ControlStepDiffers { step: UserText("group emits another row".to_string()) },

@@ -83,13 +83,11 @@ impl LifeWriter<'_> {
     /// Names the operator that the audit has found to differ from its specification.
     fn wrong_operator(&self) -> Option<Difference> {
         self.outcome.violations().iter().find_map(|violation| {
-            let Finding::OperatorDiffers { task, difference, .. } = &violation.finding else {
+            let Finding::OperatorDiffers { task, .. } = &violation.finding else {
                 return None;
             };
             let component = self.trace.topology.component_of(*task).name.to_string();
-            let sentence = format!(
-                "{component} is the first component whose output differs. It {difference}."
-            );
+            let sentence = format!("{component} is the first component whose output differs.");
             Some(Difference { component, sentence, pairs: Vec::new() })
         })
     }

@@ -59,8 +59,7 @@ pub enum Occasion {
 /// Completes a sentence whose subject is the operator.
 impl fmt::Display for AuditViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mismatch { expected, actual } = &self.mismatch;
-        write!(f, "emitted {} in place of {}", rows_text(actual), rows_text(expected))?;
+        f.write_str(&mismatch_text(&self.mismatch))?;
         if !self.key.is_empty() {
             write!(f, " for the key {}", row_text(&self.key))?;
         }
@@ -70,6 +69,23 @@ impl fmt::Display for AuditViolation {
             Occasion::Watermark(time) => write!(f, " at the watermark {time} ms"),
             Occasion::Clock => write!(f, " at a timer in processing time"),
         }
+    }
+}
+
+/// Names only the rows that differ, unless their order is the difference.
+fn mismatch_text(Mismatch { expected, actual }: &Mismatch) -> String {
+    let (mut missing, mut surplus) = (expected.clone(), Vec::new());
+    for row in actual {
+        match missing.iter().position(|other| other == row) {
+            Some(at) => drop(missing.remove(at)),
+            None => surplus.push(row.clone()),
+        }
+    }
+    match (&missing[..], &surplus[..]) {
+        ([], []) => format!("emitted {} in place of {}", rows_text(actual), rows_text(expected)),
+        (_, []) => format!("did not emit {}", rows_text(&missing)),
+        ([], _) => format!("emitted the surplus {}", rows_text(&surplus)),
+        _ => format!("emitted {} in place of {}", rows_text(&surplus), rows_text(&missing)),
     }
 }
 
