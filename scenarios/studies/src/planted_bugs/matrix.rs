@@ -263,13 +263,15 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::TIMER_TOO_LATE in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::TIMERS_NOT_RESTORED in "swarm-time"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+        breaks OperatorEqualsSpecification | StateEqualsOracle | OutputEqualsOracle | LegalOrder
+            | ConsistentCut),
     bug!(task::bugs::DELETED_TIMER_KEPT in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(task::bugs::CALLED_TIMER_KEPT in "swarm-time"
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
     bug!(task::bugs::STALE_WATERMARK_SEEN in "swarm-time"
-        breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
+        breaks OperatorEqualsSpecification | StateEqualsOracle | OutputEqualsOracle | LegalOrder
+            | ConsistentCut),
     bug!(task::bugs::SOURCE_TIME_FORGOTTEN in "swarm-time"
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
     bug!(time::bugs::DISORDER_IGNORED in "swarm-time"

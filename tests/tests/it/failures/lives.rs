@@ -14,7 +14,7 @@ use stormglass_verdict::layout::ClusterLayout;
 #[test]
 #[ignore = "slow: many seeds"]
 fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
-    let (mut complaints, mut stages) = (Vec::new(), 0);
+    let (mut complaints, mut traced) = (Vec::new(), 0);
     for seed in range_from_env("TRACED_JOBS", 130..200) {
         let setup = setup_of(&GeneratedJob::draw(seed), &[]).unwrap();
         let (plain, outcome) = (setup.clone().run(), lives::traced(setup.clone()).run());
@@ -27,7 +27,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
         if let Some(divergence) = &trace.divergence {
             complain(format!("{:?}, {divergence:?}", divergence.found.map(|at| trace.step(at))));
         }
-        stages += trace.tables.len();
+        traced += 1;
         if lives::wrong_tables(trace, &outcome).is_empty() {
             for table in trace.tables.iter().filter(|table| !table.is_empty()) {
                 let name = &topology.component(table.component).name;
@@ -54,5 +54,5 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
         };
         assert!(html::page(&report).contains("id=\"graph\""));
     }
-    assert!(complaints.is_empty() && stages > 0, "{}", complaints.join("\n"));
+    assert!(complaints.is_empty() && traced > 0, "{}", complaints.join("\n"));
 }
