@@ -10,6 +10,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::{HistorySource, TableEvent};
+use stormglass_sim::time::Span;
 use stormglass_sql::Script;
 use stormglass_sql::job::Job;
 use stormglass_sql::relation::{Operator, Relation};
@@ -112,10 +113,12 @@ impl Case {
         events
     }
 
+    /// `timer_wait` is the time after the last record in which timers in processing time fire.
     pub(super) fn render(
         &self,
         script: &Script,
         source: &HistorySource<'_>,
+        timer_wait: Option<Span>,
     ) -> Result<CaseInput, ComponentError> {
         let (job, arrivals) = (&script.job, self.arrivals());
         let mut writers = Vec::from_iter((0..job.tables.len()).map(|at| TopicWriter::new(job, at)));
@@ -153,7 +156,7 @@ impl Case {
                 }
             }
         }
-        self.end(script, &mut steps);
+        self.end(script, timer_wait, &mut steps);
         let race =
             (self.trial == CheckTrial::Races).then(|| Dice::new(self.seed, &[]).below(u64::MAX));
         let truth = writers.into_iter().flat_map(|writer| writer.truth).collect();
@@ -161,7 +164,7 @@ impl Case {
     }
 
     /// Adds the steps in which all windows close, in event time and in processing time.
-    fn end(&self, script: &Script, steps: &mut Vec<InputStep>) {
+    fn end(&self, script: &Script, timer_wait: Option<Span>, steps: &mut Vec<InputStep>) {
         let tables = script.job.tables.iter().enumerate().filter(|(at, table)| {
             let is_stuck =
                 self.trial == CheckTrial::QuietTable(*at) && table.idle_timeout.is_none();
@@ -169,10 +172,10 @@ impl Case {
         });
         let ended = tables.map(|(_, table)| table.name.clone()).collect();
         let mut clock = steps[steps.len() - 1].clock + 1;
-        if let Some(window) = script.processing_window() {
+        if let Some(wait) = timer_wait {
             // A lost step is read again before the clock moves on.
             steps.push(InputStep { clock, ..InputStep::default() });
-            clock += window.as_millis() + 1;
+            clock += wait.as_millis() + 1;
         }
         steps.push(InputStep { clock, ended, ..InputStep::default() });
     }

@@ -10,6 +10,7 @@ use stormglass_audit::specification::Rule;
 use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth, sink_hazards, state_growth};
 use stormglass_generated_rows::history::HistorySource;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sim::time::Span;
 use stormglass_sql::Script;
 use stormglass_sql::job::Insert;
 use stormglass_sql::physical::facts::PlannedSink;
@@ -104,7 +105,17 @@ impl<'a> Subject<'a> {
     }
 
     pub(super) fn render(&self, case: &Case) -> Result<CaseInput, Void> {
-        case.render(self.script, &self.source).map_err(Void::Fails)
+        case.render(self.script, &self.source, self.timer_wait()).map_err(Void::Fails)
+    }
+
+    /// Returns the time in which windows, joins and patterns in processing time emit their rows.
+    fn timer_wait(&self) -> Option<Span> {
+        let waits = self.operators.iter().filter_map(|state| {
+            let timing = self.topology.find(&state.component)?.timing;
+            let horizon = state.horizon.filter(|_| !state.expires).unwrap_or_default();
+            (timing.has_processing_timers && !timing.flushes).then_some(horizon * 2)
+        });
+        self.script.processing_window().or(waits.max())
     }
 
     /// Runs an input, and compares the sink with its meaning.

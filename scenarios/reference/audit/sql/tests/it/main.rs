@@ -1,5 +1,6 @@
 //! Operators and specifications agree on hostile inputs: ties, nulls, late rows, retractions
 //! without a row, a clock that jumps back, restarts, and a change to summer time.
+#![expect(clippy::disallowed_methods, reason = "reads its options and source files")]
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
