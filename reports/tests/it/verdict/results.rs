@@ -263,3 +263,13 @@ fn a_large_input_is_evaluated_only_for_a_reason() {
         assert!(!expect(&folder, "q.toml --set input.rate=10k/s", 0, text).contains(MEANS));
     }
 }
+
+#[test]
+fn a_row_that_still_waits_for_its_partner_in_processing_time_is_not_missing() {
+    let text = format!(
+        "CREATE TABLE t (k INT, v INT, pt AS PROCTIME()) {KAFKA};
+         SELECT x.k, y.v FROM t x FULL JOIN t y
+         ON x.k = y.v AND y.pt BETWEEN x.pt AND x.pt + INTERVAL '1' HOUR"
+    );
+    expect(&script("waits-for-partner", &text), "job.sql", 0, "cells open");
+}

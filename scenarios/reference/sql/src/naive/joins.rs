@@ -24,6 +24,9 @@ pub(super) struct Join<'a> {
     using: Vec<(String, [Expression; 2])>,
     /// The cells that stand for a missing row, for both sides.
     padding: Vec<Cell>,
+    /// Whether a row without a partner is emitted. In processing time it waits for the end of its
+    /// interval, which can be after the end of the job.
+    emits_padded: Truth,
 }
 
 fn using_columns(
@@ -70,7 +73,12 @@ impl<'a> Join<'a> {
             _ => NULL,
         };
         let padding = result.columns().map(pad).collect();
-        Ok(Join { context, clause, left, result, conditions, using, padding })
+        let is_proctime = |at| result.column(at).role == Role::Proctime;
+        let emits_padded = match conditions.iter().any(|on| on.reads_column(&is_proctime)) {
+            true => Truth::Maybe(OpenCause::ProcessingTime.at(&clause.source.location)),
+            false => Truth::Yes,
+        };
+        Ok(Join { context, clause, left, result, conditions, using, padding, emits_padded })
     }
 
     /// Applies those conditions of `WHERE` early that need only these two sides.
@@ -94,7 +102,7 @@ impl<'a> Join<'a> {
         }
         let padding = Line::new(self.padding[..width].to_vec());
         for (line, is_matched) in right.iter().zip(matched).filter(|_| self.clause.keeps_right) {
-            let is_alone = line.exists().and(is_matched.negated());
+            let is_alone = line.exists().and(is_matched.negated()).and(self.emits_padded.clone());
             self.result.lines.extend(padding.extended(&line.cells).provided(is_alone));
         }
         Ok(self.finish())
@@ -149,6 +157,12 @@ impl<'a> Join<'a> {
     fn emit(&mut self, line: &Line, mut partners: Vec<Line>) -> Evaluated<()> {
         let padding = || Line::new(self.padding[self.left.width()..].to_vec());
         match Line::any_exists(&partners) {
+            Truth::No | Truth::Maybe(_)
+                if self.clause.keeps_left
+                    && let Truth::Maybe(origin) = &self.emits_padded =>
+            {
+                partners.push(padding().doubted(origin))
+            }
             Truth::No if self.clause.keeps_left => partners.push(padding()),
             // One row is certain: the first partner that exists, or the padding.
             Truth::Maybe(origin) if self.clause.keeps_left => {
