@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -19,9 +20,16 @@ use crate::model::{Due, Expectation, Model};
 /// The changes that have an open window, in the order of their arrival.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Arrivals {
-    /// One list per session, or per change if windows are fixed.
-    runs: Vec<Vec<Arrival>>,
+    runs: Vec<Run>,
     next_closing: Option<i64>,
+}
+
+/// Consecutive changes that have the same windows.
+#[derive(Clone, Debug)]
+struct Run {
+    arrivals: Vec<Arrival>,
+    /// In the order in which they close.
+    windows: Arc<[ClockWindow]>,
 }
 
 #[derive(Clone, Debug)]
@@ -30,38 +38,42 @@ struct Arrival {
     change: Change,
 }
 
+#[derive(PartialEq, Eq, Debug)]
 struct ClockWindow {
     /// In local time.
     bounds: Range<i64>,
     closes: i64,
 }
 
-fn windows_of(shape: ClockShape, run: &[Arrival]) -> Vec<ClockWindow> {
+fn windows_of(shape: ClockShape, run: &[Arrival]) -> Arc<[ClockWindow]> {
     match shape {
         ClockShape::Sessions(gap) => {
             let closes = run[run.len() - 1].time + gap;
-            vec![ClockWindow { bounds: run[0].time..closes, closes }]
+            Arc::from([ClockWindow { bounds: run[0].time..closes, closes }])
         }
         ClockShape::Fixed(fixed) => {
             let window = |bounds: Range<i64>| ClockWindow {
                 closes: window_deadline(bounds.end, fixed.zone) + 1,
                 bounds,
             };
-            windows_around(&fixed, run[0].time).into_iter().map(window).collect()
+            let mut windows =
+                Vec::from_iter(windows_around(&fixed, run[0].time).into_iter().map(window));
+            windows.sort_by_key(|window| window.closes);
+            windows.into()
         }
     }
 }
 
-/// Returns the first time after `time` at which a window of a run closes.
-fn closing_after(time: i64, shape: ClockShape, run: &[Arrival]) -> Option<i64> {
-    windows_of(shape, run).iter().map(|window| window.closes).filter(|closes| *closes > time).min()
+impl Run {
+    fn open_after(&self, time: i64) -> &[ClockWindow] {
+        &self.windows[self.windows.partition_point(|window| window.closes <= time)..]
+    }
 }
 
 impl Arrivals {
-    fn schedule_after(&mut self, time: i64, shape: ClockShape) {
-        self.runs.retain(|run| closing_after(time, shape, run).is_some());
-        self.next_closing =
-            self.runs.iter().filter_map(|run| closing_after(time, shape, run)).min();
+    fn schedule_after(&mut self, time: i64) {
+        self.runs.retain(|run| !run.open_after(time).is_empty());
+        self.next_closing = self.runs.iter().map(|run| run.open_after(time)[0].closes).min();
     }
 
     /// Expects the rows of the windows that close at this time.
@@ -77,10 +89,9 @@ impl Arrivals {
             })
         };
         for run in &self.runs {
-            for window in
-                windows_of(aggregate.shape, run).iter().filter(|window| window.closes == time)
+            for window in run.open_after(time - 1).iter().take_while(|window| window.closes == time)
             {
-                run.iter().try_for_each(|arrival| add(arrival, &window.bounds))?;
+                run.arrivals.iter().try_for_each(|arrival| add(arrival, &window.bounds))?;
             }
         }
         for (key, group) in groups.iter().filter(|(_, group)| group.rows != 0) {
@@ -102,16 +113,20 @@ impl Model for Arrivals {
         let arrival = Arrival { time: cx.clock_millis(), change: input.into() };
         if let ClockShape::Sessions(gap) = aggregate.shape
             && let Some(session) = self.runs.last_mut()
-            && session.last().is_some_and(|last| arrival.time - last.time < gap)
+            && session.arrivals.last().is_some_and(|last| arrival.time - last.time < gap)
         {
-            session.push(arrival);
-            self.schedule_after(BEGINNING, aggregate.shape);
+            session.arrivals.push(arrival);
+            session.windows = windows_of(aggregate.shape, &session.arrivals);
+            self.schedule_after(BEGINNING);
             return Ok(());
         }
-        let run = vec![arrival];
-        if let Some(closes) = closing_after(BEGINNING, aggregate.shape, &run) {
-            self.next_closing = Some(self.next_closing.map_or(closes, |next| next.min(closes)));
-            self.runs.push(run);
+        let arrivals = vec![arrival];
+        let windows = windows_of(aggregate.shape, &arrivals);
+        let Some(closes) = windows.first().map(|window| window.closes) else { return Ok(()) };
+        self.next_closing = Some(self.next_closing.map_or(closes, |next| next.min(closes)));
+        match self.runs.last_mut() {
+            Some(last) if last.windows == windows => last.arrivals.extend(arrivals),
+            _ => self.runs.push(Run { arrivals, windows }),
         }
         Ok(())
     }
@@ -119,7 +134,7 @@ impl Model for Arrivals {
     fn on_time(&mut self, aggregate: &ClockAggregate, cx: &mut Expectation<'_>) -> Outcome {
         while let Some(time) = self.next_closing.filter(|time| *time <= cx.clock_millis()) {
             self.close(aggregate, time, cx)?;
-            self.schedule_after(time, aggregate.shape);
+            self.schedule_after(time);
         }
         Ok(())
     }
