@@ -735,7 +735,7 @@ impl RecoveryChecker for AckingChecker {
     }
 
     fn has_removed_input(&self, spout: &Component) -> bool {
-        self.has_dead_letters && spout.source.kind == SourceKind::SharedQueue
+        self.has_dead_letters && spout.source.kind != SourceKind::Log
     }
 
     fn in_flight(&self) -> u64 {
