@@ -108,6 +108,10 @@ impl Report<'_> {
                 DeviationCause::LateRows => {
                     Some(format!("late rows {differ}, as watermarks allow"))
                 }
+                DeviationCause::UncommittedTimers => Some(format!(
+                    "timers emitted {} for {sinks} after the last checkpoint",
+                    plural(rows, "row")
+                )),
                 DeviationCause::DroppedUpdates => {
                     Some(format!("dropped updates {differ}, as the NOT NULL enforcer allows"))
                 }

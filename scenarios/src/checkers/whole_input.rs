@@ -9,7 +9,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_api::log::InputLog;
-use stormglass_audit::auditor::Auditor;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_reference::dataflow::Dataflow;
@@ -20,6 +19,7 @@ use stormglass_verdict::finding::{Finding, UserText};
 use stormglass_verdict::report::Findings;
 
 use crate::checkers::checker::RunDescription;
+use crate::checkers::data_plane::audit::AuditCheck;
 use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::outcome::results::ResultFacts;
 
@@ -56,7 +56,7 @@ impl WholeInputCheck {
     pub(crate) fn finish(
         &mut self,
         recovery: &dyn RecoveryChecker,
-        auditor: &Auditor,
+        auditor: &AuditCheck,
         late: &[LateEntry],
         end: &RunEnd<'_>,
         findings: &mut Findings,

@@ -5,13 +5,15 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use stormglass_api::operators::audit::AuditEvent;
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::operators::audit::{AuditEvent, AuditEventKind};
 use stormglass_api::topology::Component;
 use stormglass_audit::auditor::{Auditor, Occasion};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, OutputRow, UserText};
 use stormglass_verdict::report::Findings;
@@ -24,6 +26,8 @@ pub(crate) struct AuditCheck {
     pub(crate) auditor: Auditor,
     dataflow: Arc<Dataflow>,
     retained: Retention<()>,
+    /// For each task that has emitted from a timer: its first snapshot after the last such time.
+    timer_outputs: SortedMap<TaskId, Option<CheckpointId>>,
 }
 
 impl Deref for AuditCheck {
@@ -39,6 +43,7 @@ impl AuditCheck {
         AuditCheck {
             auditor: Auditor::new(topology, run.audited_keys, stormglass_sql_audit::specification),
             dataflow: Arc::clone(&run.dataflow),
+            timer_outputs: SortedMap::new(),
             retained: Retention::new(run.scenario.checkpoint.retained),
         }
     }
@@ -47,6 +52,7 @@ impl AuditCheck {
         if self.auditor.violation().is_some() {
             return;
         }
+        self.track_timer_outputs(event);
         self.auditor.on_event(Some(node), event);
         let Some(violation) = self.auditor.violation() else { return };
         let root = match violation.occasion {
@@ -56,6 +62,30 @@ impl AuditCheck {
         let (task, difference) = (violation.task, UserText(violation.to_string()));
         let finding = Finding::OperatorDiffers { task, difference, root };
         findings.report(self.dataflow.subject(task), finding, []);
+    }
+
+    fn track_timer_outputs(&mut self, event: &AuditEvent) {
+        match &event.kind {
+            AuditEventKind::Call(call)
+                if call.origin.is_none() && call.effects.emitted().next().is_some() =>
+            {
+                self.timer_outputs.insert(event.task, None);
+            }
+            AuditEventKind::Saved { checkpoint, .. } => {
+                if let Some(first) = self.timer_outputs.get_mut(&event.task) {
+                    *first = first.or(*checkpoint);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether a bolt has emitted from a processing-time timer after the last completed checkpoint.
+    pub(crate) fn has_uncommitted_timers(&self, bolt: &Component) -> bool {
+        let Some((completed, ())) = self.retained.newest() else { return false };
+        let mut snapshots = bolt.tasks().filter_map(|task| self.timer_outputs.get(&task));
+        bolt.timing.has_processing_timers
+            && snapshots.any(|first| first.is_none_or(|first| first > completed))
     }
 
     pub(crate) fn on_observation(&mut self, observation: &Observation) {

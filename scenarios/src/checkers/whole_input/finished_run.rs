@@ -10,7 +10,6 @@ use stormglass_api::topology::{
     Component, ComponentKind, Delivery, ReadPartition, SourceKind, WholeInput,
 };
 use stormglass_api::value::Value;
-use stormglass_audit::auditor::Auditor;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::event_time::LateEntry;
@@ -23,6 +22,7 @@ use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::UserText;
 use stormglass_verdict::report::Findings;
 
+use crate::checkers::data_plane::audit::AuditCheck;
 use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::outcome::DuplicateFacts;
 use crate::outcome::results::ResultFacts;
@@ -48,7 +48,7 @@ pub(super) struct FinishedRun<'a> {
     pub(super) dataflow: &'a Arc<Dataflow>,
     pub(super) input: &'a InputLog,
     pub(super) recovery: &'a dyn RecoveryChecker,
-    pub(super) auditor: &'a Auditor,
+    pub(super) auditor: &'a AuditCheck,
     pub(super) late: &'a [LateEntry],
     pub(super) end: &'a RunEnd<'a>,
 }

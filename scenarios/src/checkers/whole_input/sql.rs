@@ -142,6 +142,12 @@ impl<'a> SqlCheck<'a> {
                 ..FinalTable::default()
             },
             rules,
+            lacks_last_timers: lasting.is_some()
+                && self
+                    .run
+                    .dataflow
+                    .upstream(sink)
+                    .any(|bolt| self.run.auditor.has_uncommitted_timers(bolt)),
         };
         let mut plan = None;
         let mut deviations = self.explain(sink, oracle, &meaning, &run, &mut plan);

@@ -44,6 +44,8 @@ pub struct SinkRun {
     /// The rules that have acted upstream.
     pub rules: Vec<BoltRule>,
     pub processing: Processing,
+    /// Whether the table is that of the last checkpoint, after which timers have emitted rows.
+    pub lacks_last_timers: bool,
 }
 
 /// The result of the control run for one sink.
@@ -193,6 +195,8 @@ impl<'a> InputComparison<'a> {
             Some(DeviationCause::InexactProcessing)
         } else if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
             Some(DeviationCause::LateRows)
+        } else if run.lacks_last_timers {
+            Some(DeviationCause::UncommittedTimers)
         } else {
             self.input_hazard(sink).or_else(|| planned(sink, HazardKind::NonDeterministic))
         }

@@ -20,6 +20,8 @@ pub enum DeviationCause {
     /// Records have taken effect twice or never, as the guarantee allows. The rows include those
     /// that late rows have changed in the same run.
     InexactProcessing,
+    /// Timers in processing time have emitted after the last checkpoint of the run. This is legal.
+    UncommittedTimers,
     /// A defect of the engine.
     Unexplained,
 }
@@ -32,6 +34,7 @@ impl DeviationCause {
             DeviationCause::DroppedUpdates => "dropped-updates",
             DeviationCause::RepeatedOutputs => "repeated-outputs",
             DeviationCause::InexactProcessing => "inexact-processing",
+            DeviationCause::UncommittedTimers => "uncommitted-timers",
             DeviationCause::Unexplained => "unexplained",
         }
     }
