@@ -69,7 +69,7 @@ fn seeds_that_were_false_alarms_are_not_broken() {
         (Some("overloaded"), &[843]),
         (Some("timeouts-too-short"), &[103_512, 108_850]),
         (Some("replay-fails"), &[1_060, 1_451, 105_722]),
-        (None, &[953, 1_192, 107_235, 7_001_962]),
+        (None, &[276, 414, 953, 1_192, 107_235, 7_001_962]),
     ];
     for (reason, seeds) in seeds_by_reason {
         for seed in seeds {
