@@ -89,9 +89,10 @@ impl Arrivals {
             })
         };
         for run in &self.runs {
-            for window in run.open_after(time - 1).iter().take_while(|window| window.closes == time)
-            {
-                run.arrivals.iter().try_for_each(|arrival| add(arrival, &window.bounds))?;
+            let closing =
+                run.open_after(time - 1).iter().take_while(|window| window.closes == time);
+            for arrival in &run.arrivals {
+                closing.clone().try_for_each(|window| add(arrival, &window.bounds))?;
             }
         }
         for (key, group) in groups.iter().filter(|(_, group)| group.rows != 0) {
