@@ -400,8 +400,8 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
         None
     }
-    /// Returns the settings of a built-in operator, from which the [`audit`](crate::operators::audit) derives
-    /// its specification. A user's bolt has none.
+    /// Returns the settings of a built-in operator, from which the audit derives its specification.
+    /// A user's bolt has none.
     fn definition(&self) -> Option<&dyn Any> {
         None
     }

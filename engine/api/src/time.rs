@@ -152,8 +152,8 @@ pub enum LateKind {
     Dropped,
     /// The tuple was processed, but may have missed partners in a join.
     Processed,
-    /// Not an additional late tuple, but an annotation on the results of one, for the topology's
-    /// [`WholeInput`](crate::topology::WholeInput).
+    /// Not an additional late tuple, but a sign that lateness can have changed a result, as when a
+    /// session has lost a part.
     Note,
     /// No tuple was late, but the bolt has met expired state of the input with this index.
     ExpiredState(u8),

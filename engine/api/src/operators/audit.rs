@@ -1,8 +1,8 @@
 //! The steps of built-in operators, as a host of bolts reports them for the audit.
 //!
 //! A bolt is audited if it has a [`definition`](crate::component::Bolt::definition). The host calls
-//! it through a [`Recorder`](crate::operators::recorder::Recorder), which reports each [`AuditEvent`]. Reports
-//! have no effect on the run.
+//! it through a [`Recorder`](crate::operators::recorder::Recorder), which reports each
+//! [`AuditEvent`]. Reports have no effect on the run.
 
 use alloc::vec::Vec;
 
