@@ -261,6 +261,10 @@ impl Recovery {
             || self.commit_interval().is_some()
     }
 
+    pub const fn has_barriers(&self) -> bool {
+        matches!(self, Recovery::Checkpoints | Recovery::MicroBatches(_))
+    }
+
     /// Whether a record counts as done before it is emitted.
     pub const fn is_at_most_once(&self) -> bool {
         matches!(self, Recovery::AtMostOnce(_))
@@ -482,7 +486,8 @@ pub struct FlowSettings {
     /// A source that found no new records asks the broker again after this time.
     #[setting(default = Span::millis(100))]
     pub poll: Span,
-    /// Maximum number of records that a source fetches at once.
+    /// Maximum number of records that a source fetches at once. With checkpoints or micro-batches
+    /// it fetches at most 4 times `credits`.
     #[setting(default = 500)]
     pub fetch: u32,
 }

@@ -38,6 +38,10 @@ use reader::HostedReader;
 use state::SourceState;
 use watermarks::SourceTime;
 
+/// Maximum size of a fetch per partition, in multiples of `flow.credits`. A fetch is emitted as a
+/// whole, and the next barrier waits behind it. Flink's sources stop emitting without credit.
+const CREDIT_WINDOWS_PER_FETCH: u32 = 4;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RecordFailure {
     TimedOut,
@@ -287,7 +291,11 @@ impl Source {
     /// Returns the maximum number of records per partition in one fetch. With over 100 partitions
     /// most are empty, so a few records are allowed to avoid one fetch per record.
     fn fetch_limit(&self, env: &Env) -> u32 {
-        let (partitions, fetch) = (self.positions.len() as u64, env.cluster.flow.fetch);
+        let (partitions, flow) = (self.positions.len() as u64, &env.cluster.flow);
+        let fetch = match env.cluster.recovery.has_barriers() {
+            true => flow.fetch.min(flow.credits.saturating_mul(CREDIT_WINDOWS_PER_FETCH)),
+            false => flow.fetch,
+        };
         let cpu = env.component(self.task).cpu;
         let minimum = if partitions > 100 { fetch.min(8) } else { 1 };
         tuples_per_slice(cpu * partitions, fetch).max(minimum)

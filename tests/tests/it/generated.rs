@@ -81,6 +81,14 @@ fn seeds_that_were_false_alarms_are_not_broken() {
     }
 }
 
+/// A file of 4,000 records arrives at once, before slow bolts with 4 credits.
+#[test]
+fn a_barrier_does_not_wait_behind_a_large_fetch() {
+    let outcome = generated::setup_of(&GeneratedJob::draw(8_100_260), &[]).unwrap().run();
+    assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+    assert!(outcome.checkpoints.duration.max.as_millis() < 2_000);
+}
+
 #[test]
 fn aggregating_sinks_get_only_integers() {
     for topology in ["card-fraud", "checked-words", "machine-load", "word-count"] {
