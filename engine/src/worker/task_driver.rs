@@ -414,6 +414,10 @@ impl Task {
                 Role::Source(_) => {}
             }
             self.recovery.on_batch_executed(data, &mut self.runtime, env);
+            // Without barriers the batch counts as processed now, so no buffer may hold it back.
+            if !env.cluster.recovery.has_barriers() {
+                self.runtime.flush_bolt(env)?;
+            }
         }
         let inputs = self.runtime.inputs().expect("only bolts and sinks execute batches");
         inputs.return_credit(data, env);

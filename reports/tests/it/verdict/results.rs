@@ -165,6 +165,18 @@ fn a_script_without_rows_is_judged_only_if_none_are_expected() {
 }
 
 #[test]
+fn a_long_mini_batch_reaches_the_sink_without_checkpoints() {
+    let settings = "SET 'table.exec.mini-batch.enabled' = 'true';
+        SET 'table.exec.mini-batch.allow-latency' = '1 h'; SET 'table.exec.mini-batch.size' = '9';";
+    let sink = "(c BIGINT, n BIGINT) WITH ('connector' = 'print')";
+    let folder = insert("long_mini_batch", settings, sink, COUNTS);
+    add_records(&folder, [1, 2, 1].map(|k| json!({ "k": k })), "guarantee = 'at-least-once'");
+    for recovery in ["changelog", "acking", "stateful-bolts", "replay"] {
+        expect(&folder, &format!("job.toml --set recovery={recovery}"), 0, MEANS);
+    }
+}
+
+#[test]
 fn an_unused_processing_time_changes_nothing() {
     let text = format!(
         "CREATE TABLE t (ts TIMESTAMP(3), pt AS PROCTIME(),
