@@ -125,6 +125,12 @@ impl Job {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 
+    /// Whether totals in batch mode wait for the end of a table.
+    pub(crate) fn awaits_end(&self, table: usize) -> bool {
+        let waits = |part: &Relation| part.has_totals() && is_streamed(part, table);
+        self.inserts.iter().any(|insert| insert.settings.is_batch && insert.relation.any(&waits))
+    }
+
     pub fn is_read(&self, table: usize) -> bool {
         self.readers(table).next().is_some()
     }

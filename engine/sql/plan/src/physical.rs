@@ -263,6 +263,9 @@ impl<'a> PhysicalPlanner<'a> {
                 Ok(stream)
             }
             Operator::Union => self.plan_union(relation, steps),
+            Operator::Group { .. } if self.insert.settings.is_batch && relation.has_totals() => {
+                self.plan_batch_totals(relation, steps)
+            }
             Operator::Group { .. } => self.plan_group(relation, steps),
             Operator::Over { .. } => self.plan_over(relation, steps),
             Operator::Sessions { .. } => self.plan_sessions(relation, steps),

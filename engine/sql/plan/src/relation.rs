@@ -1,6 +1,7 @@
 //! The logical plan: a tree of relational operators.
 //!
 //! Two rewrites apply to it: `filters` move towards the tables, and `pruning` drops unread columns.
+//! In batch mode, `totals` get a row for an empty input.
 //! The other modules derive its properties, find its windows, and compute its `constants`.
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub mod determinism;
 mod filters;
 pub mod pruning;
 pub mod slicing;
+pub(crate) mod totals;
 pub mod upsert_keys;
 
 /// A temporal join: each left row is joined with the version of the right side at its event time.
@@ -69,6 +71,8 @@ pub enum Operator {
         calls: Vec<AggregateCall>,
         /// Time to live of the state, from the hint `STATE_TTL`. Zero is for ever.
         ttl: Option<Span>,
+        /// The keys of the groups that take all rows: one for each empty grouping set.
+        total_keys: Vec<Vec<Value>>,
     },
     Over {
         partition: Vec<usize>,
@@ -210,8 +214,12 @@ impl Relation {
     pub fn distinct(self) -> Relation {
         let mut columns = self.columns.clone();
         clear_time_roles(&mut columns);
-        let operator =
-            Operator::Group { keys: (0..columns.len()).collect(), calls: Vec::new(), ttl: None };
+        let operator = Operator::Group {
+            keys: (0..columns.len()).collect(),
+            calls: Vec::new(),
+            ttl: None,
+            total_keys: Vec::new(),
+        };
         Relation { operator, inputs: vec![self], columns }
     }
 

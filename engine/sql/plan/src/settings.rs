@@ -168,7 +168,9 @@ impl ScriptSettings {
 
     /// Returns the maximum latency and number of rows of a mini-batch, if these are enabled.
     pub fn mini_batch(&self) -> Option<(Span, u64)> {
-        self.mini_batch_latency.zip(self.mini_batch_size).filter(|_| self.has_mini_batch)
+        self.mini_batch_latency
+            .zip(self.mini_batch_size)
+            .filter(|_| self.has_mini_batch && !self.is_batch)
     }
 }
 

@@ -177,6 +177,24 @@ fn a_long_mini_batch_reaches_the_sink_without_checkpoints() {
 }
 
 #[test]
+fn a_total_in_batch_mode_has_one_row_even_without_input() {
+    for (query, total) in [
+        ("SELECT COUNT(*) FROM t WHERE v > 9", 0),
+        ("SELECT COUNT(*) FROM t WHERE v > 9 GROUP BY ROLLUP (k)", 0),
+        ("SELECT v + (SELECT COUNT(*) FROM t WHERE v > 9) FROM t WHERE v = 2", 2),
+        ("SELECT 10 / COUNT(*) FROM t", 5),
+        ("SELECT SUM(v) FROM t", 3),
+    ] {
+        let sink = "(n BIGINT NOT NULL) WITH ('connector' = 'print')";
+        let folder = insert("batch_total", "SET execution.runtime-mode = batch;", sink, query);
+        folder.write("o.jsonl", &format!("{}\n", json!({ "n": total })));
+        let records = [1, 2].map(|v| json!({ "k": 1, "v": v }));
+        add_records(&folder, records, "expected-rows.o = 'o.jsonl'");
+        expect(&folder, "job.toml", 0, MEANS);
+    }
+}
+
+#[test]
 fn an_unused_processing_time_changes_nothing() {
     let text = format!(
         "CREATE TABLE t (ts TIMESTAMP(3), pt AS PROCTIME(),

@@ -2,6 +2,8 @@
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::over::{OverTime, OverValue};
@@ -23,6 +25,9 @@ use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::find_slicing;
 use crate::relation::{Operator, Relation};
 
+/// An event time that only the watermark at the end of the input reaches.
+const AFTER_ALL_ROWS: i64 = i64::MAX / 2;
+
 /// Returns the window-end column, if `among` contains both the start and the end of a window.
 pub(super) fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
     let has = |role| among.iter().copied().find(|at| columns[*at].role == role);
@@ -41,7 +46,7 @@ fn trend(call: &AggregateCall) -> Monotonicity {
 
 impl PhysicalPlanner<'_> {
     pub(super) fn plan_group(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Group { keys, calls, ttl: hint } = &relation.operator else {
+        let Operator::Group { keys, calls, ttl: hint, .. } = &relation.operator else {
             unreachable!("the relation is a group");
         };
         let child = &relation.inputs[0];
@@ -92,6 +97,31 @@ impl PhysicalPlanner<'_> {
         };
         let name =
             self.add_bolt("group", operator, &[input.by(&routing)], &relation.columns, steps);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
+    /// Plans an aggregate as one window that closes at the end of the input.
+    pub(super) fn plan_batch_totals(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Group { keys, calls, .. } = &relation.operator else {
+            unreachable!("the relation is a group");
+        };
+        let child = &relation.inputs[0];
+        let end = Expression::literal(AFTER_ALL_ROWS, SqlType::BigInt);
+        let input = self.plan(child, &[Step::Extend(vec![end])])?;
+        self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
+        let has_retractions = input.changes.has_updates;
+        let group = GroupAggregate {
+            keys: keys.clone(),
+            calls: Accumulators { calls: calls.clone().into(), has_retractions },
+            window_end: Some(child.width()),
+            zone: None,
+            ttl: None,
+            is_two_phase: false,
+        };
+        let name =
+            self.add_bolt("group", group.into(), &[input.by(keys)], &relation.columns, steps);
+        let mut changes = ChangelogTraits::inserts(relation.width()).following_watermark(false);
+        changes.key = Some((0..keys.len()).collect());
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 

@@ -6,6 +6,10 @@ use stormglass_api::time::WatermarkStrategy;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::segment_cache::RowCache;
@@ -93,13 +97,24 @@ impl PhysicalPlanner<'_> {
             self.job.inserts.iter().map(|insert| count_scans(&insert.relation, table_index));
         // Other scans, and the watermarks, need the rows of the spout as they are.
         let can_chain = scans.sum::<usize>() == 1 && table.watermark.is_none();
-        let name = if steps.is_empty() || can_chain {
+        let name = if self.needs_constant_time(table_index) {
+            let spout = self.add_spout(table_index, &constant_key());
+            let rows = Stream::new(spout, 0, changes.clone(), &constant_key());
+            let columns = [&table.columns[..], &[Column::new("", SqlType::Int)]].concat();
+            let steps = prepend(&Step::Project(Expression::columns(&table.columns)), steps);
+            self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &columns, &steps)
+        } else if steps.is_empty() || can_chain {
             self.add_spout(table_index, steps)
         } else {
             let rows = Stream::new(self.add_spout(table_index, &[]), 0, changes.clone(), &[]);
             self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &table.columns, steps)
         };
         Stream::new(name, 0, changes, steps)
+    }
+
+    /// Whether a spout appends a constant as its event time, only to send the final watermark.
+    fn needs_constant_time(&self, table_index: usize) -> bool {
+        self.tables[table_index].watermark.is_none() && self.job.awaits_end(table_index)
     }
 
     /// Plans the versioned (right) side of a temporal join. Upserts are not normalized: a delete
@@ -141,12 +156,14 @@ impl PhysicalPlanner<'_> {
             rows: Vec::new(),
             splits_key_changes: self.sinks_change_events,
         };
+        let constant_time =
+            self.needs_constant_time(table_index).then_some((table.columns.len(), MAX_DELAY_MS));
         let component = self.topology.spout(&name, spout, 2);
-        if let Some((time, delay)) = table.watermark {
+        if let Some((time, delay)) = table.watermark.or(constant_time) {
             // The engine subtracts a millisecond by itself.
             let disorder = Span::millis(delay.saturating_sub(1).max(0) as u64);
             let mut strategy = WatermarkStrategy::bounded(disorder);
-            strategy.idle = table.idle_timeout;
+            strategy.idle = table.idle_timeout.filter(|_| !self.job.awaits_end(table_index));
             let emission = table.description.option("scan.watermark.emit.strategy");
             if emission.is_some_and(|name| name.eq_ignore_ascii_case("on-event")) {
                 strategy.every = Span::millis(1);

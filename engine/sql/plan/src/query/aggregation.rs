@@ -260,7 +260,9 @@ impl Planner<'_> {
         no_rows.extend(accumulators.results(&accumulators.initial_states()));
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
         let ttl = self.hinted_ttl(select, 0).filter(|_| select.from.len() == 1);
-        let operator = Operator::Group { keys: key_indices, calls, ttl };
+        let total_keys =
+            if on.is_empty() { keys.default_rows(&no_rows[..first_call]) } else { Vec::new() };
+        let operator = Operator::Group { keys: key_indices, calls, ttl, total_keys };
         let mut relation = Relation { operator, inputs: vec![input], columns };
 
         // On a stream, an aggregate over no rows yields a row only for a correlated subquery.

@@ -144,7 +144,8 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
     };
     let mut counts = columns.clone();
     counts.extend(calls.iter().map(|call| Column::new("", call.ty)));
-    let operator = Operator::Group { keys: (0..width).collect(), calls, ttl: None };
+    let operator =
+        Operator::Group { keys: (0..width).collect(), calls, ttl: None, total_keys: Vec::new() };
     let groups = Relation { operator, inputs: vec![merged], columns: counts.clone() };
     groups.step(Step::Repeat(times), counts).truncate(width)
 }

@@ -79,7 +79,7 @@ impl GraphPlanner<'_> {
         needed: &ColumnSet,
         traced: Option<&TracedOperator>,
     ) -> Flow {
-        let Operator::Group { keys, calls, ttl } = &relation.operator else { unreachable!() };
+        let Operator::Group { keys, calls, ttl, .. } = &relation.operator else { unreachable!() };
         let (input, settings) = (&relation.inputs[0], &self.insert.settings);
         let (bolt, clock) =
             (traced.map_or("", |stage| &stage.component), ClockWindows::find(relation));

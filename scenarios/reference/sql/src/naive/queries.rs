@@ -114,7 +114,8 @@ impl Context<'_> {
         select: &'q Select,
         query: Option<&'q Query>,
     ) -> SelectBlock<'q> {
-        let empty_input = if self.is_static() { EmptyInput::OneRow } else { EmptyInput::NoRow };
+        let is_bounded = self.insert.is_none_or(|insert| insert.settings.is_batch);
+        let empty_input = if is_bounded { EmptyInput::OneRow } else { EmptyInput::NoRow };
         SelectBlock { select, query, outer: None, empty_input, history: Default::default() }
     }
 
