@@ -244,6 +244,10 @@ named! {
     NoRows { records: u64, sink: Name } = "no-rows":
         "no sink got a row from {records:record}; check the formats, the filters and the \
         watermarks, or expect that with `--set expected-rows.{sink}=none`",
+    /// No sink has a row, and the first window in processing time has not closed.
+    WindowStillOpen { window: Span } = "window-still-open":
+        "no sink got a row, because the run ended before a window of {window} in processing time \
+        closed; shorten the window, or slow the input down with `--set topics.TABLE.rate=N/h`",
     /// The operations of clients on a register have too many possible orders.
     TooManyOrders { register: u16, operations: u64 } = "too-many-orders":
         "{operations:operation} on register {register} have too many possible orders to check",

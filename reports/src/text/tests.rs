@@ -541,6 +541,7 @@ fn every_reason_has_its_sentence() {
         Why::NeverDisturbed,
         Why::Unaudited { sink: Name("totals".into()), reason: Name("unknown-state".into()) },
         Why::NoRows { records: 200, sink: Name("totals".to_string()) },
+        Why::WindowStillOpen { window: Span::hours(1) },
         Why::TooManyOrders { register: 3, operations: 41 },
         Why::CheckpointDestroyed { gone, restored },
         Why::AcknowledgedInputLost { gone, restored },

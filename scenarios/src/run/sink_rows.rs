@@ -70,8 +70,17 @@ pub(super) fn lack_of_rows(cluster: &SimulatedCluster, outcome: &RunOutcome) -> 
         savepoint.is_none() && outcome.skipped(CheckKind::WholeInput) != Some(&Skipped::Unfinished);
     let is_silent = outcome.published.values().all(|rows| *rows == 0);
     let sink = Name(topology.sinks().next()?.name.to_string());
-    (scenario.origin.script().is_some() && is_whole_run && is_silent && expected.is_empty())
-        .then_some(Why::NoRows { records: outcome.flow.records, sink })
+    (scenario.origin.script().is_some() && is_whole_run && is_silent && expected.is_empty()).then(
+        || open_window(cluster).unwrap_or(Why::NoRows { records: outcome.flow.records, sink }),
+    )
+}
+
+fn open_window(cluster: &SimulatedCluster) -> Option<Why> {
+    let Setup { scenario, topology, .. } = &*cluster.setup;
+    let window = scenario.origin.script()?.script().processing_window()?;
+    let audit = &cluster.world.watcher().checkers.audit;
+    let is_open = topology.components().iter().any(|bolt| audit.awaits_first_timer(bolt.id));
+    is_open.then_some(Why::WindowStillOpen { window })
 }
 
 /// Lists the checks of expected rows as skipped if the verdict was decided before them.

@@ -195,6 +195,18 @@ fn a_total_in_batch_mode_has_one_row_even_without_input() {
 }
 
 #[test]
+fn a_window_that_outlasts_the_run_is_named_if_it_has_rows() {
+    let query = "SELECT COUNT(*) FROM (SELECT PROCTIME() AS p FROM t WHERE v > 0)
+        GROUP BY TUMBLE(p, INTERVAL '1' MINUTE)";
+    let folder = insert("open_window", "", "(n BIGINT) WITH ('connector' = 'print')", query);
+    add_records(&folder, [1, 2].map(|v| json!({ "v": v })), "");
+    expect(&folder, "job.toml", 2, "the run ended before a window of");
+    expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "holds");
+    add_records(&folder, [json!({ "v": 0 })], "");
+    expect(&folder, "job.toml", 2, "check the formats, the filters");
+}
+
+#[test]
 fn an_unused_processing_time_changes_nothing() {
     let text = format!(
         "CREATE TABLE t (ts TIMESTAMP(3), pt AS PROCTIME(),

@@ -120,6 +120,7 @@ struct OperatorAudit {
     rules: Vec<AppliedRule>,
     /// The first key whose restored state no known inputs explain.
     unknown_key: Option<Vec<Value>>,
+    has_fired_timers: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -140,6 +141,7 @@ impl Auditor {
                 versions: Versions::default(),
                 rules: Vec::new(),
                 unknown_key: None,
+                has_fired_timers: false,
             })
         };
         let operators = topology.components().iter().map(operator).collect();
@@ -191,6 +193,14 @@ impl Auditor {
         self.operator(bolt).map_or(&[], |operator| &operator.rules)
     }
 
+    /// Whether a bolt holds inputs until a processing time, and none of its timers has fired yet.
+    pub fn awaits_first_timer(&self, bolt: ComponentId) -> bool {
+        self.operator(bolt).is_some_and(|operator| {
+            !operator.has_fired_timers
+                && operator.instances.iter().any(|instance| instance.audit.awaits_clock())
+        })
+    }
+
     pub fn is_sampled(&self) -> bool {
         self.sample != KeySample::All
     }
@@ -227,6 +237,7 @@ impl OperatorAudit {
                 }
                 let Some(origin) = call.origin else {
                     task.on_timer(call);
+                    self.has_fired_timers = true;
                     return Ok(());
                 };
                 let tuple = tuple_of(topology, event.component, origin, call);

@@ -48,6 +48,11 @@ pub(super) struct TaskAudit {
 }
 
 impl TaskAudit {
+    pub(super) fn awaits_clock(&self) -> bool {
+        let [_, by_clock] = &self.due;
+        !by_clock.is_empty()
+    }
+
     /// Makes the key of a call live. Returns whether its inputs so far are known.
     pub(super) fn admit(
         &mut self,
