@@ -92,6 +92,16 @@ pub trait SpoutContext: Collector {
     fn state(&mut self) -> &mut Value;
     /// Partition and offset of the current record. The first partition of the topic is 0.
     fn position(&self) -> Root;
+    // The effects of the current record, if it is audited.
+    #[doc(hidden)]
+    fn audited(&mut self) -> Option<&mut Effects> {
+        None
+    }
+    // Only for SQL, see `crate::planted`.
+    #[doc(hidden)]
+    fn bug(&mut self, _bug: PlantedBug) -> bool {
+        false
+    }
 }
 
 /// Gives a bolt access to its state and output while it executes a tuple.
@@ -319,6 +329,10 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     }
     /// Called when the topology is deactivated, and when it is activated again.
     fn set_active(&mut self, _is_active: bool) {}
+    /// As [`Bolt::definition`], for built-in steps that are chained to the spout.
+    fn definition(&self) -> Option<&dyn Any> {
+        None
+    }
 }
 
 /// A processing step: receives tuples, keeps state, emits tuples.

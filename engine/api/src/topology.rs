@@ -280,10 +280,13 @@ impl Component {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
     }
-    /// Returns the [`Bolt::definition`] of a built-in operator.
+    /// Returns the [`Bolt::definition`] or [`Spout::definition`] of a built-in operator.
     pub fn definition(&self) -> Option<&dyn Any> {
-        let ComponentKind::Bolt(bolt) = &self.kind else { return None };
-        bolt.definition()
+        match &self.kind {
+            ComponentKind::Spout(spout) => spout.definition(),
+            ComponentKind::Bolt(bolt) => bolt.definition(),
+            ComponentKind::Sink(_) => None,
+        }
     }
     pub fn assert_looks_up(&self) {
         assert!(

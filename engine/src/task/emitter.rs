@@ -667,6 +667,9 @@ impl RecordingHost for Emitter<'_, '_, '_> {
 }
 
 impl SpoutContext for Emitter<'_, '_, '_> {
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.env.cx.bug(bug)
+    }
     fn position(&self) -> Root {
         self.component.position_of(self.input.root)
     }

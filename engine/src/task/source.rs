@@ -3,9 +3,10 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use stormglass_api::component::{Record, Spout};
+use stormglass_api::component::{Outcome, Record, Spout};
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
 use stormglass_api::log::PartitionLog;
+use stormglass_api::operators::recorder::{RecordingHost, SpoutRecorder};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime, SourceProgress};
 use stormglass_api::topology::SourceKind;
 use stormglass_api::value::Value;
@@ -53,6 +54,7 @@ enum RecordFailure {
 pub(crate) struct Source {
     pub(crate) task: TaskId,
     spout: Box<dyn Spout>,
+    recorder: Option<Box<SpoutRecorder>>,
     index: u16,
     /// Next record to read in each of the task's partitions.
     positions: Vec<Root>,
@@ -89,6 +91,7 @@ impl Source {
         Source {
             task,
             spout,
+            recorder: SpoutRecorder::new(component, task, cluster.audited_keys),
             index: task.0 - component.first_task.0,
             positions: Vec::new(),
             lost_partitions: Vec::new(),
@@ -514,7 +517,7 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
         }
-        let outcome = cx.step(|| (StepKind::Read, None), |cx| self.spout.next(record, cx));
+        let outcome = cx.step(|| (StepKind::Read, None), |cx| self.call_spout(root, record, cx));
         let unused = cx.unused_streams();
         if unused != 0 {
             cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });
@@ -530,6 +533,16 @@ impl Source {
             let verdict = tracker.acker.init(root, attempt, cx.outbox.edges());
             self.on_tree_verdict(root, attempt, verdict, cx.env);
         }
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn call_spout(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Outcome {
+        let Some(recorder) = self.recorder.as_mut().filter(|recorder| recorder.wants(root)) else {
+            return self.spout.next(record, cx);
+        };
+        let event = recorder.read(&mut *self.spout, record, root, cx.peek_clock(), cx)?;
+        cx.report_audit(event);
         Ok(())
     }
 

@@ -52,6 +52,11 @@ pub struct AuditEvent {
 #[derive(Clone, Debug)]
 pub enum AuditEventKind {
     Call(Call),
+    /// A spout has read a record. The intermediate tuples are its decoded rows.
+    Read {
+        root: Root,
+        effects: Effects,
+    },
     /// All timers up to `until` have fired, in the calls before this event.
     TimersFired {
         domain: TimeDomain,

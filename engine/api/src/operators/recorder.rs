@@ -7,9 +7,11 @@ use core::ops::RangeInclusive;
 
 use stormglass_sim::time::Instant;
 
-use crate::component::{Bolt, BoltContext, Collector, Outcome, TaskHost};
+use crate::component::{
+    Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext, TaskHost,
+};
 use crate::grouping::java;
-use crate::ids::{CheckpointId, ComponentId, TaskId};
+use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::operators::audit::{
     AuditEvent, AuditEventKind, Call, Effects, KeySample, Reading, SavedKey, TupleOrigin,
 };
@@ -195,7 +197,7 @@ impl Recorder {
             true => None,
             false => host.task_state().fingerprint_before(&call.key, timer),
         };
-        run(&mut RecordingContext { inner: host, effects: &mut call.effects })?;
+        run(&mut RecordingContext { inner: &mut *host, effects: &mut call.effects })?;
         call.has_state = host.task_state().cells(&call.key).is_some();
         if call.has_state && !is_unsaved {
             self.unsaved.insert(call.key.clone());
@@ -226,13 +228,64 @@ impl Recorder {
     }
 }
 
+/// Calls the spout of one task, and records what its chained steps do with the audited records.
+#[derive(Clone, Debug)]
+pub struct SpoutRecorder {
+    sample: KeySample,
+    /// The last event, whose buffers are used again.
+    event: AuditEvent,
+}
+
+impl SpoutRecorder {
+    /// Returns the recorder of a task, if built-in steps are chained to its spout.
+    pub fn new(component: &Component, task: TaskId, sample: KeySample) -> Option<Box<Self>> {
+        component.definition()?;
+        let event = AuditEvent {
+            component: component.id,
+            task,
+            is_first: false,
+            watermark: BEGINNING,
+            clock: 0,
+            kind: AuditEventKind::Read { root: Root(0), effects: Effects::default() },
+        };
+        Some(Box::new(SpoutRecorder { sample, event }))
+    }
+
+    /// Whether a record is audited. The first of each partition is.
+    #[inline]
+    pub fn wants(&self, root: Root) -> bool {
+        root.offset() == 0 || self.sample.contains(root.offset() as i32)
+    }
+
+    /// Passes a record to the spout, and returns the event to report. `clock` is in nanoseconds.
+    ///
+    /// # Errors
+    /// The spout's.
+    pub fn read(
+        &mut self,
+        spout: &mut dyn Spout,
+        record: &Record,
+        root: Root,
+        clock: i64,
+        host: &mut dyn SpoutContext,
+    ) -> Outcome<&AuditEvent> {
+        let AuditEventKind::Read { root: last_root, effects } = &mut self.event.kind else {
+            unreachable!("a spout only reads");
+        };
+        (*last_root, self.event.clock) = (root, clock);
+        effects.clear();
+        spout.next(record, &mut RecordingContext { inner: host, effects })?;
+        Ok(&self.event)
+    }
+}
+
 /// Forwards to another context, and keeps the emissions and readings.
-struct RecordingContext<'a> {
-    inner: &'a mut dyn BoltContext,
+struct RecordingContext<'a, C: ?Sized> {
+    inner: &'a mut C,
     effects: &'a mut Effects,
 }
 
-impl Collector for RecordingContext<'_> {
+impl<C: Collector + ?Sized> Collector for RecordingContext<'_, C> {
     fn emit(&mut self, values: &[Value]) {
         self.effects.push_emitted(DEFAULT_STREAM, values);
         self.inner.emit(values);
@@ -266,7 +319,22 @@ impl Collector for RecordingContext<'_> {
     }
 }
 
-impl BoltContext for RecordingContext<'_> {
+impl<C: SpoutContext + ?Sized> SpoutContext for RecordingContext<'_, C> {
+    fn audited(&mut self) -> Option<&mut Effects> {
+        Some(self.effects)
+    }
+    fn state(&mut self) -> &mut Value {
+        self.inner.state()
+    }
+    fn position(&self) -> Root {
+        self.inner.position()
+    }
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.inner.bug(bug)
+    }
+}
+
+impl<C: BoltContext + ?Sized> BoltContext for RecordingContext<'_, C> {
     fn audited(&mut self) -> Option<&mut Effects> {
         Some(self.effects)
     }

@@ -11,6 +11,8 @@ use super::{AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_
 use crate::component::{Collector, Outcome, Record, SpoutContext};
 use crate::grouping::java;
 use crate::ids::{ComponentId, Root, TaskId};
+use crate::operators::audit::KeySample;
+use crate::operators::recorder::SpoutRecorder;
 use crate::state::foreign::ForeignRead;
 use crate::state_table::Key;
 use crate::time::{LateTuple, TimeDomain, Timing, WatermarkSource};
@@ -67,6 +69,7 @@ pub struct TopologyHarness {
     draws: i64,
     /// State of the random order of tasks, see [`TopologyHarness::race`].
     race: Option<i64>,
+    listener: Option<Rc<dyn AuditListener>>,
 }
 
 #[derive(Clone, Debug)]
@@ -115,6 +118,7 @@ impl TopologyHarness {
             wall_clock: 0,
             draws: 0,
             race: None,
+            listener: None,
         }
     }
 
@@ -125,6 +129,7 @@ impl TopologyHarness {
     /// Reports each step of the built-in operators from now on.
     pub fn audit(&mut self, listener: Rc<dyn AuditListener>) {
         self.bolts.iter_mut().flatten().for_each(|bolt| bolt.audit(Rc::clone(&listener)));
+        self.listener = Some(listener);
     }
 
     /// Returns the rows that sinks have published since the last call, in order.
@@ -269,7 +274,15 @@ impl TopologyHarness {
             wall_clock: self.wall_clock,
             draws: &mut self.draws,
         };
-        spout.clone().next(record, &mut collector)?;
+        let mut spout = spout.clone();
+        match (&self.listener, SpoutRecorder::new(component, collector.task, KeySample::All)) {
+            (Some(listener), Some(mut recorder)) => {
+                let clock = collector.wall_clock();
+                let event = recorder.read(&mut *spout, record, position, clock, &mut collector)?;
+                listener.on_event(event);
+            }
+            _ => spout.next(record, &mut collector)?,
+        }
         if let Some(WatermarkSource { stream, field, .. }) = component.timing.source {
             let stream = &component.streams[usize::from(stream.0)].name;
             for tuple in collector.emitted.iter().filter(|tuple| *stream == tuple.stream) {

@@ -62,4 +62,6 @@ stormglass_api::planted_bugs! {
         "CURRENT_WATERMARK is 1970 before the first watermark",
     CHAIN_DROPS_DELETES = "chain-drops-deletes" from "a filter for all retractions":
         "the SQL step that drops the old rows of updates also drops deletes",
+    SOURCE_CHAIN_SKIPS_ROWS = "source-chain-skips-rows" from "a loop that is unrolled wrongly":
+        "the SQL steps that are chained to a source skip each fourth record",
 }

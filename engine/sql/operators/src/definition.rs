@@ -80,6 +80,14 @@ pub struct BoltDefinition {
     pub steps: Vec<Step>,
 }
 
+/// The steps that are chained to the spout of a table.
+#[derive(Clone, Debug)]
+pub struct SpoutDefinition {
+    /// Column types of the table.
+    pub types: Vec<SqlType>,
+    pub steps: Vec<Step>,
+}
+
 impl BoltDefinition {
     /// Returns the bolt, whose tuples have these fields.
     pub fn into_bolt(self, fields: &[String]) -> SqlBolt {

@@ -1,5 +1,6 @@
 //! Tables as spouts: the table's format decodes each record.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use stormglass_api::component::csv::RecordLayout;
@@ -15,6 +16,9 @@ use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_formats::table::{Table, TableCodec};
 use stormglass_sql_functions::environment::{FixedEnvironment, TaskEnvironment};
 
+use crate::bolt::encode_kind;
+use crate::bugs;
+use crate::definition::SpoutDefinition;
 use crate::segment_cache::{ParsedSegment, RowCache};
 use crate::stateless::chain::Chain;
 
@@ -22,6 +26,7 @@ use crate::stateless::chain::Chain;
 #[derive(Clone, Debug)]
 pub struct TableSpout {
     pub table: Arc<Table>,
+    pub definition: Arc<SpoutDefinition>,
     pub steps: Chain,
     /// `None` if only a task can compute the rows.
     pub cache: Option<RowCache>,
@@ -33,9 +38,23 @@ pub struct TableSpout {
     pub splits_key_changes: bool,
 }
 
+impl TableSpout {
+    fn has_steps(&self) -> bool {
+        !self.definition.steps.is_empty()
+    }
+
+    /// Whether a planted bug drops the rows of the current record.
+    fn skips_record(&self, position: Root, out: &mut dyn SpoutContext) -> bool {
+        position.offset() % 4 == 3 && self.has_steps() && out.bug(bugs::SOURCE_CHAIN_SKIPS_ROWS)
+    }
+}
+
 impl Spout for TableSpout {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    fn definition(&self) -> Option<&dyn Any> {
+        if self.has_steps() { Some(&*self.definition) } else { None }
     }
     fn record_layout(&self) -> Option<RecordLayout> {
         let table = &self.table;
@@ -99,6 +118,14 @@ impl Spout for TableSpout {
             && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {
             let mut tuples = tuples.chunks(1 + self.table.columns.len());
+            if let Some(effects) = out.audited() {
+                for tuple in tuples.clone() {
+                    effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
+                }
+            }
+            if self.skips_record(position, out) {
+                return Ok(());
+            }
             return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
         }
         self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
@@ -108,6 +135,16 @@ impl Spout for TableSpout {
             && self.table.key.iter().any(|at| before[*at] != after[*at])
         {
             (*first, *second) = (RowKind::Delete, RowKind::Insert);
+        }
+        if let Some(effects) = out.audited() {
+            // The readings so far belong to computed columns, not to the steps.
+            effects.readings.clear();
+            for (kind, row) in &self.rows {
+                effects.push_intermediate(encode_kind(*kind), row);
+            }
+        }
+        if self.skips_record(position, out) {
+            self.rows.clear();
         }
         self.rows.drain(..).try_for_each(|(kind, row)| self.steps.emit(kind, &row, out))
     }

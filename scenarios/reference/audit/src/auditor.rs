@@ -250,6 +250,10 @@ impl OperatorAudit {
                     &mut self.rules,
                 )?;
             }
+            AuditEventKind::Read { root, effects } => {
+                task.admit(&Call::default(), &*self.initial, &self.versions);
+                check(task, event, &[], Cause::Record(*root), effects, &mut self.rules)?;
+            }
             AuditEventKind::TimersFired { domain, until } => {
                 let cause = match domain {
                     TimeDomain::Event => Cause::Watermark,
@@ -324,6 +328,7 @@ fn check(
     result.map_err(|mismatch| {
         let occasion = match cause {
             Cause::Tuple(tuple) => Occasion::Tuple(tuple.root),
+            Cause::Record(root) => Occasion::Tuple(root),
             Cause::Watermark => Occasion::Watermark(watermark),
             Cause::Clock => Occasion::Clock,
         };

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt::Debug;
 
+use stormglass_api::ids::Root;
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
@@ -12,6 +13,8 @@ use stormglass_sim::units::Names;
 #[derive(Clone, Copy, Debug)]
 pub enum Cause<'a> {
     Tuple(&'a Tuple<'a>),
+    /// A spout has read this record.
+    Record(Root),
     /// The watermark has advanced. All event-time timers that it fires for a key are one step.
     Watermark,
     /// A round of processing-time timers, or a flush. All timers of a key are one step.

@@ -407,6 +407,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(sql::bugs::MISSING_WATERMARK_IS_ZERO in "sql-operators"
         breaks OperatorEqualsSpecification),
     bug!(sql::bugs::CHAIN_DROPS_DELETES in "sql-operators" breaks OperatorEqualsSpecification),
+    bug!(sql::bugs::SOURCE_CHAIN_SKIPS_ROWS in "sql-operators" breaks OperatorEqualsSpecification),
     bug!(worker::bugs::NONCES_START_AGAIN in "swarm-wire" breaks UniqueNonces),
     bug!(worker::bugs::DAMAGED_FRAME_SKIPPED in "swarm-wire"
         breaks LegalOrder | NoLoss | ConsistentCut | NoStall | Progress),

@@ -38,7 +38,7 @@ fn job(statements: &str) -> Setup {
 }
 
 #[test]
-#[ignore = "slow: 51 runs"]
+#[ignore = "slow: 53 runs"]
 fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live() {
     let view = |name| ranked_sums(name, 1);
     for (statements, bugs) in [
@@ -61,6 +61,7 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
         (view("last_rows"), &[TIE_KEEPS_OLDER_ROW]),
         (view("rises"), &[MEASURE_IGNORES_VARIABLE]),
         (view("progress"), &[MISSING_WATERMARK_IS_ZERO]),
+        (view("chained"), &[SOURCE_CHAIN_SKIPS_ROWS]),
         (view("t") + "; SELECT ts, v FROM t ORDER BY ts, v", &[SORTED_BY_TIME_ONLY]),
         (
             ranked_sums("sums_by_value", 2) + " ON CONFLICT DO DEDUPLICATE",

@@ -12,6 +12,7 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
+use stormglass_sql_operators::definition::SpoutDefinition;
 use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::chain::Chain;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
@@ -147,7 +148,9 @@ impl PhysicalPlanner<'_> {
         }
         let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
         let is_cached = is_pure && !self.sinks_change_events;
+        let types = table.columns.iter().map(|column| column.ty).collect();
         let spout = TableSpout {
+            definition: Arc::new(SpoutDefinition { types, steps: steps.to_vec() }),
             table: Arc::new(table.clone()),
             steps: Chain::new(table.columns.len(), steps.to_vec()),
             cache: is_cached.then(RowCache::default),

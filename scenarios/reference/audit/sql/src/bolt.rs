@@ -1,16 +1,17 @@
-//! The specification of a bolt: an operator, and the steps that are chained to it.
+//! The specification of a bolt or spout, with the steps that are chained to it.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::audit::Effects;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::{InputChange, decode_kind};
-use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
+use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlOperator};
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
@@ -78,6 +79,7 @@ impl Specification for BoltSpecification {
                 self.key.on_change(operator, input, &mut cx)
             }
             Cause::Watermark | Cause::Clock => self.key.on_time(operator, &mut cx),
+            Cause::Record(_) => unreachable!("only spouts read records"),
         };
         if outcome.is_err() || !agree(&cx.changes, &cx.chain.inputs, self.key.model.order()) {
             let tuple =
@@ -85,17 +87,7 @@ impl Specification for BoltSpecification {
             let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
             return Err(mismatch(expected, &cx.chain.inputs, types));
         }
-
-        let outcome = cx.chain.advance_to(usize::MAX);
-        if cx.chain.environment.has_dropped.get() {
-            cx.report(Rule::DroppedChange, 0);
-        }
-        let emitted = effects.emitted().map(|(_, tuple)| tuple);
-        if outcome.is_ok() && emitted.clone().eq(&cx.chain.outputs) {
-            return Ok(());
-        }
-        let types = types_after(steps, types.clone());
-        Err(mismatch(outcome.map(|()| cx.chain.outputs), &Vec::from_iter(emitted), &types))
+        check_chain(cx.chain, effects, types, cx.rules)
     }
 
     fn due_watermark(&self) -> Option<i64> {
@@ -121,6 +113,39 @@ impl Specification for BoltSpecification {
         self.key = old.key.clone();
         true
     }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct SpoutSpecification(pub(crate) SpoutDefinition);
+
+impl Specification for SpoutSpecification {
+    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
+        let SpoutDefinition { types, steps } = &self.0;
+        check_chain(ChainReplay::new(steps, step.effects, step.clock), step.effects, types, rules)
+    }
+
+    fn is_empty(&self) -> bool {
+        true
+    }
+}
+
+/// Compares the emitted tuples with the results of a chain, whose inputs have these types.
+fn check_chain(
+    mut chain: ChainReplay<'_>,
+    effects: &Effects,
+    types: &[SqlType],
+    rules: &mut Vec<AppliedRule>,
+) -> Result<(), Mismatch> {
+    let outcome = chain.advance_to(usize::MAX);
+    if chain.environment.has_dropped.get() {
+        rules.push(AppliedRule { rule: Rule::DroppedChange, side: 0 });
+    }
+    let emitted = effects.emitted().map(|(_, tuple)| tuple);
+    if outcome.is_ok() && emitted.clone().eq(&chain.outputs) {
+        return Ok(());
+    }
+    let types = types_after(chain.steps, types.to_vec());
+    Err(mismatch(outcome.map(|()| chain.outputs), &Vec::from_iter(emitted), &types))
 }
 
 /// Whether tuples are the expected changes, in an order that Flink allows.

@@ -44,7 +44,7 @@ impl Environment for RecordedEnvironment<'_> {
 
 /// Computes the tuples of a bolt from the changes that its operator has really emitted.
 pub(crate) struct ChainReplay<'a> {
-    steps: &'a [Step],
+    pub(crate) steps: &'a [Step],
     pub(crate) environment: RecordedEnvironment<'a>,
     pub(crate) inputs: Vec<&'a [Value]>,
     processed: usize,

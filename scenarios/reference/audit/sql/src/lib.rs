@@ -16,6 +16,7 @@ extern crate alloc;
 use std::any::Any;
 
 use stormglass_audit::specification::Specification;
+use stormglass_sql_operators::definition::SpoutDefinition;
 
 mod aggregates;
 mod bolt;
@@ -35,6 +36,9 @@ mod windows;
 /// Returns the specification for the [`definition`](stormglass_api::component::Bolt::definition) of
 /// any built-in operator, of SQL or of the Rust API.
 pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
+    if let Some(spout) = definition.downcast_ref::<SpoutDefinition>() {
+        return Some(Box::new(bolt::SpoutSpecification(spout.clone())));
+    }
     match definition.downcast_ref() {
         Some(definition) => Some(Box::new(bolt::BoltSpecification::new(definition))),
         None => stormglass_audit::operators::specification(definition),
