@@ -148,7 +148,7 @@ impl Aggregate {
 ///
 /// The state of `SUM` and `AVG` is the list `[count, sum]`. That of a `DISTINCT` call is the list
 /// of the function's own state and the counts of the values, as `update_count` keeps them.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Accumulators {
     pub calls: Arc<[AggregateCall]>,
     /// Whether the input has retractions. If so, `MIN`, `MAX`, `FIRST_VALUE`, `LAST_VALUE` and

@@ -59,7 +59,7 @@ pub(crate) fn next_slot(operator: &dyn StreamOperator) -> u16 {
 }
 
 /// Forwards all changes unmodified.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct PassThrough;
 
 impl StreamOperator for PassThrough {
@@ -69,7 +69,7 @@ impl StreamOperator for PassThrough {
 }
 
 /// Replaces the last column of each row by the watermark, or by null before the first one.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct CurrentWatermark;
 
 impl StreamOperator for CurrentWatermark {

@@ -23,7 +23,7 @@ const WAITING: ValueState = ValueState::new(1, SqlCell::Waiting.name());
 
 /// Holds the changes of a sink's key until the watermark rises, and then writes their net effect.
 /// Of several live rows the first wins, and the others are forgotten.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct FirstRowWins {
     /// The upsert key of the input, if it has one.
     pub row_key: Option<Vec<usize>>,

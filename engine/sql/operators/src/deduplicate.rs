@@ -17,7 +17,7 @@ const ROW: ValueState = ValueState::new(0, SqlCell::Row.name());
 const EMITTED: Value = Value::Bool(true);
 
 /// Keeps the latest row of each key. Over upserts, this is Flink's `ChangelogNormalize`.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct KeepLastRow {
     /// The event-time column that orders rows; `None` for arrival order.
     pub time: Option<usize>,
@@ -71,7 +71,7 @@ impl StreamOperator for KeepLastRow {
 
 /// Keeps the first row of each key. With event time, the row is emitted when the watermark reaches
 /// it.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct KeepFirstRow {
     pub time: Option<usize>,
 }

@@ -31,7 +31,7 @@ use crate::window::slices::SliceAggregate;
 macro_rules! operators {
     ($($name:ident)*) => {
         /// One of the operators, with its settings.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, PartialEq, Debug)]
         pub enum SqlOperator {
             $($name(Arc<$name>),)*
         }
@@ -60,7 +60,7 @@ operators! {
     TopN KeepFirstRow KeepLastRow EventTimeSort Upserts FirstRowWins
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct OperatorDefinition {
     pub kind: SqlOperator,
     pub ttl: Option<KeyTtl>,

@@ -20,7 +20,7 @@ const GROUP: ValueState = ValueState::new(0, SqlCell::Group.name());
 const DEADLINES: MapState = MapState::new(1, SqlCell::Values.name());
 
 /// Aggregates the rows of each key.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct GroupAggregate {
     pub keys: Vec<usize>,
     pub calls: Accumulators,

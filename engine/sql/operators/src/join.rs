@@ -23,7 +23,7 @@ pub mod temporal;
 pub use join_type::JoinType;
 
 /// Keys and condition of a join. Both inputs are partitioned by their keys.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct JoinSpec {
     /// The key columns of each side.
     pub keys: [Vec<usize>; 2],
@@ -80,6 +80,14 @@ pub struct JoinSide {
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
     pub row_key: Option<Vec<usize>>,
+}
+
+impl PartialEq for JoinSide {
+    fn eq(&self, other: &Self) -> bool {
+        self.rows.slot == other.rows.slot
+            && self.ttl() == other.ttl()
+            && self.row_key == other.row_key
+    }
 }
 
 impl JoinSide {
@@ -175,7 +183,7 @@ impl MatchedRow {
 }
 
 /// Unbounded inner or outer join, which stores all rows of both sides.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct RegularJoin {
     pub spec: JoinSpec,
     pub join_type: JoinType,
@@ -246,7 +254,7 @@ impl StreamOperator for RegularJoin {
 }
 
 /// Semi or anti join: emits the left rows that have a match, or those that have none.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct SemiJoin {
     pub spec: JoinSpec,
     pub is_anti: bool,
@@ -291,7 +299,7 @@ const WINDOW: [ListState; 2] =
     [ListState::new(0, SqlCell::Left.name()), ListState::new(1, SqlCell::Right.name())];
 
 /// Joins rows within the same window, which is part of the key.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct WindowJoin {
     pub spec: JoinSpec,
     pub join_type: JoinType,

@@ -98,7 +98,7 @@ fn matched_rows(event: &Candidate<'_>, stage: &str, columns: &[String]) -> Vec<V
 }
 
 /// Computes the `MEASURES` of each match.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct MatchMeasures {
     pub spec: Arc<MatchSpec>,
     /// Number of columns of the rows that were matched.

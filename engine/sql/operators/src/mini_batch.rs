@@ -32,7 +32,7 @@ pub enum KeyResult {
 
 /// The rows of a key wait until the latency has passed, the key has `size` rows, or a checkpoint
 /// begins. Flink counts the rows of all keys of a task.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub struct BatchLimits {
     pub latency: Span,
     pub size: u64,

@@ -63,7 +63,7 @@ fn fill_rankings<'a>(
 }
 
 /// `OVER` aggregation ordered by event time, or by arrival if `time` is `None`.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct OverTime {
     /// Number of input columns.
     pub width: usize,
@@ -216,7 +216,7 @@ impl StreamOperator for OverTime {
 const ROWS: ListState = ListState::new(0, SqlCell::Rows.name());
 
 /// `OVER` aggregation ordered by ordinary columns. A change updates the results of all later rows.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct OverValue {
     pub order: Vec<Order>,
     pub calls: Accumulators,

@@ -46,7 +46,7 @@ pub enum RankStrategy {
 }
 
 /// Emits the rows of each key that are ranked `from..=to`, with the row number appended.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct TopN {
     pub order: Vec<Order>,
     /// Whether ties are broken in favor of the later row.

@@ -44,7 +44,7 @@ const WAITING: ValueState = ValueState::new(0, SqlCell::Waiting.name());
 /// Time of the last emitted rows.
 const LAST_EMITTED: ValueState = ValueState::new(1, "last");
 
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct EventTimeSort {
     /// Sort keys. The first is the event time.
     pub order: Vec<Order>,

@@ -14,7 +14,7 @@ use crate::state::SqlCell;
 const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
 
 /// Emits no `-U`: each row replaces that of its key, and `-D` deletes it.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Upserts {
     /// Whether the `+U` of the same key follows each `-U`, which is then not written as a deletion.
     pub drops_update_before: bool,

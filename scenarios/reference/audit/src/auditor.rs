@@ -154,15 +154,9 @@ impl Auditor {
             let old = earlier.topology.find(&component.name);
             let old = old.and_then(|old| earlier.operator(old.id));
             let (Some(old), Some(new)) = (old, new) else { continue };
-            new.versions.clone_from(&old.versions);
+            new.versions.adopt(&old.versions, &*new.initial);
             new.rules.clone_from(&old.rules);
             new.unknown_key.clone_from(&old.unknown_key);
-            // Settings contain functions and trait objects, which have no `PartialEq`.
-            let is_same = format!("{:?}", old.initial) == format!("{:?}", new.initial);
-            new.versions.convert(|saved| {
-                let mut key = new.initial.clone();
-                if key.adopt(saved) { Some(key) } else { is_same.then(|| saved.clone_box()) }
-            });
         }
     }
 

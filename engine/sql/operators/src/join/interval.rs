@@ -25,7 +25,7 @@ const CLEANUP_TIMERS: [ValueState; 2] =
     [ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
 
 /// Joins rows with equal keys whose times are within given bounds.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct IntervalJoin {
     pub spec: JoinSpec,
     pub join_type: JoinType,

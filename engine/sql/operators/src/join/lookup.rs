@@ -30,7 +30,7 @@ const ANSWERS: ValueState = ValueState::new(2, "answers");
 const CHANGES: ValueState = ValueState::new(3, "changes");
 
 /// Flink's partial look-up cache. Times are in milliseconds.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub struct LookupCache {
     pub max_rows: usize,
     pub expire_after_write: i64,
@@ -38,7 +38,7 @@ pub struct LookupCache {
     pub keeps_missing_keys: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct LookupJoin {
     /// Number of columns of each side. A row's further columns only route it.
     pub widths: [usize; 2],

@@ -23,7 +23,7 @@ const TIMER: ValueState = ValueState::new(2, "timer");
 
 /// Joins each left row with the version valid at its event time, once the watermark reaches that
 /// time.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct TemporalJoin {
     pub spec: JoinSpec,
     /// Whether left rows without a version are emitted, padded with nulls.

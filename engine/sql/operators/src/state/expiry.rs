@@ -27,7 +27,7 @@ pub enum Renewal {
 }
 
 /// The time to live of all state of a key.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub struct KeyTtl {
     pub after: Span,
     pub renewal: Renewal,

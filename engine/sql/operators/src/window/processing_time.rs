@@ -25,7 +25,7 @@ const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
 
 /// Stores each row once, with the time of its arrival, and aggregates the rows of a window when the
 /// clock reaches its end.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ClockAggregate {
     /// Number of input columns. A row's further columns only route it.
     pub width: usize,

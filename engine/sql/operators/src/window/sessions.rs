@@ -13,7 +13,7 @@ use crate::bugs;
 use crate::state::SqlCell;
 
 /// Emits the rows of each session when it closes, with window start, end and time appended.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct SessionWindows {
     pub time: usize,
     pub gap: i64,

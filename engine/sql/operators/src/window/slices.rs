@@ -30,7 +30,7 @@ const ROW_COUNT: usize = 1;
 const ACCUMULATORS: usize = 2;
 
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct SliceAggregate {
     pub slicing: Slicing,
     pub calls: Accumulators,

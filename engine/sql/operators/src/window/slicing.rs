@@ -16,7 +16,7 @@ pub enum Bound {
 }
 
 /// The slices and windows of a `GROUP BY`.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Slicing {
     pub windows: WindowAssigner,
     /// The grouping columns that are no window bounds.

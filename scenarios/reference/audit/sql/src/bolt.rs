@@ -106,12 +106,13 @@ impl Specification for BoltSpecification {
 
     /// Continues with the old inputs if only the chained steps have changed.
     fn adopt(&mut self, old: &dyn Any) -> bool {
-        let settings =
-            |bolt: &Self| format!("{:?} {}", bolt.definition.operator, bolt.definition.delay);
-        let old = old.downcast_ref::<Self>().filter(|old| settings(old) == settings(self));
-        let Some(old) = old else { return false };
-        self.key = old.key.clone();
-        true
+        let Some(old) = old.downcast_ref::<Self>() else { return false };
+        let (was, is) = (&old.definition, &self.definition);
+        let is_same = was.operator == is.operator && was.delay == is.delay;
+        if is_same {
+            self.key.adopt(&old.key);
+        }
+        is_same
     }
 }
 

@@ -1,5 +1,6 @@
 //! The interface of the models of operators.
 
+use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -41,12 +42,15 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
 }
 
 /// A [`Model`] of any type, with its settings.
-pub(crate) trait AnyModel: AnyModelClone + Debug + Send + Sync {
+pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
     fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome;
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome;
     fn due(&self) -> Option<Due>;
     fn is_empty(&self) -> bool;
     fn clear(&mut self);
+    /// Copies the inputs of a model of the same type. The settings stay: they call this job's
+    /// functions.
+    fn adopt(&mut self, old: &dyn Any);
     fn order(&self) -> OutputOrder;
 }
 
@@ -77,6 +81,10 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     }
     fn clear(&mut self) {
         self.model = M::default();
+    }
+    fn adopt(&mut self, old: &dyn Any) {
+        let old: &Self = old.downcast_ref().expect("equal operators have the same model");
+        self.model.clone_from(&old.model);
     }
     fn order(&self) -> OutputOrder {
         M::ORDER

@@ -39,6 +39,13 @@ impl RetainedKey {
         RetainedKey { model, deadline: None, batch: None }
     }
 
+    /// Copies the inputs of a key of an equal operator.
+    pub(crate) fn adopt(&mut self, old: &RetainedKey) {
+        self.model.adopt(&*old.model);
+        self.deadline = old.deadline;
+        self.batch.clone_from(&old.batch);
+    }
+
     pub(crate) fn on_change(
         &mut self,
         operator: &OperatorDefinition,

@@ -56,15 +56,13 @@ impl Versions {
         }
     }
 
-    /// Replaces each version by its conversion, and drops those that have none.
-    pub(super) fn convert(
-        &mut self,
-        convert: impl Fn(&dyn Specification) -> Option<Box<dyn Specification>>,
-    ) {
-        self.by_state.retain(|_, version| {
-            let Some(converted) = convert(&*version.specification) else { return false };
-            version.specification = converted.into();
-            true
-        });
+    /// Adds the versions of another job, as far as the `initial` specification can continue them.
+    pub(super) fn adopt(&mut self, old: &Versions, initial: &dyn Specification) {
+        for (state, version) in &old.by_state {
+            let mut key = initial.clone_box();
+            if key.adopt(&*version.specification) {
+                self.save(*state, &*key);
+            }
+        }
     }
 }

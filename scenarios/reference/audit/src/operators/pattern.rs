@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use stormglass_api::operators::pattern::{
-    CompiledPattern, Contiguity, PatternBolt, Skip, TIMED_OUT, TakenEvents,
+    CompiledPattern, Contiguity, PatternBolt, PatternStage, Skip, TIMED_OUT, TakenEvents,
 };
 use stormglass_api::operators::window::LATE;
 use stormglass_api::time::TimeDomain;
@@ -287,8 +287,19 @@ impl BoltModel for PatternBolt {
         self.domain
     }
 
-    /// Only the conditions can change, which the `Debug` text leaves out.
+    /// Only the conditions can change.
     fn continues(&self, old: &Self) -> bool {
-        format!("{self:?}") == format!("{old:?}")
+        let (is, was) = (&self.plan, &old.plan);
+        (self.domain, &self.keys, &self.time) == (old.domain, &old.keys, &old.time)
+            && (&is.skip, &is.fields, is.sorted) == (&was.skip, &was.fields, was.sorted)
+            && is.stages.len() == was.stages.len()
+            && is.stages.iter().zip(&was.stages).all(|(is, was)| has_same_shape(is, was))
     }
+}
+
+fn has_same_shape(a: &PatternStage, b: &PatternStage) -> bool {
+    (&a.name, a.contiguity, a.inner_contiguity) == (&b.name, b.contiguity, b.inner_contiguity)
+        && (a.times, a.optional, a.greedy) == (b.times, b.optional, b.greedy)
+        && (a.within, a.within_step) == (b.within, b.within_step)
+        && a.until.is_some() == b.until.is_some()
 }
