@@ -167,10 +167,13 @@ pub fn upgrade(
     // The reference is the new job, run from the first record.
     let mut reference = RunningJob::new(&new);
     let mut reference_before = SinkChanges::new();
-    let new_outcome = reference.read(input, input.stop).and_then(|()| {
+    let new_outcome = reference.read(input, input.stop);
+    let audit = reference.saved_audit();
+    let new_outcome = new_outcome.and_then(|()| {
         let undrained = UpgradeOptions { drains: false, ..options };
         let runs = true;
-        findings.restarted = restore(&reference, &new, input, undrained, runs).outputs;
+        let restart = restore(&reference, &new, &audit, input, undrained, runs);
+        (findings.restarted, findings.violation) = (restart.outputs, restart.violation);
         reference_before = reference.take_changes();
         reference.finish(input).map(|changes| findings.uninterrupted = changes)
     });
@@ -178,12 +181,12 @@ pub fn upgrade(
         [old_outcome, new_outcome].map(|result| result.err().map(|error| error.0));
 
     let runs = findings.input_errors == [None, None];
-    findings.attempts.push(restore(&stopped, &new, input, options, runs));
+    findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs));
     let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
     if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
         // Some state is unclaimed, so the other value of the option has another result.
         options.ignores_unclaimed = !options.ignores_unclaimed;
-        findings.attempts.push(restore(&stopped, &new, input, options, runs));
+        findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs));
     }
     for (_, sink) in sinks::sinks(&new).filter(|(_, sink)| sink.has_updates && sink.place.is_some())
     {
@@ -200,7 +203,8 @@ pub fn upgrade(
             }
         }
     }
-    findings.violation = stopped.violation().or_else(|| reference.violation());
+    findings.violation =
+        stopped.violation().or_else(|| reference.violation()).or(findings.violation);
     if runs {
         compare_with_meanings(&reference, &reference_before, &mut findings);
     }

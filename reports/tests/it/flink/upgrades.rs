@@ -141,3 +141,13 @@ fn settings_and_pattern_variables_can_refuse_a_savepoint() {
     );
     upgrade(folder, [&pattern, "X1", "X2"], &[], 1, "the variable X1");
 }
+
+#[test]
+fn restored_keys_are_audited_or_named() {
+    let folder = &Folder::new("upgrades-audit");
+    let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
+    let page = upgrade(folder, [&filtered, "a > 0", "a > 50"], &[], 0, "only to new records");
+    assert!(!page.contains("not audited"), "{page}");
+    let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
+    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "not audited");
+}

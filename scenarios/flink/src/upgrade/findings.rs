@@ -142,8 +142,10 @@ pub struct RestoreAttempt {
     pub outputs: Option<SinkChanges>,
     /// The error of the restored job, on records that the uninterrupted job processes.
     pub failure: Option<String>,
-    /// A wrong step of an operator, if all state is kept. Only new keys are audited.
+    /// A wrong step of an operator, unless state is read with another meaning.
     pub violation: Option<String>,
+    /// The changed operators with restored keys that could not be audited.
+    pub unaudited: BTreeSet<&'static str>,
     /// Whether our operators cannot misread the state exactly as Flink's do.
     pub has_inexact_rows: bool,
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_audit::auditor::Auditor;
 use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
 use stormglass_sql::duration_text;
@@ -112,6 +113,7 @@ fn finding(version: &JobVersion, operator: &FlinkOperator, effects: Effects) -> 
 /// A start of one job from the state of another.
 struct Restore<'a> {
     old: &'a RunningJob<'a>,
+    old_audit: Auditor,
     new: RunningJob<'a>,
     input: &'a UpgradeInput,
     options: UpgradeOptions,
@@ -121,18 +123,31 @@ struct Restore<'a> {
 }
 
 /// Starts a job from the state of a stopped one. Unless it is refused, it runs if `runs` is set.
+///
+/// A restored key is audited if its operator is unchanged, or if the `uninterrupted` new job had
+/// the same state at the stop.
 pub(super) fn restore(
     stopped: &RunningJob<'_>,
     version: &JobVersion,
+    uninterrupted: &Auditor,
     input: &UpgradeInput,
     options: UpgradeOptions,
     runs: bool,
 ) -> RestoreAttempt {
     let mut new = RunningJob::new(version);
+    new.driver.auditor.get().inherit(uninterrupted);
     (new.now, new.lag) = (stopped.now + options.pause, options.pause);
     let UpgradeOptions { ignores_unclaimed, .. } = options;
     let attempt = RestoreAttempt { ignores_unclaimed, ..RestoreAttempt::default() };
-    let mut restore = Restore { old: stopped, new, input, options, attempt, affected: [].into() };
+    let mut restore = Restore {
+        old: stopped,
+        old_audit: stopped.saved_audit(),
+        new,
+        input,
+        options,
+        attempt,
+        affected: [].into(),
+    };
     restore.attempt.states = restore.refusals();
     if restore.attempt.states.is_empty() {
         restore.attempt.states = restore.assign_states();
@@ -144,7 +159,10 @@ pub(super) fn restore(
             Ok(outputs) => attempt.outputs = Some(outputs),
             Err(error) => attempt.failure = Some(error.0),
         }
-        attempt.violation = restore.new.violation().filter(|_| restore.affected.is_empty());
+        // Misread state can emit values that no specification is defined for.
+        let is_misread = attempt.effects().any(|effect| effect == Mixed);
+        attempt.violation = restore.new.violation().filter(|_| !is_misread);
+        attempt.unaudited = restore.new.unaudited_operators();
     }
     attempt
 }
@@ -430,6 +448,7 @@ impl Restore<'_> {
             let watermark =
                 if is.kind.stores_watermark() && !is_drained { watermark } else { i64::MIN };
             self.new.driver.harness.import_state(to.id, watermark, &keys);
+            self.new.driver.auditor.get().adopt_states(&self.old_audit, from.id, to.id);
         }
         let expired = (expired > 0).then_some((Expired, UpgradeCause::Pause(expired)));
         expired.into_iter().chain(is_drained.then_some((Split, UpgradeCause::Drain))).collect()

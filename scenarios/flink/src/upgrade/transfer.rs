@@ -38,7 +38,19 @@ fn nanos(ttl: Option<Span>) -> i64 {
     ttl.map_or(0, |ttl| ttl.0 as i64)
 }
 
-impl StateTransfer<'_> {
+impl<'a> StateTransfer<'a> {
+    /// Returns the transfer that keeps the meaning of a state, and only drops caches and indexes.
+    pub(super) fn to_itself(layout: &'a BoltLayout, cells: &'a [Cell], now: i64) -> Self {
+        StateTransfer {
+            old: layout,
+            old_cells: cells,
+            new: layout,
+            new_cells: cells,
+            stopped_at: now,
+            restored_at: now,
+        }
+    }
+
     /// Whether the bolts store their state in the same way.
     pub(super) fn is_possible(&self) -> bool {
         let first = |cells: &[Cell]| cells.first().map(|cell| (cell.name, cell.kind));

@@ -1,10 +1,11 @@
 //! One of the two jobs of an upgrade, and the schedule by which it reads the input.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::ids::Root;
 use stormglass_api::topology::Topology;
+use stormglass_audit::auditor::Auditor;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::SCRIPT_EPOCH;
 use stormglass_sql::Script;
@@ -19,9 +20,10 @@ use stormglass_sql_reference::schedule::{
 use stormglass_sql_reference::table_input::TableInput;
 use stormglass_sql_reference::with_reference;
 
-use super::graph::FlinkOperator;
+use super::graph::{FlinkOperator, StateShape};
 use super::input::{UpgradeInput, places};
 use super::planner;
+use super::transfer::StateTransfer;
 use crate::defects;
 
 /// A job with our topology and Flink's operators.
@@ -175,6 +177,38 @@ impl<'a> RunningJob<'a> {
 
     pub(super) fn take_changes(&mut self) -> SinkChanges {
         std::mem::take(&mut self.changes)
+    }
+
+    /// Returns an auditor that knows the inputs behind the present state of each key, in the form
+    /// in which a transfer writes that state.
+    pub(super) fn saved_audit(&self) -> Auditor {
+        self.driver.harness.snapshot();
+        let mut auditor = self.driver.auditor.get().clone();
+        let operators = self.version.graph.iter();
+        let converted =
+            operators.filter(|operator| !matches!(operator.shape, StateShape::Pattern(_)));
+        for layout in converted.flat_map(|operator| &operator.bolts) {
+            let Some(bolt) = self.version.topology.find(&layout.name) else { continue };
+            let transfer = StateTransfer::to_itself(layout, &bolt.cells, self.now.0 as i64);
+            let (_, states) = self.driver.harness.export_state(bolt.id);
+            for state @ (key, saved) in &states {
+                for (_, rewritten) in transfer.convert(state) {
+                    auditor.equate_states(bolt.id, key, saved, &rewritten);
+                }
+            }
+        }
+        auditor
+    }
+
+    /// Returns Flink's names of the operators with a restored key that no known inputs explain.
+    pub(super) fn unaudited_operators(&self) -> BTreeSet<&'static str> {
+        let auditor = self.driver.auditor.get();
+        let JobVersion { graph, topology, .. } = self.version;
+        let unaudited = graph.iter().filter(|operator| {
+            let mut bolts = operator.bolts.iter().filter_map(|layout| topology.find(&layout.name));
+            bolts.any(|bolt| auditor.unknown_key(bolt.id).is_some())
+        });
+        unaudited.map(|operator| operator.kind.name()).collect()
     }
 
     /// Describes the first step of an operator that differs from its specification.

@@ -19,7 +19,7 @@ use stormglass_api::test_driver::{AuditListener, BoltHarness, TopologyHarness};
 use stormglass_api::time::{END, TimeDomain};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{MessageId, Tuple};
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
 use crate::specification::{AppliedRule, Cause, Mismatch, Specification, Step};
@@ -28,7 +28,7 @@ mod task;
 mod versions;
 
 use task::TaskAudit;
-use versions::Versions;
+use versions::{StateId, Versions};
 
 /// Returns the specification of a key without inputs, for the definition of an operator.
 pub type Specifications = fn(&dyn Any) -> Option<Box<dyn Specification>>;
@@ -157,6 +157,32 @@ impl Auditor {
             new.versions.adopt(&old.versions, &*new.initial);
             new.rules.clone_from(&old.rules);
             new.unknown_key.clone_from(&old.unknown_key);
+        }
+    }
+
+    /// Learns the inputs behind the saved states of the bolt `from` of another job, if they mean
+    /// the same to the bolt `to`.
+    pub fn adopt_states(&mut self, other: &Auditor, from: ComponentId, to: ComponentId) {
+        if let (Some(old), Some(new)) =
+            (other.operator(from), &mut self.operators[usize::from(to.0)])
+        {
+            new.versions.adopt(&old.versions, &*new.initial);
+        }
+    }
+
+    /// Declares that the inputs behind the `saved` cells of a key explain the `rewritten` ones.
+    pub fn equate_states(
+        &mut self,
+        bolt: ComponentId,
+        key: &[Value],
+        saved: &[Value],
+        rewritten: &[Value],
+    ) {
+        let id = |cells: &[Value]| StateId { key: fingerprint(key), state: fingerprint(cells) };
+        if let Some(operator) = &mut self.operators[usize::from(bolt.0)]
+            && let Some((_, specification)) = operator.versions.restore(id(saved))
+        {
+            operator.versions.save(id(rewritten), &*specification);
         }
     }
 

@@ -129,7 +129,7 @@ pub struct ScheduleDriver<'a> {
     job: &'a Job,
     topology: &'a Topology,
     pub harness: TopologyHarness,
-    auditor: SharedAuditor,
+    pub auditor: SharedAuditor,
     /// The tables that have a spout, each with whether it is streamed or only looked up.
     is_streamed: BTreeMap<&'a str, bool>,
     /// The records that are read again because of a crash.

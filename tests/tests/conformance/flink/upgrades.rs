@@ -110,6 +110,9 @@ pub(crate) fn run(case: &Json) -> Outcome {
         let (states, chains, errors) = (&start.states, &findings.chains, &findings.input_errors);
         Outcome::Differs(format!("{what}\n  {states:?}\n  {chains:?}\n  {errors:?}"))
     };
+    if let Some(violation) = findings.violation.as_ref().or(start.violation.as_ref()) {
+        return differs(format!("  {violation}"));
+    }
     let (phase, recorded) = (start.refusal().map(RefusalPhase::name), &case["refusal"]["phase"]);
     if phase != recorded.as_str() {
         return differs(format!("  refusal: got {phase:?}, recorded {recorded}"));

@@ -158,7 +158,9 @@ impl StartReport {
             |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
         use RefusalPhase::*;
         use StartVerdict::*;
-        let (verdict, exit, sentence) = match verdict {
+        // Rows that equal those of the uninterrupted job are covered by its audit.
+        let lacks_audit = !attempt.unaudited.is_empty() && verdict != EqualRows;
+        let (verdict, exit, mut sentence) = match verdict {
             Broken(why) => {
                 ("broken", ExitStatus::Broken, format!("a defect of Stormglass in {why}"))
             }
@@ -191,6 +193,10 @@ impl StartReport {
             AsMeant => restores("the final tables are what the script means"),
             AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
         };
+        if lacks_audit && exit == ExitStatus::Holds {
+            let operators = Vec::from_iter(attempt.unaudited.iter().copied()).join(", ");
+            sentence += &format!("; not audited: old keys of the changed {operators}");
+        }
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
             verdict,
