@@ -99,10 +99,10 @@ impl Report<'_> {
                 let findings = violations.iter().map(|violation| &violation.finding);
                 let harms = findings.filter(|it| matches!(it, Finding::UpgradeHarmed { .. }));
                 let harms = harms.map(|harm| self.names().finding(harm)).collect();
-                (
-                    Style::Red,
-                    [harms, self.refused_hazards(), self.accepted_deviations()].concat().join("; "),
-                )
+                let mut parts =
+                    [harms, self.refused_hazards(), self.accepted_deviations()].concat();
+                parts.extend(self.scenario.input_caveat());
+                (Style::Red, parts.join("; "))
             }
             Verdict::Broken { violations } => {
                 let invariants: Vec<&str> =

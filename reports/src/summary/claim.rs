@@ -56,6 +56,9 @@ impl Report<'_> {
                 self.scenario.guarantee == Guarantee::ExactlyOnce && duplicates.outputs == 0;
             return is_exact.then_some("the result is that of the whole input");
         }
+        if !self.scenario.functions_without_code().is_empty() {
+            return None;
+        }
         let is_established = results.iter().all(|result| {
             result.deviations.is_empty() && (result.open_cells < result.cells || result.cells == 0)
         });

@@ -56,11 +56,25 @@ impl Scenario {
         Some(format!("{first}; `--allow {}` judges the job without {accepted}", names.join(",")))
     }
 
+    /// Returns the names of the functions whose values are made up.
+    pub fn functions_without_code(&self) -> BTreeSet<String> {
+        let script = self.origin.script().map(ScenarioScript::script);
+        script.map(unsimulated::functions_without_code).unwrap_or_default()
+    }
+
     /// Returns the words that limit a verdict: the inputs that are allowed, or that only generated
     /// rows do without.
     pub fn input_caveat(&self) -> Option<String> {
+        let script = self.origin.script().map(ScenarioScript::script);
+        let functions = unsimulated::function_caveat(script.as_slice());
+        functions.into_iter().chain(self.option_caveat()).reduce(|a, b| format!("{a}; {b}"))
+    }
+
+    fn option_caveat(&self) -> Option<String> {
         const MAX_NAMES: usize = 3;
-        let inputs = self.unsimulated_with(RowOrigin::Given);
+        let functions = self.functions_without_code();
+        let mut inputs = self.unsimulated_with(RowOrigin::Given);
+        inputs.retain(|input| !functions.contains(&input.name));
         let names = Vec::from_iter(inputs.iter().take(MAX_NAMES).map(|input| input.name.as_str()));
         let text = format!("not simulated: {}", names.join(", "));
         match inputs.len() {

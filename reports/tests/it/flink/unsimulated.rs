@@ -26,7 +26,13 @@ fn a_setting_without_effect_must_be_allowed_by_name() {
 fn a_function_without_code_is_named_and_cannot_judge_given_rows() {
     let query = "CREATE FUNCTION shout AS 'a.Shout'; SELECT shout(page) FROM clicks;";
     let folder = job("no-code", query);
-    assert_shows(&folder.run(&["run", "job.sql"]), 0, &["simulated:"]);
+    for command in ["run job.sql", "check job.sql", "upgrade job.sql job.sql"] {
+        let output = folder.shell(&format!("stormglass {command}"));
+        assert_shows(&output, 0, &[]);
+        let text = output.out.replace("\n  ", " ");
+        let first = text.lines().next().unwrap();
+        assert!(first.contains("made-up values of shout") && !first.contains("means"), "{first}");
+    }
     let with_rows = "stormglass run job.sql --input clicks=clicks.jsonl";
     assert_shows(&folder.shell(with_rows), 2, &["not judged: `shout`"]);
     assert_shows(&folder.shell(&format!("{with_rows} --allow shout")), 0, &["holds"]);

@@ -3,7 +3,7 @@
 //! An input *bears on the result* if the real engine can write other rows because of it, or refuses
 //! the job. Addresses, resources and tuning do not. `rules` has the options that can.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_sim::settings::nearest;
@@ -84,6 +84,22 @@ pub fn of_script(
     }
     inputs.extend(script.notes().iter().filter_map(|note| of_note(note, script, rows)));
     inputs
+}
+
+/// Returns the names of the functions that a script calls, and whose values are made up.
+pub fn functions_without_code(script: &Script) -> BTreeSet<String> {
+    let name = |note: &ScriptNote| match &note.ignored {
+        Some(IgnoredInput::Function(name)) => Some(name.clone()),
+        _ => None,
+    };
+    script.notes().iter().filter_map(name).collect()
+}
+
+/// Returns the words that limit a verdict on these scripts, if they call functions without code.
+pub fn function_caveat(scripts: &[&Script]) -> Option<String> {
+    let names = BTreeSet::from_iter(scripts.iter().copied().flat_map(functions_without_code));
+    let names = Vec::from_iter(names).join(", ");
+    (!names.is_empty()).then(|| format!("only for made-up values of {names}"))
 }
 
 fn is_set(key: &str, sets: &[TableOption]) -> bool {

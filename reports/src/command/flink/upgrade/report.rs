@@ -7,6 +7,7 @@ use stormglass_flink::upgrade::{
     RefusalPhase, RestoreAttempt, SinkDifference, StartVerdict, StateEffect, StateFinding,
     UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
+use stormglass_flink_rules::unsimulated::function_caveat;
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::ScriptNoteKind;
 
@@ -193,6 +194,11 @@ impl StartReport {
             AsMeant => restores("the final tables are what the script means"),
             AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
         };
+        if exit == ExitStatus::Holds
+            && let Some(caveat) = function_caveat(&scripts.map(ScenarioScript::script))
+        {
+            sentence += &format!("; {caveat}");
+        }
         if lacks_audit && exit == ExitStatus::Holds {
             let operators = Vec::from_iter(attempt.unaudited.iter().copied()).join(", ");
             sentence += &format!("; not audited: old keys of the changed {operators}");
