@@ -41,6 +41,8 @@ mod verdict;
 const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
+/// Maximum number of further seeds for a trial that has compared no case.
+const EXTRA_SEEDS: u64 = 1_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct SinkCheck {
@@ -120,7 +122,11 @@ impl SinkCheck {
         let budget = WORK_PER_SEED.saturating_mul(seed_count.max(100));
         let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
-        for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
+        for seed in seeds.start..seeds.end.saturating_add(EXTRA_SEEDS) {
+            let needs_more = compared == 0 && self.cases() > 0;
+            if subject.work.get() >= budget || seed >= seeds.end && !needs_more {
+                break;
+            }
             let mut cases =
                 subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
             let Some((mut result, mut case)) = cases.next() else { continue };

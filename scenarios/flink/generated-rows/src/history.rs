@@ -61,6 +61,24 @@ impl<'a> HistorySource<'a> {
         self.limits[event.table] == Some(1)
     }
 
+    /// Whether the job can read more than one row, apart from look-ups.
+    pub fn streams_several_rows(&self) -> bool {
+        let limits = self.streamed().map(|at| self.limits[at].unwrap_or(usize::MAX));
+        limits.fold(0, usize::saturating_add) > 1
+    }
+
+    /// Whether all rows that the job scans exist before it starts.
+    pub fn streams_only_databases(&self) -> bool {
+        self.streamed().all(|at| self.job.tables[at].description.connector == TableConnector::Jdbc)
+    }
+
+    /// Returns the tables that are streamed; only one of those that read the same rows.
+    fn streamed(&self) -> impl Iterator<Item = usize> {
+        (0..self.job.tables.len()).filter(|at| {
+            self.readers(*at).find(|reader| self.job.is_streamed(*reader)) == Some(*at)
+        })
+    }
+
     /// Returns the tables that read the same rows as `table`, including itself.
     pub fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
         let uses = &self.analysis.tables;

@@ -35,7 +35,8 @@ impl Subject<'_> {
         use CheckTrial::*;
         use HazardKind::*;
         let (insert, tables) = (self.insert(), &self.script.job.tables);
-        let mut trials = vec![(Changes, true), (Reordering, true)];
+        let mut trials = vec![(Changes, true)];
+        trials.extend(self.source.streams_several_rows().then_some((Reordering, true)));
         trials.extend(self.can_lose_rows_by_key().then_some((SharedKeys, true)));
         if insert.settings.is_batch {
             return trials;
@@ -110,8 +111,13 @@ impl Subject<'_> {
         let unit = if period >= 10_000 { unit.max(1_000) } else { unit.max(1) };
         // Equal times make ties in all sort keys that follow the time.
         let has_ties = trial == CheckTrial::Reordering && seed % 2 == 1;
-        let gap =
-            |_| if has_ties && dice.below(4) > 0 { 0 } else { unit * dice.between(1, 3) as i64 };
+        // Rows meet in windows and intervals only if some come in bursts between the pauses.
+        let has_bursts = is_paced && seed % 4 == 3;
+        let short = if has_ties { 0 } else { (period / 10).clamp(1, 1_000) };
+        let gap = |_| match (has_ties || has_bursts) && dice.below(4) > 0 {
+            true => short,
+            false => unit * dice.between(1, 3) as i64,
+        };
         ((0..count).map(gap).collect(), is_paced)
     }
 
@@ -125,7 +131,11 @@ impl Subject<'_> {
         let replays_lookups =
             trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
         let mut events = Vec::new();
-        for event in history {
+        let strikes_scans = matches!(trial, CheckTrial::Crash | CheckTrial::Reordering)
+            && self.source.streams_only_databases();
+        for mut event in history {
+            // A scan reads its rows one by one, in any order.
+            event.is_initial &= !strikes_scans || is_looked_up(&event);
             // Some events are the disturbance of one trial. All other trials leave them out.
             let own_trial = match event.deletes && versioned.contains(&event.table) {
                 true => Some(CheckTrial::VersionDeletes),

@@ -3,7 +3,7 @@
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, flink_defects};
 use stormglass_format::scenario::ScenarioScript;
 
-use super::SinkCheck;
+use super::{CheckTrial, SinkCheck};
 
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,11 @@ pub enum CheckVerdict {
     NoRows(String),
     /// More cases failed, or had no expected rows, than were compared.
     TooFewCases,
+    /// No case of a trial could be compared, and its hazard is not allowed.
+    EmptyTrial {
+        sink: String,
+        trial: CheckTrial,
+    },
     /// There are warnings, or some rows fail the job.
     Warning,
     Clear,
@@ -60,10 +65,19 @@ pub fn judge(
         CheckVerdict::NoRows(empty.sink.clone())
     } else if sinks.iter().any(mostly_fails) || sinks.iter().any(is_mostly_void) {
         CheckVerdict::TooFewCases
+    } else if let Some(verdict) = sinks.iter().find_map(|sink| empty_trial(sink, allowed)) {
+        verdict
     } else if warnings.is_empty() && sinks.iter().all(|sink| sink.failures.is_empty()) {
         CheckVerdict::Clear
     } else {
         CheckVerdict::Warning
     };
     (verdict, warnings)
+}
+
+fn empty_trial(check: &SinkCheck, allowed: &[HazardKind]) -> Option<CheckVerdict> {
+    let is_allowed = |trial: CheckTrial| trial.hazard().is_some_and(|kind| allowed.contains(&kind));
+    let &(trial, _) =
+        check.tried.iter().find(|&&(trial, cases)| cases == 0 && !is_allowed(trial))?;
+    Some(CheckVerdict::EmptyTrial { sink: check.sink.clone(), trial })
 }

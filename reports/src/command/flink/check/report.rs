@@ -372,6 +372,12 @@ fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) 
         CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
         CheckVerdict::NoRows(sink) => format!("no case had rows in {sink} that could be compared"),
         CheckVerdict::TooFewCases => "too few cases could be compared".into(),
+        CheckVerdict::EmptyTrial { sink, trial } => {
+            let remedy =
+                trial.hazard().map(|kind| format!("; `--allow {}` accepts that", kind.name()));
+            let (trial, remedy) = (trial_words(*trial), remedy.unwrap_or_default());
+            format!("no case with {trial} had rows in {sink} that could be compared{remedy}")
+        }
         _ if accepted.is_empty() => format!("no hazard in {cases}"),
         _ => format!("no other hazard in {cases}"),
     };
