@@ -88,6 +88,18 @@ fn is_alias(a: &Table, b: &Table) -> bool {
         && (&a.columns, &a.key) == (&b.columns, &b.key)
 }
 
+/// Returns the input columns in which two rows must be equal to tie in an operator.
+fn sort_columns(operator: &Operator) -> Vec<usize> {
+    match operator {
+        Operator::Rank { partition, order, .. } | Operator::Over { partition, order, .. } => {
+            partition.iter().copied().chain(order.iter().map(|by| by.column)).collect()
+        }
+        Operator::Sort(order) => order.iter().map(|by| by.column).collect(),
+        Operator::Match(spec) => spec.partition.iter().copied().chain([spec.time_column]).collect(),
+        _ => Vec::new(),
+    }
+}
+
 impl<'a> Analysis<'a> {
     pub(super) fn of(job: &'a Job) -> Analysis<'a> {
         let mut analysis = Analysis::default();
@@ -166,6 +178,9 @@ impl<'a> Analysis<'a> {
         let inputs: Vec<_> =
             relation.inputs.iter().map(|input| self.relation(input, vec![])).collect();
         let mut row = inputs.concat();
+        for key in sort_columns(&relation.operator).into_iter().filter_map(|at| row.get(at)) {
+            key.slots.iter().chain(&key.reads).for_each(|slot| self.slots.mark_sort_key(*slot));
+        }
         match &relation.operator {
             Operator::Table(at) => {
                 let original = self.tables[*at].original;

@@ -3,6 +3,7 @@
 //! The rows make the queries work. Keys meet in joins, about half of the rows pass the filters,
 //! texts fit the casts and functions that read them, and times fill several windows. Some values
 //! are null, some rows are out of order or late, and tables with changes get updates and deletes.
+//! Some rows tie with the row before them in all sort keys.
 //!
 //! `analysis` finds the demands of the queries on `slots`; `values` draws values that meet them,
 //! within the options of `datagen` and `faker`; `patterns` draws texts for regular expressions.
@@ -43,6 +44,8 @@ const PERIODS: i64 = 8;
 const ROWS_PER_ENTITY: usize = 3;
 /// Number of rows that are drawn in search of one on which no expression fails.
 const ATTEMPTS: usize = 20;
+/// One of this number of rows ties with the row before it.
+const ROWS_PER_TIE: usize = 8;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GeneratedRecord {
@@ -241,6 +244,7 @@ impl TableWriter<'_, '_> {
         let has_key = !description.key.is_empty();
         // The rows that exist, by key or else by entity.
         let mut live: BTreeMap<Vec<Value>, Vec<Value>> = BTreeMap::new();
+        let mut last_key = Vec::new();
         for position in 0..self.count {
             let entity = if self.is_static && !is_generator {
                 // One row for each entity, except for some that a look-up does not find.
@@ -266,6 +270,10 @@ impl TableWriter<'_, '_> {
                 true => description.key.iter().map(|at| row[*at].clone()).collect(),
                 false => vec![Value::Int(entity as i64)],
             };
+            let ties = (position + 1) % ROWS_PER_TIE == 0 && !self.is_static;
+            // An update that tied with its own old row might change nothing.
+            let rival = live.get(&last_key).filter(|_| ties && !(has_changes && key == last_key));
+            source.tie(self.values, &mut row, rival);
             match live.get(&key).filter(|_| has_changes || has_key && !is_generator) {
                 None => self.write(&[self.table.encode(RowKind::Insert, &row)?], time),
                 Some(_) if !has_changes => continue,
@@ -276,9 +284,11 @@ impl TableWriter<'_, '_> {
                 }
                 Some(old) => {
                     row = source.row(self.values, draw, Some(old));
+                    source.tie(self.values, &mut row, rival);
                     self.write(&self.table.encode_update(Some(old), &row)?, time);
                 }
             }
+            last_key.clone_from(&key);
             live.insert(key, row);
         }
         Ok(())
@@ -350,6 +360,22 @@ impl RowSource<'_> {
             }
         }
         row
+    }
+
+    /// Gives a row the sort keys of its rival, except for its primary key and its shard.
+    fn tie(&self, values: &ValueSource<'_>, row: &mut Vec<Value>, rival: Option<&Vec<Value>>) {
+        let Some(rival) = rival else { return };
+        let mut tied = row.clone();
+        for (at, slot) in self.usage.slots.iter().enumerate() {
+            let is_fixed =
+                self.table.description.key.contains(&at) || self.table.is_shard_column(at);
+            if !is_fixed && slot.is_some_and(|slot| values.can_tie(slot)) {
+                tied[at] = rival[at].clone();
+            }
+        }
+        if tied != *row && self.compute(&mut tied).is_ok() {
+            *row = tied;
+        }
     }
 
     /// Fills the computed columns. Fails if the format cannot read the row back, as CSV cannot read

@@ -42,6 +42,8 @@ pub(super) struct Slot {
     pub(super) is_required: bool,
     /// Whether this is the time of a table's watermark.
     pub(super) is_event_time: bool,
+    /// Whether rows are sorted by it, or partitioned by it for a sort.
+    pub(super) is_sort_key: bool,
     demands: Demands,
 }
 
@@ -95,9 +97,22 @@ impl Slots {
         let parts = members.into_iter().map(add).collect();
         let demands = Demands { has_number: ty.is_number(), ..Demands::default() };
         let leader = self.0.len();
-        let (is_required, is_event_time) = (false, false);
-        self.0.push(Slot { path, ty, parts, leader, is_required, is_event_time, demands });
+        let [is_required, is_event_time, is_sort_key] = [false; 3];
+        self.0.push(Slot {
+            path,
+            ty,
+            parts,
+            leader,
+            is_required,
+            is_event_time,
+            is_sort_key,
+            demands,
+        });
         leader
+    }
+
+    pub(super) fn mark_sort_key(&mut self, slot: usize) {
+        self.0[slot].is_sort_key = true;
     }
 
     /// Returns a member of a value of a nested type.

@@ -100,6 +100,13 @@ impl<'a> ValueSource<'a> {
             && self.chance(if is_stable { 70 } else { 40 })
     }
 
+    /// Whether a slot has a sort key, and its source can repeat a value.
+    pub(super) fn can_tie(&self, slot: usize) -> bool {
+        let slots = self.slots;
+        slots.any(slot, &|at| slots[at].is_sort_key)
+            && !slots.any(slot, &|at| matches!(self.rule(at), Some(FieldRule::Sequence(..))))
+    }
+
     fn rule(&self, slot: usize) -> Option<&FieldRule> {
         self.options[slot].as_ref()?.rule.as_ref()
     }

@@ -36,10 +36,13 @@ fn script(query: &str) -> Script {
 
 /// Returns the kinds of the published changes.
 fn run(query: &str, seed: u64) -> Vec<String> {
+    run_on(query, &generate(&script(query), seed, COUNT).unwrap())
+}
+
+fn run_on(query: &str, tables: &[GeneratedTable]) -> Vec<String> {
     let script = script(query);
     let mut harness = TopologyHarness::new(&script.plan("test").unwrap().build().unwrap());
-    let tables = generate(&script, seed, COUNT).unwrap();
-    for GeneratedTable { table, records } in &tables {
+    for GeneratedTable { table, records } in tables {
         for (position, generated) in records.iter().enumerate() {
             let mut record = Record::from_value(Instant::ZERO, generated.value.as_deref());
             if let Some(key) = &generated.key {
@@ -123,4 +126,22 @@ fn the_seed_decides() {
     let generate = |seed| generate(&script("SELECT * FROM orders"), seed, 20).unwrap();
     assert_eq!(generate(1), generate(1));
     assert_ne!(generate(1), generate(2));
+}
+
+#[test]
+fn each_kind_of_sort_key_has_ties() {
+    for (table, partition, order) in [
+        ("orders", "customer", "placed"),
+        ("orders", "id", "amount"),
+        ("orders", "id", "millis + 1"),
+        ("payments", "order_id", "paid"),
+    ] {
+        let ranked = script(&format!(
+            "SELECT p FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY p ORDER BY o) n
+               FROM (SELECT {partition} p, {order} o FROM {table})) WHERE n = 1"
+        ));
+        let distinct = format!("SELECT DISTINCT {partition}, {order} FROM {table}");
+        let ties = COUNT - run_on(&distinct, &generate(&ranked, 1, COUNT).unwrap()).len();
+        assert!(ties >= COUNT / 10, "{ties} ties in {order}");
+    }
 }
