@@ -1,12 +1,17 @@
 //! Generated jobs hold. `GENERATED_JOBS=1000..6000` runs those of other seeds.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_flink::hazard_search::search_hazards;
 use stormglass_flink_rules::HazardKind;
+use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::GeneratedJob;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::run::Setup;
 use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
+use stormglass_topologies::Registry;
 
 /// Default seeds. Later ones run for the few alternatives and hard cases that they miss.
 const DEFAULT_SEEDS: Range<u64> = 0..300;
@@ -60,16 +65,16 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }
 
-/// The first three overload an object store. In the others a replay repeats a key of
+/// The first two overload an object store. In the others a replay repeats a key of
 /// `JSON_OBJECTAGG`.
 #[test]
 #[ignore = "slow: jobs that do not finish"]
 fn seeds_that_were_false_alarms_are_not_broken() {
     let seeds_by_reason: [(Option<&str>, &[u64]); 4] = [
         (Some("overloaded"), &[843]),
-        (Some("timeouts-too-short"), &[103_512, 108_850]),
+        (Some("timeouts-too-short"), &[108_850]),
         (Some("replay-fails"), &[1_060, 1_451, 105_722]),
-        (None, &[276, 414, 953, 1_192, 107_235, 7_001_962]),
+        (None, &[414, 953, 1_192, 107_235, 7_001_962]),
     ];
     for (reason, seeds) in seeds_by_reason {
         for seed in seeds {
@@ -87,6 +92,22 @@ fn a_barrier_does_not_wait_behind_a_large_fetch() {
     let outcome = generated::setup_of(&GeneratedJob::draw(8_100_260), &[]).unwrap().run();
     assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
     assert!(outcome.checkpoints.duration.max.as_millis() < 2_000);
+}
+
+#[test]
+#[ignore = "slow: a job that does not finish"]
+fn saved_jobs_that_were_false_alarms_are_not_broken() {
+    let timers = include_str!("../../cases/generated/timers-after-the-last-checkpoint.toml");
+    let timeouts = include_str!("../../cases/generated/timeouts-too-short.toml");
+    for (text, seed, reason) in
+        [(timers, 276, None), (timeouts, 103_512, Some("timeouts-too-short"))]
+    {
+        let scenario = Arc::new(Scenario::parse(text, "general.toml").unwrap());
+        let outcome =
+            Setup::new(&scenario, &Registry::default(), &catalog::file, seed).unwrap().run();
+        let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
+        assert!(outcome.violations().is_empty() && found == reason, "{:?}", outcome.verdict);
+    }
 }
 
 #[test]

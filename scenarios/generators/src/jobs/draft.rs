@@ -55,22 +55,6 @@ impl GeneratedJob {
     }
 }
 
-/// Whether a feature can give a correct job other results than its reference over the whole input.
-/// Most jobs in time avoid these, because together they would leave few results to compare.
-fn blurs_result(feature: Feature) -> bool {
-    matches!(
-        feature,
-        ("recovery", "at-least-once checkpoints" | "stateful bolts" | "acking")
-            | ("recovery", "at-most-once" | "replay")
-            | ("medium" | "medium of the second topic", "queue" | "named queue")
-            | ("arrivals", "endless")
-            | ("order", "late")
-            | ("restart", "without event time")
-            | ("operation", "stop" | "upgrade")
-            | ("watermarks", "idle")
-    )
-}
-
 /// Job under construction.
 #[derive(Clone)]
 pub(super) struct Draft<'a> {
@@ -277,11 +261,9 @@ impl Draft<'_> {
     /// Returns the allowed alternatives, and records them as offered.
     fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
         let mut all = all.to_vec();
-        let is_comparable = self.has(("result comparable", "if possible"));
         all.retain(|(name, ..)| {
             (self.allowed)((dimension, name))
                 && ((dimension, *name) != ("sink", "aggregating") || self.has_integer_results())
-                && !(is_comparable && blurs_result((dimension, name)))
         });
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
         all
