@@ -115,6 +115,9 @@ impl Report<'_> {
                     "timers emitted {} for {sinks} after the last checkpoint",
                     plural(rows, "row")
                 )),
+                DeviationCause::UnorderedChanges => {
+                    Some(format!("retractions out of order {differ}, as the source allows"))
+                }
                 DeviationCause::DroppedUpdates => {
                     Some(format!("dropped updates {differ}, as the NOT NULL enforcer allows"))
                 }

@@ -9,14 +9,17 @@ use stormglass_api::value::Value;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
+use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{AuditScope, Guarantee};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+use stormglass_sql_reference::meaning::ClockRange;
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
-use super::cluster::SimulatedCluster;
+use super::cluster::{JobRole, SimulatedCluster};
 use super::setup::{RecordOptions, Setup};
 use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
@@ -39,6 +42,7 @@ pub(super) fn compare_with_whole_input(
         let recent = changes.filter(|change| Some(change.at) >= restarted);
         recent.map(|change| change.row.values.to_vec()).collect()
     };
+    let clock = clock_range(cluster);
     let observer = cluster.world.watcher_mut();
     let generations = u64::from(observer.protocols.generations.generation.0);
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
@@ -47,10 +51,33 @@ pub(super) fn compare_with_whole_input(
         // A start from a savepoint counts as a restart.
         restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
+        clock,
         outputs: &outputs,
         rows_since_restart: &rows_since_restart,
         without_expiry,
     });
+}
+
+/// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, if another
+/// job has set the clocks, or if a savepoint has readings of another run.
+fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
+    let Setup { scenario, plan, savepoint, .. } = &*cluster.setup;
+    let moves_clock = plan.faults.iter().any(|fault| {
+        matches!(
+            fault.action,
+            Action::DriftClock { .. }
+                | Action::StepClock { .. }
+                | Action::SetClock { .. }
+                | Action::FreezeClock { .. }
+                | Action::SmearClock { .. }
+                | Action::StrobeClock { .. }
+        )
+    });
+    let elapsed = cluster.world.now().since(Instant::ZERO);
+    let lead = scenario.clock.offset + elapsed.scale(scenario.clock.drift.0.into(), 1_000_000);
+    let first = scenario.clock_epoch().as_millis();
+    let range = ClockRange { first, last: first + (elapsed + lead).as_millis() + 1 };
+    (!moves_clock && savepoint.is_none() && cluster.role == JobRole::First).then_some(range)
 }
 
 /// Returns the same run of a SQL job with state that does not expire.

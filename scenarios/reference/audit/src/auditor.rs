@@ -22,7 +22,7 @@ use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
-use crate::specification::{AppliedRule, Cause, Mismatch, Specification, Step};
+use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 
 mod task;
 mod versions;
@@ -102,6 +102,32 @@ fn rows_text(rows: &[Vec<Value>]) -> String {
     }
 }
 
+/// A tuple that has reached an operator behind its watermark.
+#[derive(Clone, Debug)]
+pub struct LateInput {
+    /// The operator's input: 0 is the left or only one.
+    pub side: u8,
+    pub tuple: Arc<[Value]>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct RuleLog {
+    /// Sorted, each once.
+    applied: Vec<AppliedRule>,
+    late_inputs: Vec<LateInput>,
+}
+
+impl RuleLog {
+    fn add(&mut self, applied: AppliedRule, cause: Cause<'_>) {
+        if let Err(at) = self.applied.binary_search(&applied) {
+            self.applied.insert(at, applied);
+        }
+        if let (Rule::LateRow | Rule::LateVersion, Cause::Tuple(tuple)) = (applied.rule, cause) {
+            self.late_inputs.push(LateInput { side: applied.side, tuple: tuple.values.into() });
+        }
+    }
+}
+
 /// A task in one process. A replaced task can run for a while beside its successor.
 #[derive(Clone, Debug)]
 struct Instance {
@@ -116,8 +142,7 @@ struct OperatorAudit {
     initial: Box<dyn Specification>,
     instances: Vec<Instance>,
     versions: Versions,
-    /// Sorted, each once.
-    rules: Vec<AppliedRule>,
+    rules: RuleLog,
     /// The first key whose restored state no known inputs explain.
     unknown_key: Option<Vec<Value>>,
     has_fired_timers: bool,
@@ -139,7 +164,7 @@ impl Auditor {
                 initial: specifications(component.definition()?)?,
                 instances: Vec::new(),
                 versions: Versions::default(),
-                rules: Vec::new(),
+                rules: RuleLog::default(),
                 unknown_key: None,
                 has_fired_timers: false,
             })
@@ -210,7 +235,14 @@ impl Auditor {
 
     /// The rules that have acted on audited keys of a bolt, also in attempts that failed.
     pub fn rules(&self, bolt: ComponentId) -> &[AppliedRule] {
-        self.operator(bolt).map_or(&[], |operator| &operator.rules)
+        self.operator(bolt).map_or(&[], |operator| &operator.rules.applied)
+    }
+
+    /// Returns the late inputs of a bolt in all attempts, if each of its steps was audited.
+    pub fn late_inputs(&self, bolt: ComponentId) -> Option<&[LateInput]> {
+        let operator = self.operator(bolt)?;
+        (!self.is_sampled() && self.violation.is_none() && operator.unknown_key.is_none())
+            .then_some(&operator.rules.late_inputs[..])
     }
 
     /// Whether a bolt holds inputs until a processing time, and none of its timers has fired yet.
@@ -335,16 +367,12 @@ fn check(
     key: &[Value],
     cause: Cause<'_>,
     effects: &Effects,
-    rules: &mut Vec<AppliedRule>,
+    rules: &mut RuleLog,
 ) -> Result<(), AuditViolation> {
     let AuditEvent { component, watermark, clock, .. } = *event;
     let mut applied = Vec::new();
     let result = task.check(&Step { key, cause, watermark, clock, effects }, &mut applied);
-    for rule in applied {
-        if let Err(at) = rules.binary_search(&rule) {
-            rules.insert(at, rule);
-        }
-    }
+    applied.into_iter().for_each(|rule| rules.add(rule, cause));
     result.map_err(|mismatch| {
         let occasion = match cause {
             Cause::Tuple(tuple) => Occasion::Tuple(tuple.root),

@@ -86,6 +86,8 @@ pub(crate) enum Possible {
     Between([Value; 2]),
     /// The elements of an array, or the characters of a text, in any order.
     Permutation(Value),
+    /// Any array or map with at most this number of elements.
+    Collection(usize),
     Any,
 }
 
@@ -175,7 +177,11 @@ impl Cell {
         let bounds = bounds.collect::<Option<Vec<_>>>().unwrap_or_default().concat();
         let hull = match bounds.iter().copied().min().zip(bounds.iter().copied().max()) {
             Some((low, high)) => Cell::between(low.clone(), high.clone(), origin),
-            None => Cell::open(Possible::Any, origin),
+            None => {
+                let longest =
+                    cells.iter().try_fold(0, |most, cell| Some(cell.max_length()?.max(most)));
+                Cell::open(longest.map_or(Possible::Any, Possible::Collection), origin)
+            }
         };
         if is_nullable { hull.or_null(origin) } else { hull }
     }
@@ -282,6 +288,20 @@ impl Cell {
         bounds.into_iter().all(is_ordered).then_some(bounds)
     }
 
+    /// Returns the maximum number of elements of a collection, if it is known.
+    pub(crate) fn max_length(&self) -> Option<usize> {
+        let length = |value: &Value| {
+            matches!(value, Value::List(_) | Value::Null).then(|| value.items().len())
+        };
+        match self.possible() {
+            None => length(self.exact()?),
+            Some(Possible::OneOf(values)) => values.iter().map(length).max()?,
+            Some(Possible::Permutation(value)) => length(value),
+            Some(Possible::Collection(length)) => Some(*length),
+            Some(Possible::Between(_) | Possible::Any) => None,
+        }
+    }
+
     pub(crate) fn contains(&self, value: &Value) -> bool {
         match self.possible() {
             None => self.exact() == Some(value),
@@ -289,7 +309,7 @@ impl Cell {
             Some(Possible::OneOf(values)) => values.binary_search(value).is_ok(),
             Some(Possible::Between([low, high])) => low <= value && value <= high,
             Some(Possible::Permutation(other)) => sorted_parts(other) == sorted_parts(value),
-            Some(Possible::Any) => true,
+            Some(Possible::Collection(_) | Possible::Any) => true,
         }
     }
 
@@ -306,7 +326,7 @@ impl Cell {
                 low.midpoint(*high).into()
             }
             (_, Possible::Between([value, _]) | Possible::Permutation(value)) => value.clone(),
-            (_, Possible::Any) => Value::Null,
+            (_, Possible::Collection(_) | Possible::Any) => Value::Null,
         }
     }
 }

@@ -36,6 +36,13 @@ pub struct Meaning {
     key: Option<Vec<usize>>,
 }
 
+/// Inclusive bounds of the wall clocks of a run, in milliseconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub struct ClockRange {
+    pub first: i64,
+    pub last: i64,
+}
+
 /// A part of a result that its query does not determine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OpenPart {

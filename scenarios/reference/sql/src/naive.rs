@@ -21,7 +21,7 @@ use stormglass_sql_functions::types::SqlType;
 use self::context::{Context, Database, Moment};
 use crate::cell::OpenCause;
 use crate::line::Line;
-use crate::meaning::{Meaning, NoMeaning};
+use crate::meaning::{ClockRange, Meaning, NoMeaning};
 use crate::table_input::{ReadOrder, TableInput};
 
 mod context;
@@ -59,6 +59,7 @@ pub struct SinkQuery {
     can_drop_updates: bool,
     /// Set if the order of arrival decides between the rows of a key.
     on_conflict: Option<OnConflict>,
+    clock: Option<ClockRange>,
 }
 
 impl SinkQuery {
@@ -75,7 +76,13 @@ impl SinkQuery {
             inserts,
             upsert_key: sink.upsert_key.clone(),
             can_drop_updates: sink.can_drop_updates,
+            clock: None,
         }
+    }
+
+    #[must_use]
+    pub fn with_clock(&self, clock: ClockRange) -> SinkQuery {
+        SinkQuery { clock: Some(clock), ..self.clone() }
     }
 
     /// Returns the meaning of the sink. `inputs` has an entry for each table of the job.
@@ -83,7 +90,7 @@ impl SinkQuery {
     /// # Errors
     /// See [`NoMeaning`].
     pub fn meaning(&self, inputs: &[TableInput]) -> Result<Meaning, NoMeaning> {
-        let database = Database::new(&self.tables, inputs);
+        let database = Database::new(&self.tables, inputs, self.clock);
         let mut lines = Vec::new();
         for insert in &self.inserts {
             let context = Context::of_insert(&database, insert);
@@ -135,7 +142,7 @@ pub(crate) fn static_meaning(
     tables: &[Table],
     inputs: &[TableInput],
 ) -> Result<Meaning, NoMeaning> {
-    let database = Database::new(tables, inputs);
+    let database = Database::new(tables, inputs, None);
     let grid = Context::of_static_query(&database, query).query(&query.query)?;
     let types = grid.columns().map(|column| column.ty).collect();
     Meaning::new(grid.lines, types, None)

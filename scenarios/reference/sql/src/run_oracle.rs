@@ -2,7 +2,8 @@
 //!
 //! A [`comparison`] finds the rows in which a sink differs from the meaning of its query, and
 //! divides them into [`deviations`] by their causes, with the help of a `control_run`.
-//! `source_keys` finds the causes in the input.
+//! `source_keys` finds the causes in the input. A cause takes only rows in the `reach` of its
+//! [`disturbances`].
 
 use std::any::Any;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::build_job;
-use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink};
+use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
 use stormglass_sql::relation::Operator;
 
 use crate::meaning::Row;
@@ -24,6 +25,8 @@ use stormglass_sql::physical::stages::{Stage, label_kind};
 pub mod comparison;
 mod control_run;
 pub mod deviations;
+pub mod disturbances;
+mod reach;
 mod source_keys;
 
 #[derive(Clone, Debug)]
@@ -31,6 +34,7 @@ pub struct JobOracle {
     job: Job,
     pub sinks: Vec<SinkOracle>,
     stages: Vec<Stage>,
+    stateful_bolts: Vec<StatefulBolt>,
 }
 
 #[derive(Clone, Debug)]
@@ -48,8 +52,8 @@ pub fn with_reference(planned: PlannedJob) -> TopologyBuilder {
     };
     let sinks = planned.sinks.iter().map(|sink| SinkOracle::new(&planned, sink)).collect();
     let stages = planned.emitters.iter().filter_map(stage).collect();
-    let PlannedJob { job, mut topology, .. } = planned;
-    topology.whole_input(Arc::new(JobOracle { job, sinks, stages }));
+    let PlannedJob { job, mut topology, stateful_bolts, .. } = planned;
+    topology.whole_input(Arc::new(JobOracle { job, sinks, stages, stateful_bolts }));
     topology
 }
 

@@ -15,7 +15,7 @@ use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
-use stormglass_sql_reference::meaning::RowCounts;
+use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::run_oracle::comparison::Processing;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::expectations::TableDifference;
@@ -34,6 +34,7 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) restarts: u64,
     /// Number of records that were read again.
     pub(crate) replayed: u64,
+    pub(crate) clock: Option<ClockRange>,
     /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
     /// them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,

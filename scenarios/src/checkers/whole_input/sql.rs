@@ -14,6 +14,7 @@ use stormglass_sql_reference::run_oracle::comparison::{InputComparison, PlanChec
 use stormglass_sql_reference::run_oracle::deviations::{
     Deviation, DeviationCause, FinalTable, subtract,
 };
+use stormglass_sql_reference::run_oracle::disturbances::LateInputs;
 use stormglass_sql_reference::run_oracle::{JobOracle, SinkOracle};
 use stormglass_sql_reference::schedule::BoltRule;
 use stormglass_sql_reference::table_input::ReadOrder;
@@ -133,7 +134,10 @@ impl<'a> SqlCheck<'a> {
                 return Err(Skipped::LargeInput { records: prefix.record_count() });
             }
         }
-        let meaning = self.whole.meaning(oracle).map_err(abstained)?;
+        let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
+        let timed =
+            self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
+        let meaning = timed.as_ref().unwrap_or(&at_any_time);
         let run = SinkRun {
             processing: self.run.processing(sink, table),
             table: FinalTable {
@@ -141,6 +145,7 @@ impl<'a> SqlCheck<'a> {
                 deleted_keys: table.deleted_keys(),
                 ..FinalTable::default()
             },
+            late_inputs: self.late_inputs(sink, &rules),
             rules,
             lacks_last_timers: lasting.is_some()
                 && self
@@ -150,23 +155,18 @@ impl<'a> SqlCheck<'a> {
                     .any(|bolt| self.run.auditor.has_uncommitted_timers(bolt)),
         };
         let mut plan = None;
-        let mut deviations = self.explain(sink, oracle, &meaning, &run, &mut plan);
-        if deviations.iter().any(Deviation::is_unexplained)
-            && matches!(&plan, Some(Ok(check)) if check.holds())
-            && let Some(source) = self.whole.unordered_changelog(oracle)
-        {
-            return Err(abstained(format!(
-                "rows differ, and a shared queue can reorder the changes of `{source}`: read them \
-                 from a topic"
-            )));
-        }
+        let control = || {
+            let check = plan.insert(self.whole.check_plan(oracle, &at_any_time));
+            check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
+        };
+        let mut deviations = self.explain(sink, oracle, meaning, &run, control);
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
-        let mut replaced = self.whole.replaced_rows(oracle, &meaning, seen);
+        let mut replaced = self.whole.replaced_rows(oracle, meaning, seen);
         replaced.retain(|new| deviations.iter().all(|known| known.cause != new.cause));
         deviations.extend(replaced);
         if replayed.is_some() {
-            let rows = self.replayed_rows(sink, &meaning, seen, &run.table.rows);
+            let rows = self.replayed_rows(sink, meaning, seen, &run.table.rows);
             deviations.extend(Deviation::new(oracle, self.cause_of_replayed(sink, oracle), rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
@@ -177,14 +177,14 @@ impl<'a> SqlCheck<'a> {
         Ok(ResultFacts { sink: sink.name.to_string(), cells, open_cells, deviations, open_table })
     }
 
-    /// Finds the causes of the differing rows. Sets `plan` if that takes the control run.
+    /// Finds the causes of the differing rows. `control` returns those of the control run.
     fn explain(
         &self,
         sink: &Component,
         oracle: &SinkOracle,
         meaning: &Meaning,
         run: &SinkRun,
-        plan: &mut Option<Result<PlanCheck, String>>,
+        control: impl FnOnce() -> Vec<Deviation>,
     ) -> Vec<Deviation> {
         // An operator that breaks its specification can have changed any row.
         if self.run.follows_wrong_operator(sink) {
@@ -197,10 +197,6 @@ impl<'a> SqlCheck<'a> {
         };
         let without_expiry = || {
             Some(second_run()?.deviations.iter().filter(|it| arises_in_job(it)).cloned().collect())
-        };
-        let control = || {
-            let check = plan.insert(self.whole.check_plan(oracle, meaning));
-            check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
         };
         let mut found = self.whole.deviations(oracle, meaning, run, without_expiry, control);
         let has_expiry = found.iter().any(|it| it.hazard() == Some(HazardKind::Ttl));
@@ -249,6 +245,25 @@ impl<'a> SqlCheck<'a> {
             rules.extend(applied.into_iter().map(at_bolt));
         }
         rules
+    }
+
+    /// Returns the late inputs upstream of a sink, if the audit has seen all of them. A watermark
+    /// that has begun anew hides some.
+    fn late_inputs(&self, sink: &Component, rules: &[BoltRule]) -> Option<Vec<LateInputs>> {
+        let FinishedRun { scenario, dataflow, auditor, end, .. } = self.run;
+        if end.restarts > 0 && !scenario.checkpoint.event_time {
+            return None;
+        }
+        let has_late_inputs = |bolt: &&Component| {
+            let mut own = rules.iter().filter(|acted| acted.bolt == bolt.name.as_str());
+            own.any(|acted| matches!(acted.applied.rule, Rule::LateRow | Rule::LateVersion))
+        };
+        let of_bolt = |bolt: &Component| {
+            let inputs = auditor.late_inputs(bolt.id)?.to_vec();
+            let is_complete = !self.run.has_lost_event_time(bolt);
+            is_complete.then(|| LateInputs { bolt: bolt.name.to_string(), inputs })
+        };
+        dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }
 
     /// The upsert sink of a script promises a right table also after a replay.

@@ -9,7 +9,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
-use crate::meaning::NoMeaning;
+use crate::meaning::{ClockRange, NoMeaning};
 use crate::table_input::TableInput;
 
 /// Maximum number of lines that a join or a window function may return.
@@ -32,12 +32,17 @@ pub(super) fn check_size(lines: usize, location: &TextRange) -> Evaluated<()> {
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
     pub(super) inputs: &'a [TableInput],
+    pub(super) clock: Option<ClockRange>,
     ties: std::cell::Cell<u64>,
 }
 
 impl<'a> Database<'a> {
-    pub(super) fn new(tables: &'a [Table], inputs: &'a [TableInput]) -> Self {
-        Database { tables, inputs, ties: 0.into() }
+    pub(super) fn new(
+        tables: &'a [Table],
+        inputs: &'a [TableInput],
+        clock: Option<ClockRange>,
+    ) -> Self {
+        Database { tables, inputs, clock, ties: 0.into() }
     }
 
     /// Returns a new number for a set of tied rows.
@@ -95,11 +100,11 @@ impl<'a> Context<'a> {
 
     pub(super) fn formula(&self, expression: &Expression, location: &TextRange) -> Formula {
         if self.is_static() {
-            return Formula::new(expression, location);
+            return Formula::new(expression, location, None);
         }
         let mut expression = resolve_scalar(expression, self.zone);
         self.type_stand_ins(&mut expression);
-        Formula::new(&expression, location)
+        Formula::new(&expression, location, self.database.clock)
     }
 
     pub(super) fn formulas(&self, all: &[Expression], location: &TextRange) -> Vec<Formula> {

@@ -298,7 +298,11 @@ impl Fold<'_> {
     fn collection(&self) -> Cell {
         let (call, items) = (&self.aggregator.call, &self.state.items);
         if let Some(origin) = &self.state.origin {
-            return Cell::open(Possible::Any, origin);
+            let values = match call.function {
+                Aggregate::ArrayAgg | Aggregate::Collect => Possible::Collection(items.len()),
+                _ => Possible::Any,
+            };
+            return Cell::open(values, origin);
         }
         let values = items.iter().filter_map(|(cell, _)| cell.exact());
         let listed = match call.function {

@@ -12,6 +12,7 @@ use stormglass_sql_syntax::TextRange;
 use super::ranges::WideCall;
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible, combinations};
 use crate::line::Truth;
+use crate::meaning::ClockRange;
 
 #[derive(Clone, Debug)]
 pub(super) struct Formula {
@@ -20,6 +21,14 @@ pub(super) struct Formula {
     pub(super) columns: Vec<usize>,
     is_deterministic: bool,
     location: TextRange,
+    clock: Option<ClockRange>,
+}
+
+pub(super) fn clock_reading(clock: Option<ClockRange>, origin: &Origin) -> Cell {
+    match clock {
+        Some(ClockRange { first, last }) => Cell::between(first, last, origin),
+        None => Cell::open(Possible::Any, origin),
+    }
 }
 
 pub(super) fn eval_all(formulas: &[Formula], cells: &[Cell]) -> Vec<Cell> {
@@ -34,7 +43,11 @@ pub(super) fn all_hold(conditions: &[Formula], cells: &[Cell]) -> Truth {
 }
 
 impl Formula {
-    pub(super) fn new(expression: &Expression, location: &TextRange) -> Formula {
+    pub(super) fn new(
+        expression: &Expression,
+        location: &TextRange,
+        clock: Option<ClockRange>,
+    ) -> Formula {
         let columns = RefCell::new(Vec::new());
         let expression = expression.remap_columns(&|column| {
             let mut columns = columns.borrow_mut();
@@ -49,6 +62,7 @@ impl Formula {
             columns: columns.take(),
             is_deterministic,
             location: location.clone(),
+            clock,
         }
     }
 
@@ -130,7 +144,7 @@ impl Formula {
 
     fn read(&self, reading: Reading) -> Cell {
         match reading {
-            Reading::Now => Cell::open(Possible::Any, &OpenCause::Clock.at(&self.location)),
+            Reading::Now => clock_reading(self.clock, &OpenCause::Clock.at(&self.location)),
             Reading::Uuid => Cell::open(Possible::Any, &OpenCause::Random.at(&self.location)),
             Reading::Rand => {
                 Cell::between(0.0, 1.0_f64.next_down(), &OpenCause::Random.at(&self.location))

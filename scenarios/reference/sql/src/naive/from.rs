@@ -77,7 +77,7 @@ impl Context<'_> {
                     .query(&written.query)?
                     .renamed(None, columns))
             }
-            _ => self.reader(name)?.read(),
+            _ => Ok(self.reader(name)?.read()),
         }
     }
 

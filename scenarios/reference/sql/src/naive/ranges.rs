@@ -19,6 +19,17 @@ const ORDER_FREE: [&str; 7] = [
     "ARRAY_MIN",
     "ARRAY_MAX",
 ];
+/// Functions whose result has at most as many elements as their first argument.
+const NOT_GROWING: [&str; 8] = [
+    "ARRAY_DISTINCT",
+    "ARRAY_REMOVE",
+    "ARRAY_REVERSE",
+    "ARRAY_SLICE",
+    "ARRAY_SORT",
+    "MAP_ENTRIES",
+    "MAP_KEYS",
+    "MAP_VALUES",
+];
 
 pub(super) struct WideCall<'a> {
     /// The operation over a row of its operands.
@@ -52,7 +63,7 @@ impl WideCall<'_> {
             Operation::Compare(results) => Some(self.compare(*results)),
             _ => self.of_permutation().or_else(|| self.by_bounds()).or_else(|| self.not_null()),
         };
-        let result = result.unwrap_or_else(|| Cell::any(self.origin));
+        let result = result.or_else(|| self.by_length()).unwrap_or_else(|| Cell::any(self.origin));
         if is_nullable { result.or_null(self.origin) } else { result }
     }
 
@@ -91,6 +102,18 @@ impl WideCall<'_> {
         }
     }
 
+    /// Returns any collection of a bounded length, or null.
+    fn by_length(&self) -> Option<Cell> {
+        let length = match self.operands[0].possible()? {
+            Possible::Permutation(Value::Str(text)) if self.is_call_of(&["SPLIT"]) => {
+                text.len() + 1
+            }
+            _ if self.is_call_of(&NOT_GROWING) => self.operands[0].max_length()?,
+            _ => return None,
+        };
+        Some(Cell::open(Possible::Collection(length), self.origin).or_null(self.origin))
+    }
+
     /// Evaluates an operation whose extremes are at the bounds of its operands.
     fn by_bounds(&self) -> Option<Cell> {
         let ends =
@@ -121,7 +144,8 @@ impl WideCall<'_> {
             Operation::Arithmetic(Arithmetic::Divide) => has_one_sign(1),
             Operation::Arithmetic(_) | Operation::Negate | Operation::RoundTime { .. } => true,
             Operation::Cast { .. } => {
-                from.is_number() && to.is_number() || from.is_timestamp() && to.is_timestamp()
+                from.is_number() && to.is_number()
+                    || from.is_timestamp() && (to.is_timestamp() || to == SqlType::Date)
             }
             _ => self.is_call_of(&RISING) || self.is_call_of(&["ABS"]) && has_one_sign(0),
         }

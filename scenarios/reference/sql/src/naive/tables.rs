@@ -11,8 +11,8 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_syntax::TextRange;
 
-use super::context::{Context, Evaluated, Moment, unsupported};
-use super::formula::Formula;
+use super::context::{Context, Moment};
+use super::formula::{Formula, clock_reading};
 use super::grid::Grid;
 use crate::cell::{Cell, OpenCause, Origin};
 use crate::line::{Arrival, Lane, Line};
@@ -40,9 +40,11 @@ impl<'a> TableReader<'a> {
         let table = &context.database.tables[index];
         let TableInput { changes, in_order } = &context.database.inputs[index];
         let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
+        // Initial rows are computed before the run.
+        let clock = context.database.clock.filter(|_| table.initial.is_none());
         for (at, column) in table.columns.iter().enumerate() {
             replaced.push(if column.role == Role::Proctime {
-                Some(Cell::any(&OpenCause::ProcessingTime.at(location)))
+                Some(clock_reading(clock, &OpenCause::ProcessingTime.at(location)))
             } else if !table.used[at] {
                 let error = format!("the plan does not read `{}` of `{}`", column.name, table.name);
                 Some(Cell::failed(ComponentError(error), location))
@@ -53,16 +55,16 @@ impl<'a> TableReader<'a> {
             if let Some(computed) = table.computed[at].as_ref().filter(|_| replaced[at].is_none())
                 && (!computed.is_deterministic() || computed.reads_column(&is_open))
             {
-                recomputed.push((at, Formula::new(computed, &table.description.location)));
+                recomputed.push((at, Formula::new(computed, &table.description.location, clock)));
             }
         }
         TableReader { context, table, changes, in_order: *in_order, location, replaced, recomputed }
     }
 
-    pub(super) fn read(&self) -> Evaluated<Grid> {
+    pub(super) fn read(&self) -> Grid {
         let has_upserts =
             self.context.insert.is_some_and(|insert| insert.settings.normalizes(self.table));
-        Ok(self.grid(match self.context.moment {
+        self.grid(match self.context.moment {
             Moment::AnyTime => self.optional_lines(&self.race()),
             Moment::Versions => {
                 self.by_key().iter().flat_map(|changes| self.versions(changes)).collect()
@@ -71,10 +73,10 @@ impl<'a> TableReader<'a> {
                 self.by_key().iter().filter_map(|changes| self.newest(changes)).collect()
             }
             Moment::End => {
-                let ends = self.retractions()?;
+                let ends = self.retractions();
                 self.added().filter(|at| ends[*at].is_none()).map(|at| self.line(at)).collect()
             }
-        }))
+        })
     }
 
     fn grid(&self, lines: Vec<Line>) -> Grid {
@@ -157,20 +159,14 @@ impl<'a> TableReader<'a> {
 
     /// Returns for each change that adds a row the change that retracts it. A retraction without
     /// its row means the row of its primary key, if there is one.
-    fn retractions(&self) -> Evaluated<Vec<Option<usize>>> {
+    fn retractions(&self) -> Vec<Option<usize>> {
         let mut ends = vec![None; self.changes.len()];
         if self.added().count() == ends.len() {
-            return Ok(ends);
+            return ends;
         }
         let mut unmatched = BTreeSet::new();
         for changes in self.by_columns(&physical_columns(self.table)) {
             unmatched.extend(self.pair_up(&changes, &mut ends));
-        }
-        let is_scenario = self.table.description.connector == TableConnector::Scenario;
-        if is_scenario && !unmatched.is_empty() {
-            let message =
-                format!("a row of `{}` can be retracted before it is inserted", self.table.name);
-            return unsupported(self.location, &message, "keep the changes of a row in order");
         }
         if !unmatched.is_empty() && !self.table.key.is_empty() {
             for mut changes in self.by_key() {
@@ -179,7 +175,7 @@ impl<'a> TableReader<'a> {
                 self.pair_up(&changes, &mut ends);
             }
         }
-        Ok(ends)
+        ends
     }
 
     /// Ends a row by each retraction among the changes. Returns the retractions that find none.
@@ -250,7 +246,7 @@ impl<'a> TableReader<'a> {
         let steps = steps.filter(|_| self.table.initial.is_none())?;
         let mut ends = vec![None; steps.len()];
         if self.table.key.is_empty() {
-            ends = self.retractions().ok()?;
+            ends = self.retractions();
         } else {
             for pair in self.by_key().iter().flat_map(|changes| changes.windows(2)) {
                 ends[pair[0]] = Some(pair[1]);

@@ -41,13 +41,17 @@ fn exact_elements(collection: &Value, ty: SqlType) -> Vec<Line> {
 }
 
 /// Returns a line for each position of a collection, if its length is bounded.
-fn elements(collection: &Cell, ty: SqlType) -> Option<Vec<Line>> {
+fn elements(collection: &Cell, ty: SqlType, width: usize) -> Option<Vec<Line>> {
     let Some(open) = collection.as_open() else {
         return Some(exact_elements(collection.exact()?, ty));
     };
     let mut lists = match &open.values {
         Possible::OneOf(values) => values.iter().map(|value| exact_elements(value, ty)).collect(),
         Possible::Permutation(value) => vec![exact_elements(value, ty)],
+        Possible::Collection(length) => {
+            let element = Line::new(vec![Cell::any(&open.origin); width]);
+            return Some(vec![element.doubted(&open.origin); *length]);
+        }
         _ => return None,
     };
     lists.extend(open.is_nullable.then(Vec::new));
@@ -106,6 +110,7 @@ impl Context<'_> {
         };
         let bound = left.scope.binder().bind_expr(collection)?;
         let mut columns = element_columns(bound.ty, source);
+        let width = columns.len();
         columns.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
         let header = aliased(Grid { scope: Scope::new(&columns, None), ..Grid::default() }, source);
         let written = written_elements(&bound, &source.columns);
@@ -118,7 +123,7 @@ impl Context<'_> {
                 Some(rows) => {
                     Some(rows.iter().map(|row| Line::new(eval_all(row, &line.cells))).collect())
                 }
-                None => elements(&collection, bound.ty),
+                None => elements(&collection, bound.ty, width),
             };
             let Some(mut lines) = lines else {
                 if let Some(error) = collection.origin().and_then(|origin| origin.error.clone()) {

@@ -2,7 +2,7 @@
 //! differing row by turning the engine's rules off.
 //!
 //! The time to live is off in a second run of the same seed. All rules are off in the control run.
-//! A row belongs to the rule without which it is right.
+//! A row belongs to the rule without which it is right, if that rule can change it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,14 +13,15 @@ use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{ExpiringState, StateContent};
 use stormglass_sql::relation::determinism::unstable_results;
-use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_formats::table::description::TableConnector;
 
 use super::deviations::{
     Attribution, Deviation, DeviationCause, FinalTable, stable_part, subtract,
 };
+use super::disturbances::{Disturbances, LateInputs};
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
-use crate::meaning::{Meaning, RowCounts};
+use crate::meaning::{ClockRange, Meaning, OpenCause, RowCounts};
 use crate::naive::SinkQuery;
 use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
@@ -43,6 +44,8 @@ pub struct SinkRun {
     pub table: FinalTable,
     /// The rules that have acted upstream.
     pub rules: Vec<BoltRule>,
+    /// `None` if not all late inputs are known.
+    pub late_inputs: Option<Vec<LateInputs>>,
     pub processing: Processing,
     /// Whether the table is that of the last checkpoint, after which timers have emitted rows.
     pub lacks_last_timers: bool,
@@ -109,16 +112,17 @@ impl<'a> InputComparison<'a> {
         sink.query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())
     }
 
-    /// Returns the name of a table of the sink in which a retraction can overtake its row.
-    pub fn unordered_changelog(&self, sink: &SinkOracle) -> Option<&str> {
-        let job = &self.oracle.job;
-        let table = sink.plan.relation.scanned_tables().into_iter().find(|at| {
-            job.tables[*at].mode != ChangelogMode::Insert
-                && job.is_streamed(*at)
-                && !self.is_normalized(sink, *at)
-                && !self.order.is_known_for(&job.tables[*at])
-        })?;
-        Some(job.tables[table].name.as_str())
+    /// Returns the meaning for a run whose clocks have stayed in a range, if the clock leaves a
+    /// part of `meaning` open. The control run has another clock.
+    pub fn meaning_at(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        clock: ClockRange,
+    ) -> Option<Meaning> {
+        let mut causes = meaning.openings().into_iter().map(|part| part.cause);
+        causes.find(|cause| matches!(cause, OpenCause::Clock | OpenCause::ProcessingTime))?;
+        sink.query.with_clock(clock).meaning_of_run(&self.input, self.order).ok()
     }
 
     /// Whether a sink can have wrong rows although no rule has acted.
@@ -159,12 +163,13 @@ impl<'a> InputComparison<'a> {
             return rows.finish();
         }
         if lasting.is_none() {
-            take_by_processing(&mut rows, sink, meaning, run);
+            self.take_by_processing(&mut rows, sink, meaning, run);
         }
         let persistent = lasting.unwrap_or(in_control);
         persistent.iter().for_each(|other| rows.take_alike(&other.cause, &other.rows));
-        if let Some(cause) = expiry.or_else(|| self.cause_outside_control(sink, run)) {
-            rows.take_rest(&cause);
+        match expiry {
+            Some(cause) => rows.take_rest(&cause),
+            None => self.take_outside_control(&mut rows, sink, run),
         }
         rows.finish()
     }
@@ -189,16 +194,84 @@ impl<'a> InputComparison<'a> {
         Deviation::new(sink, cause, rows)
     }
 
-    /// Returns the cause of the rows that are wrong in a run, and right in the control run.
-    fn cause_outside_control(&self, sink: &SinkOracle, run: &SinkRun) -> Option<DeviationCause> {
+    fn disturbances<'s>(&'s self, sink: &'s SinkOracle) -> Disturbances<'s> {
+        Disturbances { oracle: self.oracle, input: &self.input, query: &sink.plan.relation }
+    }
+
+    /// Takes the rows whose cause shows in the table itself.
+    fn take_by_processing(
+        &self,
+        rows: &mut Attribution<'_>,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        run: &SinkRun,
+    ) {
+        let inexact = &DeviationCause::InexactProcessing;
+        match run.processing {
+            Processing::ExactlyOnce => {
+                take_disorder(rows, sink);
+                self.take_missed_retractions(rows, sink, &run.rules);
+            }
+            Processing::RepeatsRows => {
+                let foreign = foreign_rows(meaning, &run.table.rows);
+                rows.take(
+                    inexact,
+                    |row, copies| if foreign.contains_key(row) { 0 } else { copies.max(0) },
+                );
+            }
+            Processing::LosesRows => rows.take(inexact, |_, copies| copies.min(0)),
+            Processing::Inexact => {}
+        }
+    }
+
+    fn take_missed_retractions(
+        &self,
+        rows: &mut Attribution<'_>,
+        sink: &SinkOracle,
+        rules: &[BoltRule],
+    ) {
+        if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
+            rows.take_unmatched_retractions(&cause);
+            if has_acted(rules, Rule::UnknownRetraction) {
+                rows.take_within(&cause, || self.disturbances(sink).of_unstable_retractions());
+            }
+        }
+    }
+
+    /// Takes the rows that are wrong in a run, and right in the control run.
+    fn take_outside_control(&self, rows: &mut Attribution<'_>, sink: &SinkOracle, run: &SinkRun) {
+        let reach = self.disturbances(sink);
         if run.processing == Processing::Inexact {
-            Some(DeviationCause::InexactProcessing)
-        } else if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
-            Some(DeviationCause::LateRows)
-        } else if run.lacks_last_timers {
-            Some(DeviationCause::UncommittedTimers)
-        } else {
-            self.input_hazard(sink).or_else(|| planned(sink, HazardKind::NonDeterministic))
+            rows.take_within(&DeviationCause::InexactProcessing, || reach.of_all_records());
+        }
+        if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
+            rows.take_within(&DeviationCause::LateRows, || {
+                let known = run.late_inputs.as_ref().and_then(|late| reach.of_late_inputs(late));
+                known.unwrap_or_else(|| reach.of_all_records())
+            });
+        }
+        if run.lacks_last_timers {
+            rows.take_within(&DeviationCause::UncommittedTimers, || reach.of_all_records());
+        }
+        self.take_broken_keys(rows, sink);
+        if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
+            rows.take_within(&cause, || reach.of_unstable_retractions());
+        }
+        let job = &self.oracle.job;
+        for table in self.raw_tables(sink) {
+            if job.is_streamed(table) && !self.order.is_known_for(&job.tables[table]) {
+                rows.take_within(&DeviationCause::UnorderedChanges, || reach.of_updates(table));
+            }
+        }
+    }
+
+    fn take_broken_keys(&self, rows: &mut Attribution<'_>, sink: &SinkOracle) {
+        for table in self.raw_tables(sink) {
+            let BrokenKeys { kind: Some(kind), keys, .. } = &self.broken_keys[table] else {
+                continue;
+            };
+            let cause = self.cause_in_table(*kind, sink, table);
+            rows.take_within(&cause, || self.disturbances(sink).of_keys(table, keys));
         }
     }
 
@@ -219,20 +292,22 @@ impl<'a> InputComparison<'a> {
         if control_run::has_unstable_values(&self.oracle.job, &sink.plan.relation)
             || upstream.iter().any(has_timers)
         {
-            take_missed_retractions(&mut rows, sink, &rules);
+            self.take_missed_retractions(&mut rows, sink, &rules);
             if let Some(cause) = sink.upsert_key().and(planned(sink, HazardKind::NonDeterministic))
             {
                 // A retraction with another key leaves its row behind.
-                rows.take(&cause, |_, copies| copies.max(0));
+                let reach = || self.disturbances(sink).of_unstable_retractions();
+                rows.take_share_within(&cause, reach, |copies| copies.max(0));
             }
         }
-        if let Some(cause) = self.input_hazard(sink).filter(|_| !rows.is_done()) {
+        let is_broken = |table: usize| self.broken_keys[table].kind.is_some();
+        if !rows.is_done() && self.raw_tables(sink).into_iter().any(is_broken) {
             let sound = self.without_broken_keys();
             let check = sound.check_plan(sink, &sound.meaning(sink)?)?;
             if check.deviations.iter().any(Deviation::is_unexplained) {
                 return Ok(check);
             }
-            rows.take_rest(&cause);
+            self.take_broken_keys(&mut rows, sink);
         }
         let wrong_step = result.violation.as_ref().map(ToString::to_string);
         Ok(PlanCheck { deviations: rows.finish(), wrong_step })
@@ -250,16 +325,19 @@ impl<'a> InputComparison<'a> {
         inserts.all(|insert| insert.settings.normalizes(&job.tables[table]))
     }
 
-    fn table_hazard(&self, kind: HazardKind, sink: &SinkOracle, table: usize) -> DeviationCause {
-        let table = &self.oracle.job.tables[table].description;
-        DeviationCause::Hazard(PlanHazard::of_table(kind, &sink.plan.name, table))
+    /// Returns the tables whose change events reach the query without normalization.
+    fn raw_tables(&self, sink: &SinkOracle) -> Vec<usize> {
+        let tables = sink.plan.relation.scanned_tables().into_iter();
+        tables.filter(|at| !self.is_normalized(sink, *at)).collect()
     }
 
-    /// Returns the hazard of the first table whose events break its key.
-    fn input_hazard(&self, sink: &SinkOracle) -> Option<DeviationCause> {
-        let tables = sink.plan.relation.scanned_tables().into_iter();
-        let mut tables = tables.filter(|at| !self.is_normalized(sink, *at));
-        tables.find_map(|at| Some(self.table_hazard(self.broken_keys[at].kind?, sink, at)))
+    /// Only the tables of Flink have hazards.
+    fn cause_in_table(&self, kind: HazardKind, sink: &SinkOracle, table: usize) -> DeviationCause {
+        let table = &self.oracle.job.tables[table].description;
+        match table.connector {
+            TableConnector::Scenario => DeviationCause::UnorderedChanges,
+            _ => DeviationCause::Hazard(PlanHazard::of_table(kind, &sink.plan.name, table)),
+        }
     }
 
     fn without_broken_keys(&self) -> Self {
@@ -320,7 +398,7 @@ impl<'a> InputComparison<'a> {
         let query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
         let intended = query.meaning_of_run(&self.input, self.order).ok()?;
         let rows = subtract(&example_table(meaning), &example_table(&intended));
-        let deviation = Deviation::new(sink, self.table_hazard(kind, sink, table), rows);
+        let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);
         deviation.filter(|_| !intended.difference(found).is_empty())
     }
 }
@@ -352,31 +430,6 @@ fn expiry_hazard(sink: &SinkOracle, rules: &[BoltRule]) -> Option<DeviationCause
     hazard.cloned().map(DeviationCause::Hazard)
 }
 
-/// Takes the rows whose cause shows in the table itself.
-fn take_by_processing(
-    rows: &mut Attribution<'_>,
-    sink: &SinkOracle,
-    meaning: &Meaning,
-    run: &SinkRun,
-) {
-    let inexact = &DeviationCause::InexactProcessing;
-    match run.processing {
-        Processing::ExactlyOnce => {
-            take_disorder(rows, sink);
-            take_missed_retractions(rows, sink, &run.rules);
-        }
-        Processing::RepeatsRows => {
-            let foreign = foreign_rows(meaning, &run.table.rows);
-            rows.take(
-                inexact,
-                |row, copies| if foreign.contains_key(row) { 0 } else { copies.max(0) },
-            );
-        }
-        Processing::LosesRows => rows.take(inexact, |_, copies| copies.min(0)),
-        Processing::Inexact => {}
-    }
-}
-
 /// Returns the rows that are no copy of a row of the meaning. Copies can differ in open cells.
 fn foreign_rows(meaning: &Meaning, found: &RowCounts) -> RowCounts {
     let mut rest = RowCounts::from_iter(found.keys().map(|row| (row.clone(), 1)));
@@ -393,15 +446,6 @@ fn foreign_rows(meaning: &Meaning, found: &RowCounts) -> RowCounts {
 fn take_disorder(rows: &mut Attribution<'_>, sink: &SinkOracle) {
     if let Some(cause) = planned(sink, HazardKind::Disorder) {
         rows.take_deleted_keys(&cause);
-    }
-}
-
-fn take_missed_retractions(rows: &mut Attribution<'_>, sink: &SinkOracle, rules: &[BoltRule]) {
-    if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
-        rows.take_unmatched_retractions(&cause);
-        if has_acted(rules, Rule::UnknownRetraction) {
-            rows.take_rest(&cause);
-        }
     }
 }
 

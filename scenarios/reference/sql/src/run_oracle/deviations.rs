@@ -6,6 +6,7 @@ use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 
 use super::SinkOracle;
+use super::reach::{PatternIndex, RowPattern};
 use crate::meaning::{Meaning, OpenCause, Row, RowCounts};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,6 +23,9 @@ pub enum DeviationCause {
     InexactProcessing,
     /// Timers in processing time have emitted after the last checkpoint of the run. This is legal.
     UncommittedTimers,
+    /// Retractions can come before their rows: from a shared queue, or in the input of a
+    /// scenario's table. This is legal.
+    UnorderedChanges,
     /// A defect of the engine.
     Unexplained,
 }
@@ -35,6 +39,7 @@ impl DeviationCause {
             DeviationCause::RepeatedOutputs => "repeated-outputs",
             DeviationCause::InexactProcessing => "inexact-processing",
             DeviationCause::UncommittedTimers => "uncommitted-timers",
+            DeviationCause::UnorderedChanges => "unordered-changes",
             DeviationCause::Unexplained => "unexplained",
         }
     }
@@ -99,6 +104,9 @@ pub(super) struct Attribution<'a> {
     table: &'a FinalTable,
     /// The columns that have other values in each run.
     unstable: BTreeSet<usize>,
+    /// The columns in which a differing row equals the disturbed one: those of the sink's key, if
+    /// it has one, that are never open.
+    identifying: Vec<usize>,
     remaining: RowCounts,
     taken: Vec<(DeviationCause, RowCounts)>,
 }
@@ -106,12 +114,16 @@ pub(super) struct Attribution<'a> {
 impl<'a> Attribution<'a> {
     pub(super) fn new(sink: &'a SinkOracle, meaning: &Meaning, table: &'a FinalTable) -> Self {
         use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
-        let unstable = meaning.openings().into_iter().filter(|part| {
+        let openings = meaning.openings();
+        let all_columns = || (0..sink.plan.relation.width()).collect();
+        let mut identifying = sink.plan.upsert_key.clone().unwrap_or_else(all_columns);
+        identifying.retain(|at| openings.iter().all(|part| part.column != Some(*at)));
+        let unstable = openings.into_iter().filter(|part| {
             matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
         });
         let unstable = unstable.filter_map(|part| part.column).collect();
         let remaining = meaning.difference(&table.rows);
-        Attribution { sink, table, unstable, remaining, taken: Vec::new() }
+        Attribution { sink, table, unstable, identifying, remaining, taken: Vec::new() }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -135,6 +147,28 @@ impl<'a> Attribution<'a> {
 
     pub(super) fn take_rest(&mut self, cause: &DeviationCause) {
         self.take(cause, |_, copies| copies);
+    }
+
+    /// Takes the rows that a cause can change. Calls `reach` only if rows are left.
+    pub(super) fn take_within(
+        &mut self,
+        cause: &DeviationCause,
+        reach: impl FnOnce() -> Vec<RowPattern>,
+    ) {
+        self.take_share_within(cause, reach, |copies| copies);
+    }
+
+    /// As [`Attribution::take_within`]. `share` returns the cause's part of a row's surplus.
+    pub(super) fn take_share_within(
+        &mut self,
+        cause: &DeviationCause,
+        reach: impl FnOnce() -> Vec<RowPattern>,
+        share: fn(i64) -> i64,
+    ) {
+        if !self.is_done() {
+            let reach = PatternIndex::new(&reach(), &self.identifying);
+            self.take(cause, |row, copies| if reach.covers(row) { share(copies) } else { 0 });
+        }
     }
 
     /// Takes the rows that differ as `rows` do, which can come from another run.

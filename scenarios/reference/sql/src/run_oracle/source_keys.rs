@@ -21,20 +21,20 @@ pub(super) struct BrokenKeys {
     pub(super) kind: Option<HazardKind>,
     /// Whether a key was inserted while a row from another database or table had it.
     pub(super) spans_shards: bool,
-    keys: BTreeSet<Row>,
+    pub(super) keys: BTreeSet<Row>,
 }
 
 impl BrokenKeys {
     pub(super) fn find(table: &Table, input: &[ReadPartition<'_>]) -> BrokenKeys {
         let (mut broken, mut shards) = (BrokenKeys::default(), BTreeMap::new());
         let is_flink_table = table.description.connector != TableConnector::Scenario;
-        if table.mode != ChangelogMode::All || !is_flink_table {
+        if table.mode != ChangelogMode::All {
             return broken;
         }
         for partition in input.iter().filter(|partition| partition.spout == table.name) {
             broken.add_unknown_retractions(table, partition);
         }
-        if table.key.is_empty() {
+        if table.key.is_empty() || !is_flink_table && broken.kind.is_none() {
             return broken;
         }
         let partitions = input.iter().filter(|partition| partition.spout == table.name);
@@ -121,7 +121,7 @@ fn stored_values(table: &Table, row: &Row) -> Row {
     physical_columns(table).into_iter().map(|at| row[at].clone()).collect()
 }
 
-fn key_of(table: &Table, row: &Row) -> Row {
+pub(super) fn key_of(table: &Table, row: &Row) -> Row {
     if table.key.is_empty() {
         return stored_values(table, row);
     }

@@ -35,6 +35,7 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
     let run = SinkRun {
         table: FinalTable { rows: copies(3, 1), ..FinalTable::default() },
         rules: vec![BoltRule { bolt: "t".into(), applied }],
+        late_inputs: None,
         lacks_last_timers: false,
         processing: Processing::ExactlyOnce,
     };

@@ -6,4 +6,5 @@ mod expressions;
 mod long_inputs;
 mod meanings;
 mod plans;
+mod reach;
 mod slices;
