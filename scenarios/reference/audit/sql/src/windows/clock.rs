@@ -10,6 +10,7 @@ use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::processing_time::{ClockAggregate, ClockShape};
 
 use crate::aggregates::{Calls, Group};
@@ -28,7 +29,9 @@ pub(crate) struct Arrivals {
 #[derive(Clone, Debug)]
 struct Run {
     arrivals: Vec<Arrival>,
-    /// In the order in which they close.
+    /// The local time of the first arrival; [`BEGINNING`] for a session.
+    start: i64,
+    /// In the order in which they close. Those that end before `start` belong to earlier runs.
     windows: Arc<[ClockWindow]>,
 }
 
@@ -45,35 +48,71 @@ struct ClockWindow {
     closes: i64,
 }
 
-fn windows_of(shape: ClockShape, run: &[Arrival]) -> Arc<[ClockWindow]> {
-    match shape {
-        ClockShape::Sessions(gap) => {
-            let closes = run[run.len() - 1].time + gap;
-            Arc::from([ClockWindow { bounds: run[0].time..closes, closes }])
-        }
-        ClockShape::Fixed(fixed) => {
-            let window = |bounds: Range<i64>| ClockWindow {
-                closes: window_deadline(bounds.end, fixed.zone) + 1,
-                bounds,
-            };
-            let mut windows =
-                Vec::from_iter(windows_around(&fixed, run[0].time).into_iter().map(window));
-            windows.sort_by_key(|window| window.closes);
-            windows.into()
-        }
-    }
+fn windows_of(shape: WindowAssigner, time: i64) -> Arc<[ClockWindow]> {
+    let window = |bounds: Range<i64>| ClockWindow {
+        closes: window_deadline(bounds.end, shape.zone) + 1,
+        bounds,
+    };
+    let mut windows = Vec::from_iter(windows_around(&shape, time).into_iter().map(window));
+    windows.sort_by_key(|window| window.closes);
+    windows.into()
+}
+
+/// Whether no window starts or ends between two local times.
+fn have_same_windows(shape: WindowAssigner, a: i64, b: i64) -> bool {
+    let steps = |time: i64| (time - shape.offset).div_euclid(shape.step);
+    steps(a) == steps(b) && steps(a - shape.size) == steps(b - shape.size)
 }
 
 impl Run {
-    fn open_after(&self, time: i64) -> &[ClockWindow] {
-        &self.windows[self.windows.partition_point(|window| window.closes <= time)..]
+    fn open_after(&self, time: i64) -> impl Iterator<Item = &ClockWindow> + Clone {
+        let open = &self.windows[self.windows.partition_point(|window| window.closes <= time)..];
+        open.iter().filter(|window| window.bounds.end > self.start)
+    }
+
+    fn closing_after(&self, time: i64) -> Option<i64> {
+        self.open_after(time).next().map(|window| window.closes)
+    }
+
+    /// Whether its list has all cumulating windows of a local time.
+    fn covers(&self, time: i64) -> bool {
+        self.start <= time && self.windows.last().is_some_and(|last| time < last.bounds.end)
     }
 }
 
 impl Arrivals {
     fn schedule_after(&mut self, time: i64) {
-        self.runs.retain(|run| !run.open_after(time).is_empty());
-        self.next_closing = self.runs.iter().map(|run| run.open_after(time)[0].closes).min();
+        self.runs.retain(|run| run.closing_after(time).is_some());
+        self.next_closing = self.runs.iter().filter_map(|run| run.closing_after(time)).min();
+    }
+
+    fn add_to_session(&mut self, gap: i64, arrival: Arrival) {
+        let continues =
+            |run: &mut Run| run.arrivals.last().is_some_and(|last| arrival.time - last.time < gap);
+        let mut arrivals = self.runs.pop_if(continues).map_or(Vec::new(), |run| run.arrivals);
+        let closes = arrival.time + gap;
+        arrivals.push(arrival);
+        let windows = Arc::from([ClockWindow { bounds: arrivals[0].time..closes, closes }]);
+        self.runs.push(Run { arrivals, start: BEGINNING, windows });
+        self.schedule_after(BEGINNING);
+    }
+
+    fn add_to_windows(&mut self, shape: WindowAssigner, arrival: Arrival) {
+        let start = shape.zone.map_or(arrival.time, |zone| zone.to_local(arrival.time));
+        let same = self.runs.pop_if(|last| have_same_windows(shape, last.start, start));
+        let mut run = same.unwrap_or_else(|| {
+            let windows = match self.runs.last() {
+                Some(last) if shape.is_cumulative && last.covers(start) => {
+                    Arc::clone(&last.windows)
+                }
+                _ => windows_of(shape, arrival.time),
+            };
+            Run { arrivals: Vec::new(), start, windows }
+        });
+        let Some(closes) = run.closing_after(BEGINNING) else { return };
+        self.next_closing = Some(self.next_closing.map_or(closes, |next| next.min(closes)));
+        run.arrivals.push(arrival);
+        self.runs.push(run);
     }
 
     /// Expects the rows of the windows that close at this time.
@@ -89,8 +128,7 @@ impl Arrivals {
             })
         };
         for run in &self.runs {
-            let closing =
-                run.open_after(time - 1).iter().take_while(|window| window.closes == time);
+            let closing = run.open_after(time - 1).take_while(|window| window.closes == time);
             for arrival in &run.arrivals {
                 closing.clone().try_for_each(|window| add(arrival, &window.bounds))?;
             }
@@ -112,22 +150,9 @@ impl Model for Arrivals {
         cx: &mut Expectation<'_>,
     ) -> Outcome {
         let arrival = Arrival { time: cx.clock_millis(), change: input.into() };
-        if let ClockShape::Sessions(gap) = aggregate.shape
-            && let Some(session) = self.runs.last_mut()
-            && session.arrivals.last().is_some_and(|last| arrival.time - last.time < gap)
-        {
-            session.arrivals.push(arrival);
-            session.windows = windows_of(aggregate.shape, &session.arrivals);
-            self.schedule_after(BEGINNING);
-            return Ok(());
-        }
-        let arrivals = vec![arrival];
-        let windows = windows_of(aggregate.shape, &arrivals);
-        let Some(closes) = windows.first().map(|window| window.closes) else { return Ok(()) };
-        self.next_closing = Some(self.next_closing.map_or(closes, |next| next.min(closes)));
-        match self.runs.last_mut() {
-            Some(last) if last.windows == windows => last.arrivals.extend(arrivals),
-            _ => self.runs.push(Run { arrivals, windows }),
+        match aggregate.shape {
+            ClockShape::Sessions(gap) => self.add_to_session(gap, arrival),
+            ClockShape::Fixed(shape) => self.add_to_windows(shape, arrival),
         }
         Ok(())
     }
