@@ -189,3 +189,18 @@ fn a_doubtful_job_is_not_clear() {
         assert_prints(&folder, "check job.sql --seeds 60 --allow non-deterministic", code, part);
     }
 }
+
+#[test]
+fn each_trial_compares_a_case_or_the_script_is_not_judged() {
+    let folder = Folder::new("check-empty-trial");
+    let scan = "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'jdbc', 'table-name' = 't'); SELECT * FROM t";
+    for script in ["SELECT * FROM (VALUES (1), (2))", scan] {
+        folder.write("job.sql", script);
+        let page = folder.shell("stormglass check job.sql --seeds 1..3").out;
+        assert!(page.starts_with("clear") && !page.contains("(0)"), "{page}");
+    }
+    let late = "check job.sql --seeds 9 --try late-rows";
+    assert_prints(&folder, late, 2, "no case with late-rows");
+    assert_prints(&folder, &format!("{late} --allow late-rows"), 0, "clear");
+}

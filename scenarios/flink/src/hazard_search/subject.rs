@@ -121,14 +121,17 @@ impl<'a> Subject<'a> {
     /// Runs an input, and compares the sink with its meaning.
     fn run(&self, trial: CheckTrial, input: CaseInput) -> Result<Comparison, Void> {
         let result = input.schedule.run(&self.script.job, &self.topology).map_err(Void::Fails)?;
-        let changes = result.changes.iter().flat_map(|step| step.values()).flatten();
-        self.work.set(self.work.get() + result.changes.len() + changes.count());
+        let changes = result.changes.iter().flat_map(|step| step.values()).flatten().count();
+        self.work.set(self.work.get() + result.changes.len() + changes);
         let has_other_cause = !trial.has_late_rows() && result.rules.iter().any(is_lateness);
         if has_other_cause && result.violation.is_none() {
             return Err(Void::Unfit);
         }
         let found = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
         let meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
+        // In processing time, a meaning has a row for each window that a record might be in.
+        let meant_rows = meaning.cell_count() as usize / self.sink.relation.width().max(1);
+        self.work.set(self.work.get() + meant_rows.saturating_sub(changes));
         let mut wrong = self.reference.wrong_values(&meaning, &found);
         let has_expired = result.rules.iter().any(|acted| acted.applied.rule == Rule::Expiry);
         if has_expired && wrong.is_empty() && !meaning.is_exact() {
