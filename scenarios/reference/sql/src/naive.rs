@@ -119,8 +119,10 @@ impl SinkQuery {
         input: &[ReadPartition<'_>],
         order: ReadOrder<'_>,
     ) -> Result<Meaning, NoMeaning> {
-        let empty =
-            |table: &Table| TableInput { changes: Vec::new(), in_order: order.is_known_for(table) };
+        let empty = |table: &Table| TableInput {
+            in_order: order.is_known_for(table),
+            ..TableInput::default()
+        };
         let mut inputs = Vec::from_iter(self.tables.iter().map(empty));
         let read =
             Vec::from_iter(self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()));

@@ -85,6 +85,7 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
         inputs.push(TableInput {
             changes: table.rows.iter().map(row).map(insert).collect(),
             in_order: true,
+            ..TableInput::default()
         });
         declared.push(Table::with_columns(&table.name, columns));
     }

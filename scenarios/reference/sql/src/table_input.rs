@@ -14,12 +14,14 @@ pub struct TableInput {
     pub changes: Vec<InputChange>,
     /// Whether each partition is read in order; false for a shared queue.
     pub in_order: bool,
+    /// A copy of the table that reads all stored columns, made for the first record.
+    pub unpruned: Option<Table>,
 }
 
 #[derive(Clone, Debug)]
 pub struct InputChange {
     pub kind: RowKind,
-    /// All declared columns, as [`Table::decode`] returns them.
+    /// All declared columns. A computed one is null unless the plan reads it.
     pub row: Vec<Value>,
     pub partition: Partition,
     /// The step of a schedule. It orders the changes of all tables, and a look-up sees those up to
@@ -62,8 +64,36 @@ impl TableInput {
     ) -> Outcome {
         let (mut rows, partition) = (Vec::new(), position.partition());
         table.decode(record, position, &FixedEnvironment, &mut rows)?;
+        self.add_pruned_values(table, record, position, &mut rows);
         let change = |(kind, row)| InputChange { kind, row, partition, step };
         self.changes.extend(rows.into_iter().map(change));
         Ok(())
+    }
+
+    /// Adds the values that the plan does not read, so that a wrongly pruned column gives other
+    /// rows. They stay null if they are invalid, which does not fail the job.
+    fn add_pruned_values(
+        &mut self,
+        table: &Table,
+        record: &Record,
+        position: Root,
+        rows: &mut [(RowKind, Vec<Value>)],
+    ) {
+        let (width, mut full_rows) = (table.columns.len(), Vec::new());
+        let is_pruned = |at: &usize| !table.used[*at] && table.computed[*at].is_none();
+        if !(0..width).any(|at| is_pruned(&at)) {
+            return;
+        }
+        let unpruned = self.unpruned.get_or_insert_with(|| {
+            let mut copy = table.clone();
+            copy.set_used_columns(table.computed.iter().map(Option::is_none).collect());
+            copy
+        });
+        let decoded = unpruned.decode(record, position, &FixedEnvironment, &mut full_rows);
+        if decoded.is_ok() && full_rows.len() == rows.len() {
+            for ((_, row), (_, full)) in rows.iter_mut().zip(full_rows) {
+                (0..width).filter(is_pruned).for_each(|at| row[at] = full[at].clone());
+            }
+        }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql::binder::Scope;
@@ -31,29 +30,25 @@ pub(super) struct TableReader<'a> {
     location: &'a TextRange,
     /// Per column: the cell that replaces its decoded value.
     replaced: Vec<Option<Cell>>,
-    /// The computed columns that can be open.
+    /// The computed columns that can be open, or that the plan does not compute.
     recomputed: Vec<(usize, Formula)>,
 }
 
 impl<'a> TableReader<'a> {
     pub(super) fn new(context: Context<'a>, index: usize, location: &'a TextRange) -> Self {
         let table = &context.database.tables[index];
-        let TableInput { changes, in_order } = &context.database.inputs[index];
+        let TableInput { changes, in_order, .. } = &context.database.inputs[index];
         let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
         // Initial rows are computed before the run.
         let clock = context.database.clock.filter(|_| table.initial.is_none());
         for (at, column) in table.columns.iter().enumerate() {
-            replaced.push(if column.role == Role::Proctime {
-                Some(clock_reading(clock, &OpenCause::ProcessingTime.at(location)))
-            } else if !table.used[at] {
-                let error = format!("the plan does not read `{}` of `{}`", column.name, table.name);
-                Some(Cell::failed(ComponentError(error), location))
-            } else {
-                None
-            });
+            let any_time = || clock_reading(clock, &OpenCause::ProcessingTime.at(location));
+            replaced.push((column.role == Role::Proctime).then(any_time));
             let is_open = |column: usize| recomputed.iter().any(|(other, _)| *other == column);
             if let Some(computed) = table.computed[at].as_ref().filter(|_| replaced[at].is_none())
-                && (!computed.is_deterministic() || computed.reads_column(&is_open))
+                && (!table.used[at]
+                    || !computed.is_deterministic()
+                    || computed.reads_column(&is_open))
             {
                 recomputed.push((at, Formula::new(computed, &table.description.location, clock)));
             }
@@ -110,6 +105,12 @@ impl<'a> TableReader<'a> {
         Line { arrival: keeps_order.then(|| self.arrival(at)), ..Line::new(cells) }
     }
 
+    /// Whether two rows are equal in the columns that the job reads.
+    fn look_equal(&self, a: usize, b: usize) -> bool {
+        let pairs = self.changes[a].row.iter().zip(&self.changes[b].row);
+        pairs.zip(&self.table.used).all(|((a, b), is_used)| !is_used || a == b)
+    }
+
     fn adds(&self, at: usize) -> bool {
         self.changes[at].kind.adds()
     }
@@ -151,7 +152,7 @@ impl<'a> TableReader<'a> {
         let last = BTreeMap::from_iter(changes.iter().map(|at| (self.arrival(*at).lane, *at)));
         let mut line = self.one_of(&Vec::from_iter(last.into_values()), &self.race())?;
         // An upsert that changes nothing need not be passed on.
-        if matches!(changes, [.., a, b] if self.changes[*a].row == self.changes[*b].row) {
+        if matches!(changes, [.., a, b] if self.look_equal(*a, *b)) {
             line.arrival = None;
         }
         Some(line)
@@ -191,7 +192,7 @@ impl<'a> TableReader<'a> {
                 }
                 continue;
             }
-            let is_equal = |other: &usize| self.changes[*other].row == self.changes[at].row;
+            let is_equal = |other: &usize| self.look_equal(*other, at);
             match live.iter().rposition(is_equal).or(live.len().checked_sub(1)) {
                 Some(copy) => ends[live.remove(copy)] = Some(at),
                 None => unmatched.push(at),

@@ -5,6 +5,7 @@ use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
+use stormglass_sql::physical::build_job;
 use stormglass_sql::{Script, SqlPlan};
 use stormglass_sql_reference::meaning::RowCounts;
 use stormglass_sql_reference::run_oracle::JobOracle;
@@ -76,5 +77,22 @@ fn no_planned_hazard_takes_the_rows_of_a_wrong_plan() {
         let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
         let defect = check.deviations.last().expect(columns);
         assert_eq!((&defect.cause, defect.count), (&DeviationCause::Unexplained, 1), "{columns}");
+    }
+}
+
+#[test]
+fn a_wrongly_pruned_column_is_a_defect_of_the_plan() {
+    for query in ["k, v FROM t", "k, w FROM t", "k FROM t WHERE v > 0", "SUM(v * 1e-1) FROM t"] {
+        let text = format!("CREATE TABLE t (k INT, v INT, w AS v + 1); SELECT {query}");
+        let mut job = SqlPlan::read(&text).unwrap().plan("job").unwrap().job;
+        job.tables[0].set_used_columns(vec![true, false, false]);
+        let topology = build_job("job", &job).map(with_reference).unwrap().build().unwrap();
+        let oracle = JobOracle::of(&topology).unwrap();
+        let records = ["1,2", "3,4"].map(|text| Record::new(Instant::ZERO, text));
+        let input = vec![ReadPartition::only("t", records)];
+        let comparison = InputComparison::new(oracle, &topology, input, ReadOrder::ByPartition);
+        let sink = &oracle.sinks[0];
+        let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
+        assert!(!check.holds(), "{query}");
     }
 }

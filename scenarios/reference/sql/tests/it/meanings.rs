@@ -66,7 +66,7 @@ fn random_records(dice: &mut Dice, count: u64) -> Vec<StepRecord> {
 fn meaning(planned: &PlannedJob, records: &[StepRecord]) -> Result<Meaning, NoMeaning> {
     let mut inputs = Vec::new();
     for table in &planned.job.tables {
-        let mut input = TableInput { changes: Vec::new(), in_order: true };
+        let mut input = TableInput { in_order: true, ..TableInput::default() };
         for step in records.iter().filter(|step| step.table == table.name) {
             input.push_record(table, &step.record, step.position, None)?;
         }
