@@ -55,6 +55,7 @@ use data_plane::audit::AuditCheck;
 use data_plane::late_tuples::LateReports;
 use delivery_guarantee::Recovery;
 use delivery_guarantee::barriers::snapshot::CheckerSnapshot;
+use delivery_guarantee::mechanism::StoredRows;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_verdict::finding::{Finding, Subject, Violation, Witness};
 use stormglass_verdict::pending::{Pending, UnfinishedRun};
@@ -360,7 +361,7 @@ impl Checkers {
 
     /// Checks the final rows of a service, as it would return them after a restart, or records why
     /// there are none.
-    pub(crate) fn on_final_rows(&mut self, service: &str, rows: Result<Vec<Witness>, Skipped>) {
+    pub(crate) fn on_final_rows(&mut self, service: &str, rows: Result<StoredRows, Skipped>) {
         let result =
             rows.and_then(|rows| self.recovery.check_final_rows(&rows, &mut self.findings));
         self.findings

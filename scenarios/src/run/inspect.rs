@@ -27,6 +27,7 @@ use super::warnings;
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, MembershipSize, ReplicaStatus, RunnableTask, UploadStatus,
 };
+use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::CheckpointStorageEvent;
 use crate::outcome::Why;
@@ -433,11 +434,15 @@ pub(super) fn inspect_database(
         let witness = |observation| Witness { at, node, observation };
         let rows = if !is_complete {
             Err(Skipped::Unfinished)
-        } else if faults.may_have_lost_data(cluster, node) {
-            Err(Skipped::DiskDamaged)
         } else {
             let rows: Vec<Witness> = process.rows().into_iter().map(witness).collect();
-            if rows.is_empty() { Err(Skipped::RowsNotListed) } else { Ok(rows) }
+            let damaged_until =
+                cluster.world.died_at(node).filter(|_| faults.may_have_lost_data(cluster, node));
+            if rows.is_empty() {
+                Err(Skipped::RowsNotListed)
+            } else {
+                Ok(StoredRows { rows, damaged_until })
+            }
         };
         let name = cluster.layout.name(node);
         cluster.world.watcher_mut().checkers.on_final_rows(&name, rows);

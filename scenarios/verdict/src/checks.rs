@@ -113,7 +113,8 @@ named! {
     RowsNotListed = "rows-not-listed":
         "the service lists no `rows`, so outputs that it drops after their commit are not found",
     /// A fault may have destroyed rows of the service.
-    DiskDamaged = "disk-damaged": "a fault has damaged the disk of the service",
+    DiskDamaged = "disk-damaged":
+        "the disk of the service was damaged, so it may lack rows from before its last crash",
     /// An operator has restored a state that no known inputs explain, as after an upgrade that
     /// changes it. Its other keys are audited.
     UnknownState { bolt: Name, key: OutputRow } = "unknown-state":

@@ -37,7 +37,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::mechanism::{OracleResults, RecoveryChecker};
+use super::mechanism::{OracleResults, RecoveryChecker, StoredRows};
 use crate::checkers::checker::{FaultEffects, RunDescription};
 use crate::outcome::{DuplicateFacts, Why};
 
@@ -263,7 +263,7 @@ impl BarrierChecker {
                 return event.report(subject(), finding, []);
             }
         };
-        self.committed.on_published(&self.dataflow, task, &outputs);
+        self.committed.on_published(&self.dataflow, task, &outputs, event.at);
         let root = outputs.first().map(|(root, ..)| *root);
         let covering = match self.restores.check_publish(transaction) {
             Ok(covering) => Some(covering),
@@ -454,11 +454,16 @@ impl RecoveryChecker for BarrierChecker {
 
     fn check_final_rows(
         &mut self,
-        rows: &[Witness],
+        stored: &StoredRows,
         findings: &mut Findings,
     ) -> Result<(), Skipped> {
+        let StoredRows { rows, damaged_until } = stored;
         let service = rows.first().and_then(|row| self.direct.services.service_of(row.node));
-        self.committed.compare(&self.dataflow, service, rows, findings);
+        self.committed.compare(&self.dataflow, service, stored, findings);
+        if damaged_until.is_some() {
+            self.direct.check_rows_since_restart(&self.dataflow, rows, findings);
+            return Err(Skipped::DiskDamaged);
+        }
         for row in rows {
             if let Observation::RowKept { task, .. } = row.observation
                 && !self.is_sink(task, |delivery| delivery == Delivery::Idempotent)

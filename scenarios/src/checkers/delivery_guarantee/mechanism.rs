@@ -28,6 +28,14 @@ pub(crate) struct OracleResults<'a> {
     pub(crate) late: &'a [LateEntry],
 }
 
+/// The final rows of a service.
+pub(crate) struct StoredRows {
+    /// The observations that it would report after a restart.
+    pub(crate) rows: Vec<Witness>,
+    /// The time of its last crash, if a fault has damaged its disk. Earlier writes can be lost.
+    pub(crate) damaged_until: Option<Instant>,
+}
+
 /// Tracks the records of a run, and checks the guarantees of its recovery mechanism.
 ///
 /// Observations are dispatched statically. The other methods are called rarely.
@@ -64,11 +72,9 @@ pub(crate) trait RecoveryChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;
-    /// Checks the final rows of a database, given as the observations that it would report after a
-    /// restart.
     fn check_final_rows(
         &mut self,
-        _rows: &[Witness],
+        _stored: &StoredRows,
         _findings: &mut Findings,
     ) -> Result<(), Skipped> {
         Err(Skipped::NeedsCheckpoints)

@@ -128,6 +128,17 @@ fn final_rows_are_compared_or_named_as_not_checked() {
     assert_eq!(outcome.skipped(CheckKind::FinalRows), Some(&Skipped::RowsNotListed));
 }
 
+#[test]
+fn a_damaged_disk_excuses_only_rows_from_before_a_crash() {
+    let wipe = "{ at = '30%', wipe.who = 'out' }";
+    let crash = "{ at = '30%', crash = { who = 'out', down = '1s' } }";
+    for (more, skipped) in [("", None), (crash, Some(&Skipped::DiskDamaged))] {
+        let outcome = run("{ kind = 'postgres' }", &[&format!("fault=[{wipe}, {more}]")], &[], 1);
+        assert!(outcome.violations().is_empty());
+        assert_eq!(outcome.skipped(CheckKind::FinalRows), skipped);
+    }
+}
+
 /// The service loses its disk and its memory between a checkpoint and its commit.
 #[test]
 fn the_log_of_a_service_is_proved_to_be_gone() {

@@ -4,25 +4,39 @@
 //!
 //! Does not verify: the order of rows, or intermediate states.
 
+use std::sync::Arc;
+
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::SinkOutput;
-use stormglass_sim::sorted::SortedMap;
-use stormglass_verdict::finding::{Finding, Witness};
+use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::Finding;
 use stormglass_verdict::report::Findings;
 
-/// Order-independent digest of rows: their number, and the sum of their fingerprints.
-type RowDigest = (u64, u64);
+use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 
-/// Digest of the rows that each transactional sink has committed.
+#[derive(Clone, Debug)]
+struct Commit {
+    sink: ComponentId,
+    at: Instant,
+    fingerprints: Arc<[u64]>,
+}
+
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommittedRows(SortedMap<ComponentId, RowDigest>);
+pub(super) struct CommittedRows(Vec<Commit>);
 
-fn add_row((rows, sum): &mut RowDigest, fingerprint: u64) {
-    *rows += 1;
-    *sum = sum.wrapping_add(fingerprint);
+fn sorted(fingerprints: impl Iterator<Item = u64>) -> Vec<u64> {
+    let mut all = Vec::from_iter(fingerprints);
+    all.sort_unstable();
+    all
+}
+
+/// Both lists are sorted, and copies count.
+fn is_subset(part: &[u64], whole: &[u64]) -> bool {
+    let mut rest = whole.iter();
+    part.iter().all(|row| rest.any(|other| other == row))
 }
 
 fn is_transactional_sink(component: &&Component) -> bool {
@@ -35,37 +49,39 @@ impl CommittedRows {
         dataflow: &Dataflow,
         task: TaskId,
         outputs: &[SinkOutput],
+        at: Instant,
     ) {
-        if let Some(component) = dataflow.component(task) {
-            let rows = self.0.entry(component.id).or_default();
-            outputs.iter().for_each(|(.., print)| add_row(rows, *print));
+        if let Some(sink) = dataflow.component(task).filter(|_| !outputs.is_empty()) {
+            let fingerprints = outputs.iter().map(|(.., print)| *print).collect();
+            self.0.push(Commit { sink: sink.id, at, fingerprints });
         }
+    }
+
+    fn committed_after(&self, sink: &Component, time: Option<Instant>) -> Vec<u64> {
+        let commits = self.0.iter().filter(|it| it.sink == sink.id && Some(it.at) > time);
+        sorted(commits.flat_map(|commit| commit.fingerprints.iter().copied()))
     }
 
     pub(super) fn compare(
         &self,
         dataflow: &Dataflow,
         service: Option<ServiceId>,
-        rows: &[Witness],
+        stored: &StoredRows,
         findings: &mut Findings,
     ) {
-        let mut tables: SortedMap<ComponentId, RowDigest> = SortedMap::new();
-        for row in rows {
-            let Observation::RowKept { task, print, .. } = row.observation else { continue };
-            if let Some(component) = dataflow.component(task) {
-                add_row(tables.entry(component.id).or_default(), print);
-            }
-        }
         let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
         for sink in sinks.filter(is_transactional_sink) {
-            let digest_in =
-                |digests: &SortedMap<ComponentId, RowDigest>| digests.get(&sink.id).copied();
-            let found = digest_in(&tables).unwrap_or_default();
-            let expected = digest_in(&self.0).unwrap_or_default();
-            if found != expected {
-                let (component, (rows, _), (committed, _)) = (sink.id, found, expected);
-                let finding = Finding::CommittedRowsDiffer { component, rows, committed };
-                findings.report(dataflow.subject_of(component), finding, []);
+            let is_own = |task| dataflow.component(task).is_some_and(|it| it.id == sink.id);
+            let found = sorted(stored.rows.iter().filter_map(|row| match row.observation {
+                Observation::RowKept { task, print, .. } if is_own(task) => Some(print),
+                _ => None,
+            }));
+            let all = self.committed_after(sink, None);
+            let required = self.committed_after(sink, stored.damaged_until);
+            if !is_subset(&required, &found) || !is_subset(&found, &all) {
+                let (rows, committed) = (found.len() as u64, all.len() as u64);
+                let finding = Finding::CommittedRowsDiffer { component: sink.id, rows, committed };
+                findings.report(dataflow.subject_of(sink.id), finding, []);
             }
         }
     }

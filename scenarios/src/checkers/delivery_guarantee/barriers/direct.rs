@@ -83,6 +83,8 @@ pub(crate) struct DirectSinkChecker {
     tombstones: BTreeSet<u64>,
     /// Services that have restarted, and not yet listed their rows.
     restarted: SortedSet<NodeId>,
+    /// For each service that has restarted: the rows that it has written since the last time.
+    since_restart: SortedMap<NodeId, BTreeMap<(u16, Key), Row>>,
     /// Rows that a restarted receiver has reported so far.
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
@@ -211,6 +213,11 @@ impl DirectSinkChecker {
                 let is_current = generation == history.generation_of(task);
                 self.record_write(task, is_current, (key, (root, child, print)), dataflow);
                 let row = Row { generation, sequence, fingerprint: print };
+                if let Some(rows) = self.since_restart.get_mut(&event.node)
+                    && let Some(sink) = dataflow.component(task)
+                {
+                    rows.insert((sink.id.0, key), row);
+                }
                 self.upsert_row(dataflow, task, key, row, event);
             }
             Observation::Aggregated { task, key, value, records } => {
@@ -222,6 +229,7 @@ impl DirectSinkChecker {
                     self.sums.on_receiver_restarted();
                 }
                 self.restarted.insert(event.node);
+                self.since_restart.insert(event.node, BTreeMap::new());
             }
             Observation::RowKept { task, generation, sequence, key, print } => {
                 let Some((component, _)) = direct_sink(dataflow, task) else { return };
@@ -247,6 +255,33 @@ impl DirectSinkChecker {
             }
             Observation::RowsKept { .. } => self.on_rows_listed(dataflow, event),
             _ => {}
+        }
+    }
+
+    /// Checks that a service lists the rows that it has written since its last restart.
+    pub(crate) fn check_rows_since_restart(
+        &self,
+        dataflow: &Dataflow,
+        listed: &[Witness],
+        findings: &mut Findings,
+    ) {
+        let written = listed.first().and_then(|row| self.since_restart.get(&row.node));
+        let mut missing = written.cloned().unwrap_or_default();
+        for witness in listed {
+            if let Observation::RowKept { task, generation, sequence, key, print } =
+                witness.observation
+                && let Some(sink) = dataflow.component(task)
+                && let Some(last) = missing.remove(&(sink.id.0, key))
+                && last.is_after(&Row { generation, sequence, fingerprint: print })
+            {
+                findings.report(dataflow.subject(task), Finding::RowReverted { task, key }, []);
+            }
+        }
+        missing.retain(|key, row| self.deletions.get(key).is_none_or(|last| row.is_after(last)));
+        if let Some(&(sink, key)) = missing.keys().next() {
+            let component = ComponentId(sink);
+            let finding = Finding::RowForgotten { component, key };
+            findings.report(dataflow.subject_of(component), finding, []);
         }
     }
 
