@@ -23,6 +23,7 @@ use serde::Serialize;
 use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
+use stormglass_api::time::{BEGINNING, END};
 use stormglass_api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
@@ -37,7 +38,7 @@ use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
 use crate::grouping::GroupingRouter;
 use crate::history::History;
 use crate::keyed_state::{OracleTable, encode_values};
-use crate::order_free::{ReorderedEvaluator, TupleWatermarks};
+use crate::order_free::{OrderedRun, ReorderedEvaluator, TupleWatermarks};
 use crate::results::SinkResults;
 use crate::user_code::UserCode;
 
@@ -61,6 +62,8 @@ pub struct Oracle {
     pub positions: Vec<Vec<u64>>,
     /// By component: records that a queue has removed, so that the spout may skip them.
     pub removed: Vec<BTreeSet<Root>>,
+    /// By component: the removed records that the spout has skipped.
+    skipped: Vec<BTreeSet<Root>>,
     /// By component: the watermark generator; `None` unless it is a spout that emits watermarks.
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
     /// By component, then partition: the state of a spout; empty if it keeps none.
@@ -99,6 +102,7 @@ pub struct OracleSnapshot {
     operator_state: Vec<Vec<Vec<Value>>>,
     pub positions: Vec<Vec<u64>>,
     removed: Vec<BTreeSet<Root>>,
+    skipped: Vec<BTreeSet<Root>>,
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
     spout_state: Vec<Vec<Value>>,
     watermarks: TupleWatermarks,
@@ -151,6 +155,7 @@ impl Oracle {
             operator_state,
             tables: topology.components().iter().map(table).collect(),
             positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
+            skipped: vec![BTreeSet::new(); topology.components().len()],
             removed: vec![BTreeSet::new(); topology.components().len()],
             spout_state: topology.components().iter().map(spout_state).collect(),
             spout_watermarks: topology.components().iter().map(time).collect(),
@@ -187,6 +192,7 @@ impl Oracle {
             operator_state,
             positions,
             removed: self.removed.clone(),
+            skipped: self.skipped.clone(),
             spout_watermarks: self.spout_watermarks.clone(),
             spout_state: self.spout_state.clone(),
             watermarks: self.watermarks.clone(),
@@ -202,6 +208,7 @@ impl Oracle {
     pub fn inherit(&mut self, from: &OracleSnapshot) {
         self.tables.clone_from(&from.tables);
         self.positions.clone_from(&from.positions);
+        self.skipped.clone_from(&from.skipped);
         // The queues of the new run have all records again.
         for ((removed, before), next) in
             self.removed.iter_mut().zip(&from.removed).zip(&from.positions)
@@ -251,7 +258,44 @@ impl Oracle {
         (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
     }
 
-    pub fn has_removed_input(&self) -> bool {
+    /// Returns the removed records that have no effect on the last completed checkpoint.
+    pub fn unread_records(&self, spout: &Component) -> BTreeSet<Root> {
+        let at = usize::from(spout.id.0);
+        let is_ahead =
+            |root: &&Root| root.offset() >= self.positions[at][usize::from(root.partition().0)];
+        self.removed[at].iter().filter(is_ahead).chain(&self.skipped[at]).copied().collect()
+    }
+
+    /// Returns the lowest watermark of the bolts before a sink, when the whole log is covered.
+    pub fn watermark_before(&self, sink: &Component) -> i64 {
+        if !self.log.is_unbounded && !self.has_removed_input() {
+            return END;
+        }
+        let mut lowest = END;
+        for bolt in self.dataflow.upstream(sink) {
+            let Some(slot) = bolt.timing.watermark_slot else { continue };
+            for task in bolt.tasks() {
+                let words = self.operator_state[usize::from(task.0)][usize::from(slot)].items();
+                lowest = lowest.min(words.first().and_then(Value::as_int).unwrap_or(BEGINNING));
+            }
+        }
+        lowest
+    }
+
+    pub fn ordered_run(&self) -> OrderedRun<'_> {
+        let topology = &self.dataflow.topology;
+        let waiting = topology.sinks().filter(|sink| self.watermark_before(sink) < END);
+        OrderedRun {
+            reversed: self.reversed.as_deref(),
+            state: &self.tables,
+            results: &self.results,
+            watermarks: &self.watermarks,
+            unread: topology.components().iter().map(|it| self.unread_records(it)).collect(),
+            waiting_sinks: waiting.map(|sink| sink.id).collect(),
+        }
+    }
+
+    fn has_removed_input(&self) -> bool {
         self.removed.iter().any(|records| !records.is_empty())
     }
 
@@ -320,6 +364,7 @@ impl Oracle {
         self.tables.clone_from(&to.tables);
         self.operator_state.clone_from(&to.operator_state);
         self.positions.clone_from(&to.positions);
+        self.skipped.clone_from(&to.skipped);
         self.spout_watermarks.clone_from(&to.spout_watermarks);
         self.spout_state.clone_from(&to.spout_state);
         self.watermarks.clone_from(&to.watermarks);

@@ -10,7 +10,7 @@
 //! as if nothing had been out of order. Each tuple sees the watermark that it saw in the run, so
 //! tuples that were late in the run are late here too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
@@ -33,51 +33,58 @@ use super::user_code::{
     BoltTask, Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of,
 };
 
+/// A run whose checkpoints cover the whole log. Lists are by component.
+#[derive(Debug)]
+pub struct OrderedRun<'a> {
+    /// Has evaluated each epoch in reverse order.
+    pub reversed: Option<&'a ReorderedEvaluator>,
+    pub state: &'a [Option<Arc<OracleTable>>],
+    pub results: &'a [SinkResults],
+    pub watermarks: &'a TupleWatermarks,
+    /// The records that a queue has removed before they took effect.
+    pub unread: Vec<BTreeSet<Root>>,
+    /// The sinks behind a bolt that has not got the final watermark.
+    pub waiting_sinks: Vec<ComponentId>,
+}
+
 /// Compares the final state and sink results of a run with an evaluation in a different order, as
-/// far as the topology declares them commutative. Call this when checkpoints cover the whole log.
-/// `reversed` has evaluated each epoch in reverse order.
+/// far as the topology declares them commutative.
 ///
 /// # Errors
-/// Returns the reason if the comparison is not possible.
+/// Returns the reason if a component was left out. The others are compared.
 pub fn compare(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
-    reversed: Option<&ReorderedEvaluator>,
-    state: &[Option<Arc<OracleTable>>],
-    results: &[SinkResults],
-    watermarks: &TupleWatermarks,
+    run: OrderedRun<'_>,
     findings: &mut Findings,
 ) -> Result<(), Skipped> {
+    let OrderedRun { reversed, state, results, watermarks, unread, waiting_sinks } = run;
     let compares_outputs = dataflow.topology.has_commutative_outputs();
+    let mut pass = ReorderedEvaluator { unread, ..ReorderedEvaluator::new(dataflow) }.like(results);
     if compares_outputs && dataflow.has_timers() {
-        if log.is_unbounded {
-            return Err(Skipped::Endless);
+        let mut pass = pass.by_event_time(log, watermarks);
+        if pass.failure.is_some() {
+            return pass.check_comparable();
         }
-        let mut pass =
-            ReorderedEvaluator::new(dataflow).like(results).by_event_time(log, watermarks);
-        pass.check_comparable()?;
-        let mut result = Ok(());
-        for sink in dataflow.topology.sinks() {
-            let tables = dataflow.upstream(sink).map(|bolt| &state[usize::from(bolt.id.0)]);
-            if let Some(why) = tables.flatten().find_map(|table| dependence_on_timing(table)) {
-                let at = usize::from(sink.id.0);
-                pass.results[at].clone_from(&results[at]);
-                result = Err(why);
-            }
+        for (why, table) in pass.incomparable.iter_mut().zip(state) {
+            *why = why.take().or_else(|| dependence_on_timing(table.as_ref()?));
+        }
+        for sink in waiting_sinks {
+            let why = if log.is_unbounded { Skipped::Endless } else { Skipped::InputRemoved };
+            pass.incomparable[usize::from(sink.0)] = Some(why);
         }
         pass.compare_results(results, |again| again.run_by_event_time(log), findings);
-        return result;
+        return pass.check_comparable();
     }
     let reversed_finding = reversed.and_then(|pass| pass.compare_state(state));
     if !compares_outputs && reversed_finding.is_none() {
         return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
     }
-    let mut pass = ReorderedEvaluator::new(dataflow).like(results);
     if compares_outputs {
         pass.is_relevant.fill(true);
     }
     pass.run(log);
-    if compares_outputs && pass.is_valid() {
+    if compares_outputs && pass.failure.is_none() {
         pass.compare_results(results, |again| again.run(log), findings);
     }
     let full_finding =
@@ -200,12 +207,12 @@ pub struct ReorderedEvaluator {
     results: Vec<SinkResults>,
     /// Output to capture as an example: its sink, its fingerprint, and its values once found.
     example: Option<(usize, u64, Vec<Value>)>,
-    /// Whether user code read the clock or a random number, which makes the result incomparable.
-    used_nondet: bool,
+    /// By component: the reason why its result, and those behind it, cannot be compared.
+    incomparable: Vec<Option<Skipped>>,
+    /// By component: the records that a spout leaves out.
+    unread: Vec<BTreeSet<Root>>,
     /// Set by [`error_of_bolt`].
     tried_bolt: Option<ComponentId>,
-    /// A tuple would have been late, had a restart not reset the watermark.
-    missed_late_tuple: bool,
     /// First error of user code. Evaluation stops there.
     failure: Option<Failure>,
     /// Sorted watermarks of the run, when evaluating in event-time order.
@@ -316,9 +323,9 @@ impl ReorderedEvaluator {
                 .collect(),
             results: vec![SinkResults::default(); components.len()],
             example: None,
-            used_nondet: false,
+            incomparable: vec![None; components.len()],
+            unread: vec![BTreeSet::new(); components.len()],
             tried_bolt: None,
-            missed_late_tuple: false,
             failure: None,
             watermarks: None,
         }
@@ -341,45 +348,41 @@ impl ReorderedEvaluator {
         self
     }
 
-    /// Whether user code was deterministic and has not failed.
-    fn is_valid(&self) -> bool {
-        !self.used_nondet && self.failure.is_none()
+    /// Whether the result of a component depends on nothing but the records.
+    fn is_comparable(&self, component: usize) -> bool {
+        let mut others = self.incomparable.iter().zip(&self.dataflow.routing[component].upstream);
+        self.incomparable[component].is_none()
+            && others.all(|(why, is_upstream)| why.is_none() || !is_upstream)
     }
 
-    /// Returns the reason as an error if the result cannot be compared.
+    /// Returns the reason as an error if a part of the result cannot be compared.
     fn check_comparable(&self) -> Result<(), Skipped> {
         match &self.failure {
-            _ if self.used_nondet => Err(Skipped::UsesClock),
-            _ if self.missed_late_tuple => Err(Skipped::EventTimeLost),
             Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
-            None => Ok(()),
+            None => self.incomparable.iter().flatten().next().cloned().map_or(Ok(()), Err),
         }
     }
 
-    /// Returns the failing component and its error, unless user code was nondeterministic.
     fn into_failure(self) -> Option<(usize, ComponentError)> {
-        let (component, _, error) = self.failure.filter(|_| !self.used_nondet)?;
-        Some((component, error))
+        self.failure.map(|(component, _, error)| (component, error))
     }
 
-    /// Returns the first difference from the state of a run. Returns `None` if there is none or
-    /// user code was nondeterministic.
+    /// Returns the first difference from the state of a run, in the comparable components.
     fn compare_state(&self, actual: &[Option<Arc<OracleTable>>]) -> Option<(ComponentId, Finding)> {
-        if self.used_nondet {
-            return None;
-        }
         if let Some((component, root, error)) = &self.failure {
             let (component, error) = (ComponentId(*component as u16), UserText::from(error));
             return Some((component, Finding::FailsInOtherOrder { component, root: *root, error }));
         }
-        let mut both = self.tables.iter().zip(actual).enumerate();
-        both.find_map(|(component, (reordered, actual))| {
-            let (mine, of_run) = (reordered.as_ref()?, actual.as_ref()?);
-            let (expected, found) =
-                if mine.equals(of_run) { None } else { first_difference(mine, of_run) }?;
-            let component = ComponentId(component as u16);
-            Some((component, Finding::OrderMatters { component, found, expected }))
-        })
+        let both = self.tables.iter().zip(actual).enumerate();
+        both.filter(|(at, _)| self.is_comparable(*at)).find_map(
+            |(component, (reordered, actual))| {
+                let (mine, of_run) = (reordered.as_ref()?, actual.as_ref()?);
+                let (expected, found) =
+                    if mine.equals(of_run) { None } else { first_difference(mine, of_run) }?;
+                let component = ComponentId(component as u16);
+                Some((component, Finding::OrderMatters { component, found, expected }))
+            },
+        )
     }
 
     /// Compares sink outputs with those of a run. Finding an example of a difference takes another
@@ -390,7 +393,8 @@ impl ReorderedEvaluator {
         run: impl Fn(&mut ReorderedEvaluator),
         findings: &mut Findings,
     ) {
-        for (at, (reordered, of_run)) in self.results.iter().zip(actual).enumerate() {
+        let both = self.results.iter().zip(actual).enumerate();
+        for (at, (reordered, of_run)) in both.filter(|(at, _)| self.is_comparable(*at)) {
             findings.needs_tables |= reordered.outputs_checksum != of_run.outputs_checksum;
             let outputs = reordered.missing_in(of_run).max(of_run.missing_in(reordered));
             if outputs == 0 {
@@ -399,6 +403,7 @@ impl ReorderedEvaluator {
             let mut second_pass = ReorderedEvaluator::new(&self.dataflow);
             second_pass.is_relevant.fill(true);
             second_pass.watermarks.clone_from(&self.watermarks);
+            second_pass.unread.clone_from(&self.unread);
             second_pass.example =
                 reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
             run(&mut second_pass);
@@ -471,11 +476,11 @@ impl ReorderedEvaluator {
     ) {
         let id = usize::from(component.id.0);
         let mut inbox = std::mem::take(&mut self.inboxes[id]);
-        let is_wanted = self.tried_bolt.map_or(self.is_valid(), |bolt| {
+        let is_wanted = self.tried_bolt.map_or(self.is_comparable(id), |bolt| {
             let is_upstream = self.dataflow.routing[usize::from(bolt.0)].upstream[id];
-            self.failure.is_none() && (is_upstream || bolt == component.id)
+            is_upstream || bolt == component.id
         });
-        if !is_wanted {
+        if !is_wanted || self.failure.is_some() {
             return;
         }
         let ReorderedEvaluator {
@@ -487,7 +492,6 @@ impl ReorderedEvaluator {
             is_relevant,
             routers,
             operator_state,
-            used_nondet,
             ..
         } = self;
         let watermarks = self.watermarks.as_ref();
@@ -503,8 +507,8 @@ impl ReorderedEvaluator {
             routers: &mut routers[id],
             inboxes,
             arena: &mut arena,
-            used_nondet,
-            missed_late_tuple: &mut self.missed_late_tuple,
+            incomparable: &mut self.incomparable[id],
+            unread: &self.unread[id],
             root: Root(0),
             time: BEGINNING,
             watermark: BEGINNING,
@@ -539,7 +543,8 @@ impl ReorderedEvaluator {
         };
         inbox.clear();
         (self.inboxes[id], self.arenas[id]) = (inbox, arena);
-        self.failure = outcome.err().map(|(root, error)| (id, root, error));
+        let counts = self.tried_bolt.is_some() || self.incomparable[id].is_none();
+        self.failure = outcome.err().filter(|_| counts).map(|(root, error)| (id, root, error));
     }
 }
 
@@ -578,9 +583,9 @@ struct BlockReplay<'a> {
     /// By component.
     inboxes: &'a mut [Vec<QueuedTuple>],
     arena: &'a mut Vec<Value>,
-    used_nondet: &'a mut bool,
+    incomparable: &'a mut Option<Skipped>,
+    unread: &'a BTreeSet<Root>,
     fires_processing_timers: bool,
-    missed_late_tuple: &'a mut bool,
     /// Root of the tuple being executed.
     root: Root,
     /// Event time of the tuples being emitted.
@@ -608,6 +613,9 @@ impl BlockReplay<'_> {
         }
         for (offset, record) in records.offsets().zip(&**records) {
             self.root = Root::new(partition, offset);
+            if self.unread.contains(&self.root) {
+                continue;
+            }
             let state = partition_state.get_mut(at..=at).unwrap_or_default();
             let root = self.root;
             let outcome = spout.next(record, &mut Execution::of_record(&mut *self, root, state));
@@ -646,8 +654,9 @@ impl BlockReplay<'_> {
                 let tuple = TupleWatermark::fingerprint_of(input, values);
                 let count = occurrences.entry(tuple).or_default();
                 let entry = TupleWatermark::find(entries, tuple, *count);
-                *self.missed_late_tuple |=
-                    entry.is_some_and(|entry| entry.was_late_before_restart(time));
+                if entry.is_some_and(|entry| entry.was_late_before_restart(time)) {
+                    *self.incomparable = Some(Skipped::EventTimeLost);
+                }
                 let recorded = entry.map_or(BEGINNING, |entry| entry.watermark);
                 *count += 1;
                 (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
@@ -750,7 +759,7 @@ impl ExecutionHost for BlockReplay<'_> {
         self.component.first_task
     }
     fn next_nondet(&mut self) -> u64 {
-        *self.used_nondet = true;
+        *self.incomparable = Some(Skipped::UsesClock);
         0
     }
     fn watermark(&self) -> i64 {

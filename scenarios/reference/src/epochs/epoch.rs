@@ -110,6 +110,7 @@ impl Scratch {
 struct SpoutProgress<'a> {
     positions: &'a mut [u64],
     removed: &'a BTreeSet<Root>,
+    skipped: &'a mut BTreeSet<Root>,
     time: Option<&'a mut SpoutWatermarks>,
     /// Empty if the spout is stateless.
     state: &'a mut [Value],
@@ -263,6 +264,7 @@ impl Oracle {
                 let progress = SpoutProgress {
                     positions: &mut self.positions[id],
                     removed: &self.removed[id],
+                    skipped: &mut self.skipped[id],
                     time: self.spout_watermarks[id].as_mut(),
                     state: &mut self.spout_state[id],
                 };
@@ -317,8 +319,14 @@ impl Oracle {
 
 /// Advances a position toward `to`, as far as a queue has removed the records in between.
 #[cold]
-fn skip_removed(position: &mut u64, to: Root, removed: &BTreeSet<Root>) {
+fn skip_removed(
+    position: &mut u64,
+    to: Root,
+    removed: &BTreeSet<Root>,
+    skipped: &mut BTreeSet<Root>,
+) {
     while *position < to.offset() && removed.contains(&Root::new(to.partition(), *position)) {
+        skipped.insert(Root::new(to.partition(), *position));
         *position += 1;
     }
 }
@@ -365,7 +373,7 @@ impl EpochReplay<'_> {
     fn replay_spout(
         &self,
         log: &InputLog,
-        SpoutProgress { positions, removed, mut time, state }: SpoutProgress<'_>,
+        SpoutProgress { positions, removed, skipped, mut time, state }: SpoutProgress<'_>,
         out: &mut OracleCollector<'_>,
         spout: &mut dyn Spout,
     ) -> CheckResult<()> {
@@ -393,7 +401,7 @@ impl EpochReplay<'_> {
                     return Err(self.source_violation(entry, OrderViolation::ForeignPartition));
                 }
                 if offset != positions[at] {
-                    skip_removed(&mut positions[at], entry.root, removed);
+                    skip_removed(&mut positions[at], entry.root, removed, skipped);
                 }
                 if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
                     let next = Root::new(partition, positions[at]);
@@ -451,7 +459,7 @@ impl EpochReplay<'_> {
             }
         }
         for next in self.task_history.positions(self.checkpoint).filter(|_| !removed.is_empty()) {
-            skip_removed(&mut positions[usize::from(next.partition().0)], next, removed);
+            skip_removed(&mut positions[usize::from(next.partition().0)], next, removed, skipped);
         }
         // A snapshot lists the partitions in order.
         let mut reported = self.task_history.positions(self.checkpoint);

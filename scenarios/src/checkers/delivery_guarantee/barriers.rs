@@ -508,16 +508,10 @@ impl RecoveryChecker for BarrierChecker {
                 return Err(Skipped::Unfinished);
             }
             self.direct.finish(&self.dataflow, &self.oracle.removed, &self.oracle.late, findings);
-            if self.oracle.has_removed_input() {
-                return Err(Skipped::InputRemoved);
-            }
             if self.oracle.is_upgraded {
                 return Err(Skipped::Upgraded);
             }
-            let Oracle { reversed, tables, results, watermarks, .. } = &self.oracle;
-            let BarrierChecker { dataflow, log, .. } = &*self;
-            let reversed = reversed.as_deref();
-            order_free::compare(dataflow, log, reversed, tables, results, watermarks, findings)
+            order_free::compare(&self.dataflow, &self.log, self.oracle.ordered_run(), findings)
         });
         findings.record_order_check(&self.dataflow.topology, order_check);
     }

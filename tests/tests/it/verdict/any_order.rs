@@ -71,3 +71,30 @@ fn results_that_depend_on_the_order_are_found() {
     };
     assert!(*outputs > 0 && example.as_ref().is_some_and(|row| row.0.len() == 2));
 }
+
+#[derive(Clone, Debug)]
+struct Stamp;
+
+impl Bolt for Stamp {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["time"]);
+    }
+    fn execute(&mut self, _: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let now = cx.wall_clock();
+        cx.emit(&[Value::Int(now)]);
+        Ok(())
+    }
+}
+
+#[test]
+fn a_clock_excuses_only_the_sinks_behind_it() {
+    let topology = || {
+        let mut builder = commutative_topology(FirstThree);
+        builder.bolt("a-stamp", Stamp, 1).shuffle("words");
+        builder.sink("a-time", 1).shuffle("a-stamp");
+        builder
+    };
+    let outcome = run(topology, "transactional");
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    assert_eq!(violation.subject.to_string(), "publish");
+}
