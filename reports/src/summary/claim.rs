@@ -52,8 +52,9 @@ impl Report<'_> {
             return None;
         }
         if !self.topology.is_sql() {
-            let is_exact =
-                self.scenario.guarantee == Guarantee::ExactlyOnce && duplicates.outputs == 0;
+            let is_exact = self.scenario.guarantee == Guarantee::ExactlyOnce
+                && duplicates.outputs == 0
+                && results.iter().all(|result| result.gap.is_none());
             return is_exact.then_some("the result is that of the whole input");
         }
         if !self.scenario.functions_without_code().is_empty() {
@@ -115,6 +116,7 @@ impl Report<'_> {
                     "timers emitted {} for {sinks} after the last checkpoint",
                     plural(rows, "row")
                 )),
+                DeviationCause::RemovedChanges => Some(format!("removed changes {differ}")),
                 DeviationCause::UnorderedChanges => {
                     Some(format!("retractions out of order {differ}, as the source allows"))
                 }
@@ -150,9 +152,18 @@ impl Report<'_> {
             caveats.extend(has_repeats.then(|| "replays can make visible rows differ".into()));
         }
         let open: u64 = results.iter().map(|result| result.open_cells).sum();
+        let has_gap = |why| results.iter().any(|result| result.gap.as_ref() == Some(why));
+        let subject = if has_gap(&Skipped::InputRemoved) {
+            caveats.push("a queue has removed records".into());
+            "that and the query leave"
+        } else if has_gap(&Skipped::Endless) {
+            "the endless input and the query leave"
+        } else {
+            "the query leaves"
+        };
         if open > 0 {
             let cells = plural(results.iter().map(|result| result.cells).sum(), "cell");
-            caveats.push(format!("the query leaves {} of {cells} open", count(open)));
+            caveats.push(format!("{subject} {} of {cells} open", count(open)));
         }
         if let rows @ 1.. = self.rows_of_failed_attempts() {
             caveats.push(format!("failed attempts leave {}", plural(rows, "extra row")));

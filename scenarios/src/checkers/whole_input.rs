@@ -71,7 +71,7 @@ impl WholeInputCheck {
         for sink in topology.sinks() {
             let judge = || match &sql {
                 Some(sql) => sql.judge(sink, results, findings),
-                None => computed::judge(&run, sink, findings),
+                None => computed::judge(&run, sink, results, findings),
             };
             let result = catch_unwind(AssertUnwindSafe(judge)).unwrap_or_else(|payload| {
                 let check = Name(format!("the `whole_input` check of {}", sink.name));

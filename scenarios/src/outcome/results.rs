@@ -3,14 +3,18 @@
 use serde::{Serialize, Serializer};
 use stormglass_sql_reference::meaning::RowCounts;
 pub use stormglass_sql_reference::run_oracle::deviations::{Deviation, DeviationCause};
+use stormglass_verdict::checks::Skipped;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ResultFacts {
     pub sink: String,
     /// Number of cells that were compared, including the open ones.
     pub cells: u64,
     /// Number of cells for which the query allows more than one value.
     pub open_cells: u64,
+    /// The reason why the rows of some records were left out or open.
+    #[serde(skip)]
+    pub gap: Option<Skipped>,
     /// Empty if a reader of the sink sees what the query means.
     #[serde(rename = "differing_rows", serialize_with = "count_by_cause")]
     pub deviations: Vec<Deviation>,

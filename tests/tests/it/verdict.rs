@@ -275,7 +275,7 @@ fn a_watermark_that_stands_still_is_named() {
     for settings in mechanisms() {
         let outcome = setup(text, file, settings, &Registry::default(), 0).run();
         assert_holds(&outcome);
-        assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Endless));
+        assert_eq!(outcome.results[0].gap, Some(Skipped::Endless));
         let [Warning::NothingPublished { .. }, Warning::WatermarkStands { spout, newest, .. }] =
             &outcome.warnings[..]
         else {
@@ -465,7 +465,7 @@ fn a_changelog_cannot_do_without_event_time() {
 }
 
 #[test]
-fn a_submitted_topology_has_its_warnings_and_skipped_checks_listed() {
+fn a_submitted_topology_has_its_warnings_and_results_listed() {
     let host = "name = \"host\"\ntopology.name = \"word-count\"\n\
                 input = { rate = \"100/s\", words.count = 300 }\n\
                 [[submit]]\nat = \"10%\"\nscenario = \"stuck.toml\"";
@@ -475,7 +475,7 @@ fn a_submitted_topology_has_its_warnings_and_skipped_checks_listed() {
         false => Ok(InputFile::from_text(include_str!("../../cases/stuck-watermark.csv"))),
     };
     let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
-    assert_eq!(outcome.uncompared(), Some(&Skipped::Endless));
+    assert_eq!(outcome.results[0].gap, Some(Skipped::Endless));
     let sink = Name("stuck-watermark/publish".into());
     assert_eq!(outcome.warnings[0], Warning::NothingPublished { sink, records: 2 });
 }

@@ -266,14 +266,44 @@ fn an_endless_input_hides_no_hazard() {
          CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, n BIGINT) {JDBC};
          CREATE VIEW w AS SELECT k, COUNT(*) n FROM t GROUP BY k, TUMBLE(ts, INTERVAL '8' SECOND);"
     );
-    for (query, code, text) in [
-        ("* FROM w", 1, "hazard: sink-key"),
-        ("k, SUM(n) FROM w GROUP BY k", 2, "state has expired"),
-    ] {
+    for (query, code, text) in
+        [("* FROM w", 1, "hazard: sink-key"), ("k, SUM(n) FROM w GROUP BY k", 1, "hazard: ttl")]
+    {
         let folder = script("endless", &format!("{tables} INSERT INTO o SELECT {query}"));
         add_records(&folder, (3..20).map(|at| json!({ "k": 1, "ts": time(at) })), "");
         expect(&folder, "job.toml --set input.endless=true", code, text);
     }
+}
+
+#[test]
+fn an_endless_input_leaves_only_the_waiting_rows_open() {
+    let text = format!(
+        "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
+         CREATE TABLE o (k INT, n BIGINT) {JDBC};
+         INSERT INTO o SELECT k, COUNT(*) FROM t GROUP BY k, TUMBLE(ts, INTERVAL '8' SECOND)"
+    );
+    let folder = script("waiting_rows", &text);
+    let records = [3, 4, 9, 5, 10, 17].map(|at| json!({ "k": 1, "ts": time(at) }));
+    add_records(&folder, records, "input.endless = true");
+    expect(&folder, "job.toml", 0, "leave 2 of 6 cells open");
+    assert_eq!(differing_rows(&folder, "job.toml"), json!({ "late-rows": 1 }));
+}
+
+#[test]
+fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
+    let folder = Folder::new("removed_records");
+    folder.write("t.csv", &String::from_iter((0..200).map(|at| format!("{}\n", at % 7))));
+    let scenario = format!(
+        "name = 'job'
+         topology = {{ name = 'job', sql = 'CREATE TABLE t (k INT); {COUNTS}' }}
+         input = {{ rate = '20/s', partitions = 1, medium = 'queue', csv.file = 't.csv' }}
+         queue.max-length = 10
+         fault = [{{ at = '40%', crash.who = 'worker-of:t' }}]"
+    );
+    folder.write("job.toml", &scenario);
+    expect(&folder, "job.toml", 0, &format!("{MEANS}; a queue has removed records"));
+    let planted = differing_rows(&folder, "job.toml --bug retraction-ignored");
+    assert!(planted["unexplained"].as_u64() > Some(0));
 }
 
 #[test]

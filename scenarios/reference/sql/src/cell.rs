@@ -15,6 +15,7 @@ pub(crate) const MAX_CHOICES: usize = 128;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum OpenCause {
     Failure,
+    InputGap,
     Rounding,
     Tie,
     ArrivalOrder,
@@ -30,6 +31,7 @@ impl fmt::Display for OpenCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             OpenCause::Failure => "an expression fails on a row that need not exist",
+            OpenCause::InputGap => "a row waits for event time, or a queue has removed it",
             OpenCause::Rounding => "floating-point numbers are rounded after each row",
             OpenCause::Tie => "different rows are equal in an ORDER BY",
             OpenCause::ArrivalOrder => "the result depends on the order of arrival",
@@ -239,6 +241,11 @@ impl Cell {
 
     pub(crate) fn as_int(&self) -> Option<i64> {
         self.exact()?.as_int()
+    }
+
+    /// Returns the highest value of a cell of times, if it has one.
+    pub(crate) fn latest_time(&self) -> Option<i64> {
+        self.bounds().and_then(|[_, high]| high.as_int())
     }
 
     pub(crate) fn as_open(&self) -> Option<&OpenCell> {

@@ -22,7 +22,7 @@ use self::context::{Context, Database, Moment};
 use crate::cell::OpenCause;
 use crate::line::Line;
 use crate::meaning::{ClockRange, Meaning, NoMeaning};
-use crate::table_input::{ReadOrder, TableInput};
+use crate::table_input::{InputGaps, ReadOrder, TableInput};
 
 mod context;
 mod fold;
@@ -60,6 +60,7 @@ pub struct SinkQuery {
     /// Set if the order of arrival decides between the rows of a key.
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,
+    pub(crate) gaps: InputGaps,
 }
 
 impl SinkQuery {
@@ -77,6 +78,7 @@ impl SinkQuery {
             upsert_key: sink.upsert_key.clone(),
             can_drop_updates: sink.can_drop_updates,
             clock: None,
+            gaps: InputGaps::default(),
         }
     }
 
@@ -90,10 +92,18 @@ impl SinkQuery {
     /// # Errors
     /// See [`NoMeaning`].
     pub fn meaning(&self, inputs: &[TableInput]) -> Result<Meaning, NoMeaning> {
-        let database = Database::new(&self.tables, inputs, self.clock);
+        let mut database = Database::new(&self.tables, inputs, self.clock);
+        database.watermark = self.gaps.watermark;
         let mut lines = Vec::new();
         for insert in &self.inserts {
             let context = Context::of_insert(&database, insert);
+            if self.gaps.watermark.is_some() && holds_back_changes(insert) {
+                let earlier =
+                    Context { moment: Moment::AnyTime, ..context }.written_lines(insert)?;
+                let origin = OpenCause::InputGap.at(&insert.location);
+                lines.extend(earlier.into_iter().map(|line| line.doubted(&origin)));
+                continue;
+            }
             let last = context.written_lines(insert)?;
             if let Some(key) = self.upsert_key.as_ref().filter(|_| self.can_drop_updates) {
                 let earlier =
@@ -130,12 +140,19 @@ impl SinkQuery {
             for partition in input.iter().filter(|partition| partition.spout == table.name) {
                 for (record, offset) in partition.log.records().zip(0..) {
                     let position = Root::new(partition.in_topic, offset);
-                    inputs[at].push_record(table, &record, position, None)?;
+                    let removal = self.gaps.removal(&table.name, position);
+                    inputs[at].push_unless_unread(table, &record, position, removal)?;
                 }
             }
         }
         self.meaning(&inputs)
     }
+}
+
+/// Whether any change can wait for the next watermark, whatever its event time.
+fn holds_back_changes(insert: &Insert) -> bool {
+    insert.settings.is_batch
+        || matches!(insert.on_conflict, Some(OnConflict::Nothing | OnConflict::Error))
 }
 
 /// Evaluates a query over static tables. The order of their rows decides ties and rounding.

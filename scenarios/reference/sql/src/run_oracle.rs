@@ -10,16 +10,18 @@ use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::{Topology, WholeInput};
+use stormglass_api::topology::{Component, Topology, WholeInput};
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
 use stormglass_sql::relation::Operator;
+use stormglass_sql_operators::definition::BoltDefinition;
 
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
+use crate::table_input::InputGaps;
 use stormglass_sql::physical::stages::{Stage, label_kind};
 
 pub mod comparison;
@@ -45,6 +47,11 @@ pub struct SinkOracle {
     hazards: Vec<PlanHazard>,
 }
 
+/// Returns the milliseconds by which interval joins hold back the watermark of a SQL operator.
+pub fn watermark_delay(bolt: &Component) -> Option<i64> {
+    Some(bolt.definition()?.downcast_ref::<BoltDefinition>()?.delay)
+}
+
 /// Returns the topology of a job, with the oracle that judges its sinks.
 pub fn with_reference(planned: PlannedJob) -> TopologyBuilder {
     let stage = |EmittedRelation { component, relation, steps }: &EmittedRelation| {
@@ -65,6 +72,19 @@ impl JobOracle {
 
     pub fn sink(&self, name: &str) -> Option<&SinkOracle> {
         self.sinks.iter().find(|sink| sink.plan.name == name)
+    }
+
+    /// Returns the oracle of a sink for an input with gaps. `None` if they are in a table that
+    /// the job has also loaded before its start.
+    pub fn with_gaps(&self, sink: &SinkOracle, gaps: InputGaps) -> Option<SinkOracle> {
+        let mut thinned =
+            self.job.tables.iter().filter(|table| gaps.removed.contains_key(&table.name));
+        if thinned.any(|table| table.initial.is_some()) {
+            return None;
+        }
+        let mut sink = sink.clone();
+        sink.query.gaps = gaps;
+        Some(sink)
     }
 
     pub fn has_expiring_state(&self) -> bool {

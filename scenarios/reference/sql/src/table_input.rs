@@ -1,5 +1,7 @@
 //! The input of the naive evaluation: the decoded changes of each table.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
@@ -14,6 +16,8 @@ pub struct TableInput {
     pub changes: Vec<InputChange>,
     /// Whether each partition is read in order; false for a shared queue.
     pub in_order: bool,
+    /// The indexes of the changes that may have had no effect.
+    pub uncertain: BTreeSet<usize>,
     /// A copy of the table that reads all stored columns, made for the first record.
     pub unpruned: Option<Table>,
 }
@@ -27,6 +31,31 @@ pub struct InputChange {
     /// The step of a schedule. It orders the changes of all tables, and a look-up sees those up to
     /// its own step. Without it, only the order within a partition is known.
     pub step: Option<u64>,
+}
+
+/// The parts of its input that a finished run has not carried through to a sink.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct InputGaps {
+    /// A watermark that all operators have reached, unless they have got the final one.
+    pub watermark: Option<i64>,
+    /// The records that a queue has removed, by spout and by position in the topic.
+    pub removed: BTreeMap<String, BTreeMap<Root, Removal>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removal {
+    Unread,
+    PerhapsRead,
+}
+
+impl InputGaps {
+    pub fn is_empty(&self) -> bool {
+        self.watermark.is_none() && self.removed.is_empty()
+    }
+
+    pub fn removal(&self, spout: &str, position: Root) -> Option<Removal> {
+        self.removed.get(spout)?.get(&position).copied()
+    }
 }
 
 /// The order in which a run has read its records.
@@ -67,6 +96,23 @@ impl TableInput {
         self.add_pruned_values(table, record, position, &mut rows);
         let change = |(kind, row)| InputChange { kind, row, partition, step };
         self.changes.extend(rows.into_iter().map(change));
+        Ok(())
+    }
+
+    pub(crate) fn push_unless_unread(
+        &mut self,
+        table: &Table,
+        record: &Record,
+        position: Root,
+        removal: Option<Removal>,
+    ) -> Outcome {
+        let start = self.changes.len();
+        if removal != Some(Removal::Unread) {
+            self.push_record(table, record, position, None)?;
+        }
+        if removal == Some(Removal::PerhapsRead) {
+            self.uncertain.extend(start..self.changes.len());
+        }
         Ok(())
     }
 

@@ -97,7 +97,7 @@ pub(crate) struct AckingChecker {
     /// In consumer groups: the partitions that each task owns, with the offsets that it has read
     /// since their assignment and that have not failed.
     assigned: SortedMap<(TaskId, Partition), BTreeSet<u64>>,
-    has_dead_letters: bool,
+    dead_letters: SortedMap<ComponentId, BTreeSet<Root>>,
     /// Time at which each unacknowledged record was last read.
     read_times: BTreeMap<(TaskId, Root), Instant>,
     /// By source task: the number of pending records that were read in this generation.
@@ -217,7 +217,7 @@ impl AckingChecker {
             already_read: BTreeSet::new(),
             delivered: BTreeMap::new(),
             assigned: SortedMap::new(),
-            has_dead_letters: false,
+            dead_letters: SortedMap::new(),
             read_times: BTreeMap::new(),
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
@@ -327,10 +327,10 @@ impl AckingChecker {
                 *self.delivered.entry(key).or_default() += 1;
             }
             // A dead-lettered record need not take effect anywhere.
-            QueueBrokerEvent::Died { root, .. } => {
+            QueueBrokerEvent::Died { component, root, .. } => {
                 self.effects.iter_mut().for_each(|effects| effects.exempt.insert(root));
                 self.required.on_dead_letter(root);
-                self.has_dead_letters = true;
+                self.dead_letters.entry(component).or_default().insert(root);
             }
             // The message may not have been observed before the broker restarted.
             QueueBrokerEvent::Found { task, root, child } => {
@@ -734,8 +734,8 @@ impl RecoveryChecker for AckingChecker {
         Some(Pending::Acknowledgements { partition, done, records })
     }
 
-    fn has_removed_input(&self, spout: &Component) -> bool {
-        self.has_dead_letters && spout.source.kind != SourceKind::Log
+    fn removed_records(&self, spout: &Component) -> BTreeSet<Root> {
+        self.dead_letters.get(&spout.id).cloned().unwrap_or_default()
     }
 
     fn in_flight(&self) -> u64 {

@@ -14,6 +14,7 @@
 //! number. Clones share this memory. An observation only appends to a flat queue; the work is done
 //! when a checkpoint completes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
@@ -595,8 +596,15 @@ impl RecoveryChecker for BarrierChecker {
         self.oracle.is_upgraded
     }
 
-    fn has_removed_input(&self, spout: &Component) -> bool {
-        !self.oracle.removed[usize::from(spout.id.0)].is_empty()
+    fn removed_records(&self, spout: &Component) -> BTreeSet<Root> {
+        match self.oracle.is_disabled {
+            true => self.oracle.removed[usize::from(spout.id.0)].clone(),
+            false => self.oracle.unread_records(spout),
+        }
+    }
+
+    fn watermark_before(&self, sink: &Component) -> Option<i64> {
+        (!self.oracle.is_disabled).then(|| self.oracle.watermark_before(sink))
     }
 
     fn has_finished(&self) -> bool {

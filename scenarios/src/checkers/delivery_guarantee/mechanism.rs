@@ -1,5 +1,7 @@
 //! Interface of the checkers for recovery mechanisms.
 
+use std::collections::BTreeSet;
+
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_cluster::observation::Observation;
@@ -117,9 +119,14 @@ pub(crate) trait RecoveryChecker {
     fn is_upgraded(&self) -> bool {
         false
     }
-    /// Whether the queue of a spout has removed records that need no effect, such as dead letters.
-    fn has_removed_input(&self, _spout: &Component) -> bool {
-        false
+    /// Returns the records that the queue of a spout has removed, such as dead letters. With an
+    /// oracle they have no effect on its results. Otherwise they may have had one.
+    fn removed_records(&self, _spout: &Component) -> BTreeSet<Root> {
+        BTreeSet::new()
+    }
+    /// Returns the lowest watermark of the bolts before a sink, if the oracle is enabled.
+    fn watermark_before(&self, _sink: &Component) -> Option<i64> {
+        None
     }
     /// Whether sources have read the whole input, and its effects are durable.
     fn has_finished(&self) -> bool {

@@ -8,21 +8,31 @@ use stormglass_inputs::rows::RowField;
 use stormglass_reference::dataflow::last_write_wins;
 use stormglass_sql_reference::meaning::RowCounts;
 use stormglass_sql_reference::run_oracle::comparison::Processing;
+use stormglass_sql_reference::table_input::InputGaps;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, OutputRow};
 use stormglass_verdict::report::Findings;
 
 use super::finished_run::{FinishedRun, RunEnd, abstained, keep_difference};
+use crate::outcome::results::ResultFacts;
 
 /// Reports the wrong rows of a sink. Sets `needs_tables` instead if only checksums are known.
 pub(super) fn judge(
     run: &FinishedRun<'_>,
     sink: &Component,
+    results: &mut Vec<ResultFacts>,
     findings: &mut Findings,
 ) -> Result<(), Skipped> {
     let topology = &*run.dataflow.topology;
     let reference = topology.whole_input_of(sink).ok_or(Skipped::NoReference)?;
     run.check_table_is_final(sink)?;
+    let gaps = run.gaps(sink);
+    // Exact rows cannot describe records that may or may not have taken effect.
+    if let Some(why) = run.cause_of(&gaps)
+        && (gaps.watermark.is_some() || run.oracle_table(sink).is_none())
+    {
+        return Err(why);
+    }
     if run.dataflow.upstream(sink).any(|bolt| run.has_lost_event_time(bolt)) {
         return Err(Skipped::EventTimeLost);
     }
@@ -33,7 +43,12 @@ pub(super) fn judge(
         let RunEnd { restarts, replayed, .. } = *run.end;
         return Err(Skipped::EffectsRepeated { restarts, replayed });
     }
-    let rows = expected_rows(run, reference, sink)?;
+    let rows = expected_rows(run, reference, sink, &gaps)?;
+    results.extend(run.cause_of(&gaps).map(|gap| ResultFacts {
+        sink: sink.name.to_string(),
+        gap: Some(gap),
+        ..ResultFacts::default()
+    }));
     if let Some(checksum) = table.rows_checksum {
         let mut expected = TableChecksum::default();
         rows.iter().for_each(|row| expected.add(1, fingerprint(row)));
@@ -58,10 +73,19 @@ fn expected_rows(
     run: &FinishedRun<'_>,
     reference: &dyn WholeInput,
     sink: &Component,
+    gaps: &InputGaps,
 ) -> Result<Vec<Vec<Value>>, Skipped> {
     let (input, in_order) = (&run.partitions(), run.is_in_order());
     let late = &Vec::from_iter(run.late.iter().map(|entry| &entry.1));
-    reference.table(&WholeRun { sink: &sink.name, input, in_order, late }).map_err(abstained)
+    let whole = WholeRun { sink: &sink.name, input, in_order, late };
+    let rows = reference.table(&whole).map_err(abstained)?;
+    if gaps.is_empty() {
+        return Ok(rows);
+    }
+    whole.with_records(|records| {
+        let read = records.iter().filter(|it| gaps.removal(it.spout, it.position).is_none());
+        reference.rows(&Vec::from_iter(read.copied())).ok_or(Skipped::InputRemoved)
+    })
 }
 
 /// Returns the surplus of each row whose number differs by more than the guarantee allows.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::InputLog;
-use stormglass_api::time::{BEGINNING, WatermarkSource};
+use stormglass_api::time::{BEGINNING, END, WatermarkSource};
 use stormglass_api::topology::{
     Component, ComponentKind, Delivery, ReadPartition, SourceKind, WholeInput,
 };
@@ -17,6 +17,8 @@ use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
 use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::run_oracle::comparison::Processing;
+use stormglass_sql_reference::run_oracle::watermark_delay;
+use stormglass_sql_reference::table_input::{InputGaps, Removal};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::UserText;
@@ -83,13 +85,64 @@ impl FinishedRun<'_> {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded() {
             Err(Skipped::Upgraded)
-        } else if self.dataflow.upstream(sink).any(|spout| self.recovery.has_removed_input(spout)) {
-            Err(Skipped::InputRemoved)
-        } else if self.input.is_unbounded && self.dataflow.upstream(sink).any(has_event_time) {
-            Err(Skipped::Endless)
         } else {
             Ok(())
         }
+    }
+
+    pub(super) fn gaps(&self, sink: &Component) -> InputGaps {
+        let removal = self.oracle_table(sink).map_or(Removal::PerhapsRead, |_| Removal::Unread);
+        let mut gaps = InputGaps::default();
+        for spout in self.dataflow.upstream(sink) {
+            for root in self.recovery.removed_records(spout) {
+                let records = gaps.removed.entry(spout.name.to_string()).or_default();
+                records.insert(spout.position_of(root), removal);
+            }
+        }
+        let reached = self.recovery.watermark_before(sink);
+        let reached = reached.unwrap_or_else(|| self.watermark_from_input(sink));
+        let delay = self.dataflow.upstream(sink).filter_map(watermark_delay).max().unwrap_or(0);
+        InputGaps { watermark: (reached < END).then(|| reached.saturating_sub(delay)), ..gaps }
+    }
+
+    /// Returns the reason to skip a check that cannot account for these gaps, if there are any.
+    pub(super) fn cause_of(&self, gaps: &InputGaps) -> Option<Skipped> {
+        let is_endless = self.input.is_unbounded && gaps.removed.is_empty();
+        (!gaps.is_empty()).then_some(if is_endless {
+            Skipped::Endless
+        } else {
+            Skipped::InputRemoved
+        })
+    }
+
+    /// Returns a watermark that the bolts before a sink have reached in any order of events.
+    fn watermark_from_input(&self, sink: &Component) -> i64 {
+        let upstream = || self.dataflow.upstream(sink);
+        if !upstream().any(has_event_time) {
+            return END;
+        }
+        upstream().map(|spout| self.last_watermark(spout)).min().unwrap_or(END)
+    }
+
+    /// Returns a lower bound of the last watermark of a spout.
+    fn last_watermark(&self, spout: &Component) -> i64 {
+        let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { return END };
+        let has_read_all = self.recovery.removed_records(spout).is_empty();
+        if has_read_all && !self.input.is_unbounded {
+            return END;
+        }
+        if !has_read_all || self.has_reset_event_time() {
+            return BEGINNING;
+        }
+        let times = (0..=u16::MAX).zip(event_times(self.dataflow, self.input, spout));
+        let own = times.filter(|(partition, _)| spout.partitions.contains(partition));
+        let slowest = own.map(|(_, times)| times.into_iter().max()).min().flatten();
+        let lag = strategy.disorder.as_millis() + strategy.every.as_millis() + 1;
+        slowest.map_or(BEGINNING, |time| time.saturating_sub(lag))
+    }
+
+    fn has_reset_event_time(&self) -> bool {
+        self.end.restarts > 0 && !self.scenario.checkpoint.event_time
     }
 
     /// Whether anything has happened that can repeat or lose an effect.
@@ -126,14 +179,14 @@ impl FinishedRun<'_> {
     pub(super) fn follows_timers(&self, sink: &Component) -> bool {
         let mut upstream = self.dataflow.upstream(sink);
         upstream.any(|bolt| bolt.timing.has_processing_timers && !bolt.timing.flushes)
+            || self.gaps(sink).watermark.is_some()
     }
 
     /// Whether a bolt can have taken late records for punctual ones, because its event time began
     /// anew after a restart.
     pub(super) fn has_lost_event_time(&self, bolt: &Component) -> bool {
-        let begins_anew = self.end.restarts > 0 && !self.scenario.checkpoint.event_time;
         self.recovery.reopened_windows().iter().any(|window| window.component == bolt.name)
-            || begins_anew
+            || self.has_reset_event_time()
                 && has_event_time(bolt)
                 && self.dataflow.upstream(bolt).any(|spout| self.can_be_late(spout))
     }

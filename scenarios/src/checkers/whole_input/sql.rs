@@ -102,10 +102,8 @@ impl<'a> SqlCheck<'a> {
         let sink = sink.name.to_string();
         (!deviations.is_empty()).then_some(ResultFacts {
             sink,
-            cells: 0,
-            open_cells: 0,
             deviations,
-            open_table: None,
+            ..ResultFacts::default()
         })
     }
 
@@ -116,10 +114,14 @@ impl<'a> SqlCheck<'a> {
         findings: &mut Findings,
     ) -> Result<ResultFacts, Skipped> {
         self.run.check_table_is_final(sink)?;
+        let gaps = self.run.gaps(sink);
+        let (gap, lacks_records) = (self.run.cause_of(&gaps), !gaps.removed.is_empty());
+        let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(Skipped::InputRemoved)?;
         let visible = self.run.visible_table(oracle, sink);
         // The oracle's table lacks the outputs of failed attempts, which are judged separately.
         let lasting = self.run.oracle_table(sink);
-        let lasting = lasting.filter(|_| visible.is_none() || self.run.is_disturbed());
+        let lasting =
+            lasting.filter(|_| visible.is_none() || lacks_records || self.run.is_disturbed());
         let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
         let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
         let rules = self.rules_before(sink);
@@ -134,7 +136,8 @@ impl<'a> SqlCheck<'a> {
                 return Err(Skipped::LargeInput { records: prefix.record_count() });
             }
         }
-        let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
+        let at_any_time =
+            self.whole.meaning(oracle).map_err(|why| gap.clone().unwrap_or(abstained(why)))?;
         let timed =
             self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
         let meaning = timed.as_ref().unwrap_or(&at_any_time);
@@ -170,11 +173,21 @@ impl<'a> SqlCheck<'a> {
             deviations.extend(Deviation::new(oracle, self.cause_of_replayed(sink, oracle), rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
+        if gap.is_some() && findings.violations().is_empty() {
+            plan.get_or_insert_with(|| self.whole.check_plan(oracle, &at_any_time));
+        }
         plan.into_iter().for_each(|check| self.report_plan(sink, check, findings));
         let (cells, open_cells) = (meaning.cell_count(), meaning.open_cell_count());
         let can_hide_expiry = open_cells > 0 && oracle.hazard(HazardKind::Ttl).is_some();
         let open_table = can_hide_expiry.then_some(run.table.rows);
-        Ok(ResultFacts { sink: sink.name.to_string(), cells, open_cells, deviations, open_table })
+        Ok(ResultFacts {
+            sink: sink.name.to_string(),
+            cells,
+            open_cells,
+            gap,
+            deviations,
+            open_table,
+        })
     }
 
     /// Finds the causes of the differing rows. `control` returns those of the control run.
@@ -266,10 +279,11 @@ impl<'a> SqlCheck<'a> {
         dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }
 
-    /// The upsert sink of a script promises a right table also after a replay.
+    /// The upsert sink of a script promises a right table also after a replay of all records.
     fn cause_of_replayed(&self, sink: &Component, oracle: &SinkOracle) -> DeviationCause {
         let takes_upserts = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
-        if !takes_upserts || self.run.scenario.origin.script().is_none() {
+        let lacks_records = !self.run.gaps(sink).removed.is_empty();
+        if !takes_upserts || lacks_records || self.run.scenario.origin.script().is_none() {
             return DeviationCause::RepeatedOutputs;
         }
         let hazard = oracle.hazard(HazardKind::Recovery).cloned();

@@ -29,10 +29,17 @@ pub(super) fn check_size(lines: usize, location: &TextRange) -> Evaluated<()> {
     unsupported(location, &message, "use fewer records")
 }
 
+/// Whether a row may still wait for the watermark. `due` is `None` if that time is unknown.
+pub(super) fn can_wait(due: Option<i64>, watermark: Option<i64>) -> bool {
+    watermark.is_some_and(|reached| due.is_none_or(|due| due > reached))
+}
+
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
     pub(super) inputs: &'a [TableInput],
     pub(super) clock: Option<ClockRange>,
+    /// A watermark that all operators have reached, unless they have got the final one.
+    pub(super) watermark: Option<i64>,
     ties: std::cell::Cell<u64>,
 }
 
@@ -42,7 +49,7 @@ impl<'a> Database<'a> {
         inputs: &'a [TableInput],
         clock: Option<ClockRange>,
     ) -> Self {
-        Database { tables, inputs, clock, ties: 0.into() }
+        Database { tables, inputs, clock, watermark: None, ties: 0.into() }
     }
 
     /// Returns a new number for a set of tied rows.

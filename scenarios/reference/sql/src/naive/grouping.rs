@@ -319,7 +319,7 @@ impl Grouping<'_> {
         for key in set.iter().filter(|key| windows.columns.contains(&self.key_columns[**key])) {
             group.cells[*key] = cells[self.key_columns[*key] - windows.columns.start].clone();
         }
-        group
+        windows.doubt_if_open(group, cells)
     }
 
     fn aggregate(

@@ -24,8 +24,8 @@ pub(super) struct Join<'a> {
     using: Vec<(String, [Expression; 2])>,
     /// The cells that stand for a missing row, for both sides.
     padding: Vec<Cell>,
-    /// Whether a row without a partner is emitted. In processing time it waits for the end of its
-    /// interval, which can be after the end of the job.
+    /// Whether a row without a partner is emitted. In an interval join it waits for a clean-up,
+    /// which can be after the end of the job.
     emits_padded: Truth,
 }
 
@@ -74,8 +74,12 @@ impl<'a> Join<'a> {
         };
         let padding = result.columns().map(pad).collect();
         let is_proctime = |at| result.column(at).role == Role::Proctime;
+        let is_rowtime = |at| result.column(at).role == Role::Rowtime;
+        let can_wait = context.database.watermark.is_some()
+            && conditions.iter().any(|on| on.reads_column(&is_rowtime));
         let emits_padded = match conditions.iter().any(|on| on.reads_column(&is_proctime)) {
             true => Truth::Maybe(OpenCause::ProcessingTime.at(&clause.source.location)),
+            false if can_wait => Truth::Maybe(OpenCause::InputGap.at(&clause.source.location)),
             false => Truth::Yes,
         };
         Ok(Join { context, clause, left, result, conditions, using, padding, emits_padded })

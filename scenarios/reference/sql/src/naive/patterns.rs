@@ -8,7 +8,7 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{Expr, ExprKind, MatchRecognize, SkipTo, SqlResult};
 
-use super::context::{Context, Evaluated, check_size};
+use super::context::{Context, Evaluated, can_wait, check_size};
 use super::fold::Aggregator;
 use super::formula::Formula;
 use super::grid::Grid;
@@ -158,6 +158,7 @@ struct Pattern<'a> {
     key: Vec<usize>,
     order: SortColumn,
     within: Option<i64>,
+    watermark: Option<i64>,
     /// By variable.
     definitions: Vec<Option<MatchFormula>>,
     measures: Vec<MatchFormula>,
@@ -189,7 +190,8 @@ impl Context<'_> {
         }
         let within = clause.within.as_ref().map(constant).transpose()?;
         let order = SortColumn::new(&input, time, &clause.order[0]);
-        let pattern = Pattern { clause, key, order, within, definitions, measures };
+        let watermark = self.database.watermark;
+        let pattern = Pattern { clause, key, order, within, watermark, definitions, measures };
         let mut result = Grid { scope: Scope::new(&columns, None), ..Grid::default() };
         for part in partition(input.lines, &pattern.key) {
             result.lines.extend(pattern.lines(part)?);
@@ -218,7 +220,10 @@ impl Pattern<'_> {
             };
             let measures = self.measures.iter().map(|measure| measure.eval(rows, lines, time));
             let line = key.extended(&Vec::from_iter(measures));
-            if certain.contains(found) { line } else { line.doubted(origin) }
+            let last = self.time_of(rows, lines).latest_time();
+            let timeout = last.zip(self.within).map(|(last, within)| last + within + 1);
+            let still_waits = found.has_waited && can_wait(timeout, self.watermark);
+            if certain.contains(found) && !still_waits { line } else { line.doubted(origin) }
         };
         let mut result = Vec::from_iter(possible.iter().map(of_match));
         if undecided > 0 {

@@ -10,7 +10,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_syntax::TextRange;
 
-use super::context::{Context, Moment};
+use super::context::{Context, Moment, can_wait};
 use super::formula::{Formula, clock_reading};
 use super::grid::Grid;
 use crate::cell::{Cell, OpenCause, Origin};
@@ -26,6 +26,7 @@ pub(super) struct TableReader<'a> {
     table: &'a Table,
     changes: &'a [InputChange],
     in_order: bool,
+    uncertain: &'a BTreeSet<usize>,
     /// The place of the table's name in the query.
     location: &'a TextRange,
     /// Per column: the cell that replaces its decoded value.
@@ -37,7 +38,7 @@ pub(super) struct TableReader<'a> {
 impl<'a> TableReader<'a> {
     pub(super) fn new(context: Context<'a>, index: usize, location: &'a TextRange) -> Self {
         let table = &context.database.tables[index];
-        let TableInput { changes, in_order, .. } = &context.database.inputs[index];
+        let TableInput { changes, in_order, uncertain, .. } = &context.database.inputs[index];
         let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
         // Initial rows are computed before the run.
         let clock = context.database.clock.filter(|_| table.initial.is_none());
@@ -53,7 +54,16 @@ impl<'a> TableReader<'a> {
                 recomputed.push((at, Formula::new(computed, &table.description.location, clock)));
             }
         }
-        TableReader { context, table, changes, in_order: *in_order, location, replaced, recomputed }
+        TableReader {
+            context,
+            table,
+            changes,
+            in_order: *in_order,
+            uncertain,
+            location,
+            replaced,
+            recomputed,
+        }
     }
 
     pub(super) fn read(&self) -> Grid {
@@ -69,7 +79,7 @@ impl<'a> TableReader<'a> {
             }
             Moment::End => {
                 let ends = self.retractions();
-                self.added().filter(|at| ends[*at].is_none()).map(|at| self.line(at)).collect()
+                self.added().filter_map(|at| self.remaining(at, ends[at])).collect()
             }
         })
     }
@@ -81,6 +91,29 @@ impl<'a> TableReader<'a> {
 
     fn race(&self) -> Origin {
         OpenCause::ArrivalOrder.at(self.location)
+    }
+
+    fn gap(&self) -> Origin {
+        OpenCause::InputGap.at(self.location)
+    }
+
+    /// Whether a change may not have reached the sink.
+    fn is_in_gap(&self, at: usize) -> bool {
+        let is_ahead = |(time, _): (usize, i64)| {
+            let is_open = self.recomputed.iter().any(|(column, _)| *column == time);
+            let due = self.changes[at].row[time].as_int().filter(|_| !is_open);
+            can_wait(due, self.context.database.watermark)
+        };
+        self.uncertain.contains(&at) || self.table.watermark.is_some_and(is_ahead)
+    }
+
+    /// Returns the row that a change adds, unless its retraction has certainly taken effect.
+    fn remaining(&self, at: usize, retraction: Option<usize>) -> Option<Line> {
+        let Some(retraction) = retraction else { return Some(self.line(at)) };
+        // A plan can drop the first half of an update.
+        let is_update = self.changes[retraction].kind == RowKind::UpdateBefore;
+        let last = (retraction + usize::from(is_update)).min(self.changes.len() - 1);
+        (retraction..=last).any(|at| self.is_in_gap(at)).then(|| self.line(at).doubted(&self.gap()))
     }
 
     fn arrival(&self, at: usize) -> Arrival {
@@ -102,7 +135,8 @@ impl<'a> TableReader<'a> {
         }
         // The mechanisms of a scenario need not keep the order of a partition.
         let keeps_order = self.table.description.connector != TableConnector::Scenario;
-        Line { arrival: keeps_order.then(|| self.arrival(at)), ..Line::new(cells) }
+        let doubt = self.is_in_gap(at).then(|| self.gap());
+        Line { arrival: keeps_order.then(|| self.arrival(at)), doubt, ..Line::new(cells) }
     }
 
     /// Whether two rows are equal in the columns that the job reads.
@@ -149,6 +183,9 @@ impl<'a> TableReader<'a> {
 
     /// Returns the row after the changes of a key. The last change of any partition can win.
     fn newest(&self, changes: &[usize]) -> Option<Line> {
+        if changes.iter().any(|at| self.is_in_gap(*at)) {
+            return Some(self.one_of(changes, &self.gap())?.doubted(&self.gap()));
+        }
         let last = BTreeMap::from_iter(changes.iter().map(|at| (self.arrival(*at).lane, *at)));
         let mut line = self.one_of(&Vec::from_iter(last.into_values()), &self.race())?;
         // An upsert that changes nothing need not be passed on.
@@ -208,7 +245,8 @@ impl<'a> TableReader<'a> {
         let mut by_time = BTreeMap::<i64, Vec<usize>>::new();
         for at in changes.iter().filter(|at| self.changes[**at].kind != RowKind::UpdateBefore) {
             let since = &self.line(*at).cells[time];
-            if let Some(origin) = since.origin() {
+            let gap = self.uncertain.contains(at).then(|| self.gap());
+            if let Some(origin) = since.origin().or(gap.as_ref()) {
                 let line = self.one_of(changes, origin);
                 return Vec::from_iter(
                     line.map(|line| line.doubted(origin).valid(i64::MIN..FOREVER)),

@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::column::{Column, Role};
-use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{TableRef, TextRange, WindowCall};
 
-use super::context::{Context, Evaluated, Moment, check_size};
+use super::context::{Context, Evaluated, Moment, can_wait, check_size};
 use super::grid::Grid;
 use super::names::constant;
 use super::partitions::{Part, partition};
@@ -31,6 +31,22 @@ pub(super) struct FixedWindows {
     /// The columns with the start, the end and the time of a window.
     pub(super) columns: Range<usize>,
     location: TextRange,
+    closing: Closing,
+}
+
+/// Decides which windows have certainly closed.
+#[derive(Clone)]
+struct Closing {
+    watermark: Option<i64>,
+    zone: Option<Zone>,
+    origin: Origin,
+}
+
+impl Closing {
+    fn doubt_if_open(&self, line: Line, end: &Cell) -> Line {
+        let due = end.latest_time().map(|end| window_deadline(end, self.zone));
+        if can_wait(due, self.watermark) { line.doubted(&self.origin) } else { line }
+    }
 }
 
 /// A grid whose lines may still have to be copied into their windows. An aggregate needs no copies.
@@ -87,11 +103,15 @@ impl FixedWindows {
         [start, end, last].map(|time| Cell::Exact(time.into()))
     }
 
+    pub(super) fn doubt_if_open(&self, line: Line, [_, end, _]: &[Cell; 3]) -> Line {
+        self.closing.doubt_if_open(line, end)
+    }
+
     fn copies(&self, line: &Line) -> Vec<Line> {
         let copy = |window: [Cell; 3]| {
             let mut copy = line.clone();
             copy.cells[self.columns.clone()].clone_from_slice(&window);
-            copy
+            self.doubt_if_open(copy, &window)
         };
         let at_time = |time: &Value| {
             let windows = self.to_local(time).into_iter().flat_map(|time| self.around(time));
@@ -195,11 +215,17 @@ impl Context<'_> {
             zone: self.zone_of(grid.column(time)),
             time,
             columns: grid.width()..grid.width() + 3,
+            closing: self.closing(grid.column(time), &location),
             location,
         };
         declare_window(&mut grid, time);
         grid.lines.iter_mut().for_each(|line| line.cells.extend([NULL; 3]));
         Ok(Windowed { grid, pending: Some(windows) })
+    }
+
+    fn closing(&self, time: &Column, location: &TextRange) -> Closing {
+        let origin = OpenCause::InputGap.at(location);
+        Closing { watermark: self.database.watermark, zone: self.zone_of(time), origin }
     }
 
     fn zone_of(&self, time: &Column) -> Option<Zone> {
@@ -225,7 +251,8 @@ impl Context<'_> {
         let time = self.column_for(&call.time, &mut grid)?;
         grid.lines.retain(|line| !line.cells[time].is_null());
         let origin = OpenCause::ArrivalOrder.at(&call.name.location);
-        let sessions = Sessions { gap, time, zone: self.zone_of(grid.column(time)), origin };
+        let closing = self.closing(grid.column(time), &call.name.location);
+        let sessions = Sessions { gap, time, zone: closing.zone, origin, closing };
         for part in partition(std::mem::take(&mut grid.lines), &key) {
             grid.lines.extend(sessions.assign(part));
         }
@@ -239,6 +266,7 @@ impl Context<'_> {
 }
 
 struct Sessions {
+    closing: Closing,
     gap: i64,
     time: usize,
     zone: Option<Zone>,
@@ -265,7 +293,11 @@ impl Sessions {
             self.edges(is_certain.iter().rev(), &|last| last + self.gap - 1),
         ];
         let window = |line: &Line| columns.each_ref().map(|edges| edges[&time(line)].clone());
-        lines.iter().map(|line| line.extended(&window(line))).collect()
+        let in_session = |line: &Line| {
+            let window = window(line);
+            self.closing.doubt_if_open(line.extended(&window), &window[1])
+        };
+        lines.iter().map(in_session).collect()
     }
 
     /// Walks through times, each with whether a row certainly has it. Returns for each the `bound`

@@ -259,6 +259,8 @@ impl<'a> InputComparison<'a> {
         }
         let job = &self.oracle.job;
         for table in self.raw_tables(sink) {
+            let removed = || reach.of_removed_changes(table, &sink.query.gaps);
+            rows.take_within(&DeviationCause::RemovedChanges, removed);
             if job.is_streamed(table) && !self.order.is_known_for(&job.tables[table]) {
                 rows.take_within(&DeviationCause::UnorderedChanges, || reach.of_updates(table));
             }
@@ -277,6 +279,11 @@ impl<'a> InputComparison<'a> {
 
     /// Compares the control run with the meaning.
     pub fn check_plan(&self, sink: &SinkOracle, meaning: &Meaning) -> Result<PlanCheck, String> {
+        // The control run reads all records, and ends.
+        if !sink.query.gaps.is_empty() {
+            let whole = self.oracle.sink(&sink.plan.name).expect("the job has this sink");
+            return self.check_plan(whole, &self.meaning(whole)?);
+        }
         let result = self.control.get_or_init(|| self.run_control()).as_ref()?;
         let table = control_table(sink, result);
         let upstream = upstream_names(self.topology, &sink.plan.name);
@@ -395,7 +402,8 @@ impl<'a> InputComparison<'a> {
         for insert in &mut job.inserts {
             insert.settings.cdc_events_duplicate = kind == HazardKind::Duplicates;
         }
-        let query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
+        let mut query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
+        query.gaps.clone_from(&sink.query.gaps);
         let intended = query.meaning_of_run(&self.input, self.order).ok()?;
         let rows = subtract(&example_table(meaning), &example_table(&intended));
         let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);

@@ -26,6 +26,8 @@ pub enum DeviationCause {
     /// Retractions can come before their rows: from a shared queue, or in the input of a
     /// scenario's table. This is legal.
     UnorderedChanges,
+    /// A queue has removed some changes of a row, so the others do not fit. This is legal.
+    RemovedChanges,
     /// A defect of the engine.
     Unexplained,
 }
@@ -40,6 +42,7 @@ impl DeviationCause {
             DeviationCause::InexactProcessing => "inexact-processing",
             DeviationCause::UncommittedTimers => "uncommitted-timers",
             DeviationCause::UnorderedChanges => "unordered-changes",
+            DeviationCause::RemovedChanges => "removed-changes",
             DeviationCause::Unexplained => "unexplained",
         }
     }

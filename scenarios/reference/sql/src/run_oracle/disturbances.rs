@@ -17,6 +17,7 @@ use super::JobOracle;
 use super::reach::{RowPattern, exact, outputs_of_bolt, reach};
 use super::source_keys::{decode, key_of, records};
 use crate::meaning::Row;
+use crate::table_input::InputGaps;
 
 /// All inputs of a bolt that were behind its watermark.
 #[derive(Debug)]
@@ -64,6 +65,19 @@ impl Disturbances<'_> {
             }
         }
         self.of_keys(table, &updated)
+    }
+
+    /// Returns the rows that the keys can change of which a changelog lacks events.
+    pub(super) fn of_removed_changes(self, table: usize, gaps: &InputGaps) -> Vec<RowPattern> {
+        let declared = &self.oracle.job.tables[table];
+        if declared.mode == ChangelogMode::Insert {
+            return Vec::new();
+        }
+        let own = self.input.iter().filter(|partition| partition.spout == declared.name);
+        let removed =
+            own.flat_map(records).filter(|(_, at)| gaps.removal(&declared.name, *at).is_some());
+        let changes = removed.flat_map(|(record, at)| decode(declared, &record, at));
+        self.of_keys(table, &changes.map(|(_, row)| key_of(declared, &row)).collect())
     }
 
     /// Returns `None` if a bolt is no operator of the query.

@@ -30,7 +30,7 @@ use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, tuple_id};
 use stormglass_reference::history::History;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, SortedSet};
-use stormglass_verdict::finding::{Finding, SinkWrite};
+use stormglass_verdict::finding::{Finding, SinkWrite, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::sums::{Sum, SumChecker};
