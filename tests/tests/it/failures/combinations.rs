@@ -198,3 +198,10 @@ fn an_error_on_a_legal_replay_is_a_failure_of_the_job() {
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
     assert_eq!(why, Some("replay-fails"), "{:?}", outcome.verdict);
 }
+
+#[test]
+fn few_records_that_cause_many_changes_are_overload() {
+    let outcome = case("not-judged/stacked-limits.toml", &[]).run();
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+}
