@@ -126,7 +126,7 @@ impl Job {
     }
 
     /// Whether totals in batch mode wait for the end of a table.
-    pub(crate) fn awaits_end(&self, table: usize) -> bool {
+    pub fn awaits_end(&self, table: usize) -> bool {
         let waits = |part: &Relation| part.has_totals() && is_streamed(part, table);
         self.inserts.iter().any(|insert| insert.settings.is_batch && insert.relation.any(&waits))
     }

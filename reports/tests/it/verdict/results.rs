@@ -181,7 +181,7 @@ fn a_total_in_batch_mode_has_one_row_even_without_input() {
     for (query, total) in [
         ("SELECT COUNT(*) FROM t WHERE v > 9", 0),
         ("SELECT COUNT(*) FROM t WHERE v > 9 GROUP BY ROLLUP (k)", 0),
-        ("SELECT v + (SELECT COUNT(*) FROM t WHERE v > 9) FROM t WHERE v = 2", 2),
+        ("SELECT v FROM t WHERE v - 2 = (SELECT COUNT(*) FROM t WHERE v > 9)", 2),
         ("SELECT 10 / COUNT(*) FROM t", 5),
         ("SELECT SUM(v) FROM t", 3),
     ] {
@@ -192,6 +192,14 @@ fn a_total_in_batch_mode_has_one_row_even_without_input() {
         add_records(&folder, records, "expected-rows.o = 'o.jsonl'");
         expect(&folder, "job.toml", 0, MEANS);
     }
+}
+
+#[test]
+fn check_ends_the_input_of_a_total_in_batch_mode() {
+    let (sink, query) = ("(n BIGINT) WITH ('connector' = 'print')", "SELECT COUNT(*) FROM t");
+    let folder = insert("checked_total", "SET execution.runtime-mode = batch;", sink, query);
+    let output = folder.shell("stormglass check job.sql --seeds 20");
+    assert_eq!(output.code, Some(0), "{}", output.out);
 }
 
 #[test]

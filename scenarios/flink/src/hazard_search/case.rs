@@ -168,7 +168,7 @@ impl Case {
         let tables = script.job.tables.iter().enumerate().filter(|(at, table)| {
             let is_stuck =
                 self.trial == CheckTrial::QuietTable(*at) && table.idle_timeout.is_none();
-            table.watermark.is_some() && !is_stuck
+            (table.watermark.is_some() || script.job.awaits_end(*at)) && !is_stuck
         });
         let ended = tables.map(|(_, table)| table.name.clone()).collect();
         let mut clock = steps[steps.len() - 1].clock + 1;
