@@ -15,7 +15,8 @@ pub(crate) fn is_built_in(name: &str) -> bool {
 
 /// Whether a name is neither that of a built-in function nor a misspelling of one.
 pub(crate) fn is_user_function(name: &str) -> bool {
-    scalar::find(name).is_none()
+    !is_built_in(name)
+        && scalar::find(name).is_none()
         && Aggregate::find(name).is_none()
         && nearest(name, scalar::names().chain(names())).is_none()
 }
