@@ -79,8 +79,8 @@ impl FinishedRun<'_> {
         Some(table)
     }
 
-    /// Checks that a sink has its final table, and returns the reason to skip it otherwise.
-    pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
+    /// Returns the reason if no job has processed the whole input.
+    pub(super) fn check_tables_are_final(&self) -> Result<(), Skipped> {
         if !self.recovery.has_finished() {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded() {
