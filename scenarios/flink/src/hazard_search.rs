@@ -123,7 +123,9 @@ impl SinkCheck {
         let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
         for seed in seeds.start..seeds.end.saturating_add(EXTRA_SEEDS) {
-            let needs_more = compared == 0 && self.cases() > 0;
+            let is_first = self.tried.is_empty() && self.failures.is_empty();
+            let can_compare = self.cases() > 0 || is_first && self.undetermined.is_empty();
+            let needs_more = compared == 0 && can_compare;
             if subject.work.get() >= budget || seed >= seeds.end && !needs_more {
                 break;
             }

@@ -194,7 +194,8 @@ fn a_doubtful_job_is_not_clear() {
 fn each_trial_compares_a_case_or_the_script_is_not_judged() {
     let folder = Folder::new("check-empty-trial");
     let scan = "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
-        WITH ('connector' = 'jdbc', 'table-name' = 't'); SELECT * FROM t";
+        WITH ('connector' = 'jdbc', 'table-name' = 't');
+        SELECT COUNT(*) FROM t GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)";
     for script in ["SELECT * FROM (VALUES (1), (2))", scan] {
         folder.write("job.sql", script);
         let page = folder.shell("stormglass check job.sql --seeds 1..3").out;
