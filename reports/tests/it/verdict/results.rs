@@ -300,7 +300,8 @@ fn an_endless_input_leaves_only_the_waiting_rows_open() {
 #[test]
 fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
     let folder = Folder::new("removed_records");
-    folder.write("t.csv", &String::from_iter((0..200).map(|at| format!("{}\n", at % 7))));
+    let keys = String::from_iter((0..200).map(|at| format!("{}\n", at % 7)));
+    folder.write("t.csv", &format!("k\n{keys}"));
     let scenario = format!(
         "name = 'job'
          topology = {{ name = 'job', sql = 'CREATE TABLE t (k INT); {COUNTS}' }}
