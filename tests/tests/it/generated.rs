@@ -111,6 +111,16 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
+    let text = include_str!("../../cases/generated/replaced-task-wakes.toml");
+    let scenario = Arc::new(Scenario::parse(text, "general.toml").unwrap());
+    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 8_300_151);
+    let outcome = setup.unwrap().run();
+    let holds = outcome.violations().is_empty() && outcome.unjudged().is_none();
+    assert!(holds, "{:?}", outcome.verdict);
+}
+
+#[test]
 fn aggregating_sinks_get_only_integers() {
     for topology in ["card-fraud", "checked-words", "machine-load", "word-count"] {
         let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {

@@ -205,7 +205,7 @@ impl Auditor {
     ) {
         let id = |cells: &[Value]| StateId { key: fingerprint(key), state: fingerprint(cells) };
         if let Some(operator) = &mut self.operators[usize::from(bolt.0)]
-            && let Some((_, specification)) = operator.versions.restore(id(saved))
+            && let Some(specification) = operator.versions.restore(id(saved))
         {
             operator.versions.save(id(rewritten), &*specification);
         }
@@ -280,6 +280,10 @@ impl OperatorAudit {
         process: Option<NodeId>,
         event: &AuditEvent,
     ) -> Result<(), AuditViolation> {
+        if event.is_first {
+            // A paused predecessor can wake at any time, and use a state that it restored long ago.
+            self.versions.pin_all();
+        }
         let task = instance_of(&mut self.instances, process, event);
         match &event.kind {
             AuditEventKind::Call(call) => {

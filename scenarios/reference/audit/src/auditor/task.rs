@@ -20,7 +20,7 @@ struct LiveKey {
     key: Key,
     /// `None` if the inputs behind the key's restored state are unknown.
     specification: Option<Box<dyn Specification>>,
-    /// The version that was last saved or restored.
+    /// The version that was last saved.
     version: Option<VersionId>,
     /// Whether the operator has state for the key.
     has_state: bool,
@@ -62,12 +62,12 @@ impl TaskAudit {
     ) -> bool {
         let hash = fingerprint(&call.key);
         let new_key = || {
-            let (version, specification) = match call.restored {
-                Some(state) => versions.restore(StateId { key: hash, state }).unzip(),
-                None => (None, Some(initial.clone_box())),
+            let specification = match call.restored {
+                Some(state) => versions.restore(StateId { key: hash, state }),
+                None => Some(initial.clone_box()),
             };
             let key = call.key.clone();
-            LiveKey { key, specification, version, has_state: true, due: [None; 2] }
+            LiveKey { key, specification, version: None, has_state: true, due: [None; 2] }
         };
         let entry = self.keys.entry(hash, |live| live.key == call.key, |it| fingerprint(&it.key));
         let live = entry.or_insert_with(new_key).into_mut();

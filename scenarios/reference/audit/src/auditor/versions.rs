@@ -34,24 +34,36 @@ struct Version {
 pub(super) struct Versions {
     by_state: BTreeMap<StateId, Version>,
     last_serial: u64,
+    /// The versions up to this serial are never forgotten.
+    last_pinned: u64,
 }
 
 impl Versions {
     pub(super) fn save(&mut self, state: StateId, key: &dyn Specification) -> VersionId {
         self.last_serial += 1;
-        let serial = self.last_serial;
+        let earlier = self.by_state.get(&state).map(|version| version.serial);
+        let serial = earlier.filter(|serial| self.is_pinned(*serial)).unwrap_or(self.last_serial);
         self.by_state.insert(state, Version { serial, specification: key.clone_box().into() });
         VersionId { state, serial }
     }
 
-    pub(super) fn restore(&self, state: StateId) -> Option<(VersionId, Box<dyn Specification>)> {
-        let Version { serial, specification } = self.by_state.get(&state)?;
-        Some((VersionId { state, serial: *serial }, (**specification).clone_box()))
+    pub(super) fn restore(&self, state: StateId) -> Option<Box<dyn Specification>> {
+        Some((*self.by_state.get(&state)?.specification).clone_box())
     }
 
-    /// Forgets a version, unless its state has been saved again.
+    /// Keeps all present versions for the rest of the run.
+    pub(super) fn pin_all(&mut self) {
+        self.last_pinned = self.last_serial;
+    }
+
+    fn is_pinned(&self, serial: u64) -> bool {
+        serial <= self.last_pinned
+    }
+
+    /// Forgets a version, unless it is pinned or its state has been saved again.
     pub(super) fn forget(&mut self, VersionId { state, serial }: VersionId) {
-        if self.by_state.get(&state).is_some_and(|version| version.serial == serial) {
+        let is_latest = self.by_state.get(&state).is_some_and(|version| version.serial == serial);
+        if is_latest && !self.is_pinned(serial) {
             self.by_state.remove(&state);
         }
     }
