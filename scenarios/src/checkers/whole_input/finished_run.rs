@@ -107,12 +107,13 @@ impl FinishedRun<'_> {
 
     /// Returns the reason to skip a check that cannot account for these gaps, if there are any.
     pub(super) fn cause_of(&self, gaps: &InputGaps) -> Option<Skipped> {
-        let is_endless = self.input.is_unbounded && gaps.removed.is_empty();
-        (!gaps.is_empty()).then_some(if is_endless {
-            Skipped::Endless
+        if gaps.is_empty() {
+            None
+        } else if self.input.is_unbounded && gaps.removed.is_empty() {
+            Some(Skipped::Endless)
         } else {
-            Skipped::InputRemoved
-        })
+            Some(Skipped::InputRemoved)
+        }
     }
 
     /// Returns a watermark that the bolts before a sink have reached in any order of events.
@@ -141,7 +142,7 @@ impl FinishedRun<'_> {
         slowest.map_or(BEGINNING, |time| time.saturating_sub(lag))
     }
 
-    fn has_reset_event_time(&self) -> bool {
+    pub(super) fn has_reset_event_time(&self) -> bool {
         self.end.restarts > 0 && !self.scenario.checkpoint.event_time
     }
 

@@ -263,8 +263,8 @@ impl<'a> SqlCheck<'a> {
     /// Returns the late inputs upstream of a sink, if the audit has seen all of them. A watermark
     /// that has begun anew hides some.
     fn late_inputs(&self, sink: &Component, rules: &[BoltRule]) -> Option<Vec<LateInputs>> {
-        let FinishedRun { scenario, dataflow, auditor, end, .. } = self.run;
-        if end.restarts > 0 && !scenario.checkpoint.event_time {
+        let FinishedRun { dataflow, auditor, .. } = self.run;
+        if self.run.has_reset_event_time() {
             return None;
         }
         let has_late_inputs = |bolt: &&Component| {
