@@ -259,6 +259,14 @@ fn change_events_that_repeat_or_carry_metadata_are_hazards() {
 }
 
 #[test]
+fn a_random_filter_that_drops_retractions_is_a_hazard() {
+    let text = "CREATE TABLE t (k INT) WITH ('connector' = 'kafka', 'format' = 'debezium-json');
+        SELECT k FROM t WHERE RAND() < 0.8";
+    let folder = script("random_filter", text);
+    expect(&folder, "job.sql", 1, "hazard: non-deterministic leaves");
+}
+
+#[test]
 fn open_cells_hide_no_expiry() {
     let query = "SELECT k, FIRST_VALUE(v), UUID() FROM t GROUP BY k";
     let sink = format!("(k INT PRIMARY KEY NOT ENFORCED, v INT, id STRING) {JDBC}");

@@ -13,7 +13,9 @@ use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{ExpiringState, StateContent};
 use stormglass_sql::relation::determinism::unstable_results;
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::TableConnector;
+use stormglass_sql_operators::stateless::Step;
 
 use super::deviations::{
     Attribution, Deviation, DeviationCause, FinalTable, stable_part, subtract,
@@ -232,7 +234,10 @@ impl<'a> InputComparison<'a> {
     ) {
         if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
             rows.take_unmatched_retractions(&cause);
-            if has_acted(rules, Rule::UnknownRetraction) {
+            // No operator notices a retraction that a filter has dropped.
+            if has_acted(rules, Rule::UnknownRetraction)
+                || sink.plan.relation.any(&filters_by_chance)
+            {
                 rows.take_within(&cause, || self.disturbances(sink).of_unstable_retractions());
             }
         }
@@ -415,6 +420,11 @@ fn example_table(meaning: &Meaning) -> RowCounts {
     let mut table = RowCounts::new();
     meaning.rows().into_iter().for_each(|row| *table.entry(row).or_default() += 1);
     table
+}
+
+fn filters_by_chance(part: &Relation) -> bool {
+    let Operator::Step(Step::Filter(condition)) = &part.operator else { return false };
+    !condition.is_deterministic()
 }
 
 fn has_acted(rules: &[BoltRule], rule: Rule) -> bool {
