@@ -205,6 +205,14 @@ fn generated_rows_fit_the_clock_the_scan_and_all_readers() {
 }
 
 #[test]
+fn a_total_in_a_subquery_of_a_batch_job_is_not_null_at_first() {
+    let statements = "SET execution.runtime-mode = batch;
+        CREATE TABLE t (n BIGINT NOT NULL) WITH ('connector' = 'print');
+        INSERT INTO t SELECT (SELECT COUNT(*) FROM clicks) FROM clicks";
+    assert_shows(&job("subquery_total", statements).run(&["run", "job.sql"]), 0, &["holds"]);
+}
+
+#[test]
 fn the_restart_strategy_of_a_script_takes_effect() {
     let set = "SET restart-strategy = fixed-delay; SET restart-strategy.fixed-delay.attempts = 9;
         SET restart-strategy.fixed-delay.delay = 7 s;
