@@ -63,9 +63,6 @@ pub fn compare(
     let mut pass = ReorderedEvaluator { unread, ..ReorderedEvaluator::new(dataflow) }.like(results);
     if compares_outputs && dataflow.has_timers() {
         let mut pass = pass.by_event_time(log, watermarks);
-        if pass.failure.is_some() {
-            return pass.check_comparable();
-        }
         for (why, table) in pass.incomparable.iter_mut().zip(state) {
             *why = why.take().or_else(|| dependence_on_timing(table.as_ref()?));
         }
@@ -213,7 +210,7 @@ pub struct ReorderedEvaluator {
     unread: Vec<BTreeSet<Root>>,
     /// Set by [`error_of_bolt`].
     tried_bolt: Option<ComponentId>,
-    /// First error of user code. Evaluation stops there.
+    /// First error of user code. The components that are not behind it go on.
     failure: Option<Failure>,
     /// Sorted watermarks of the run, when evaluating in event-time order.
     watermarks: Option<Arc<TupleWatermarks>>,
@@ -357,10 +354,7 @@ impl ReorderedEvaluator {
 
     /// Returns the reason as an error if a part of the result cannot be compared.
     fn check_comparable(&self) -> Result<(), Skipped> {
-        match &self.failure {
-            Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
-            None => self.incomparable.iter().flatten().next().cloned().map_or(Ok(()), Err),
-        }
+        self.incomparable.iter().flatten().next().cloned().map_or(Ok(()), Err)
     }
 
     fn into_failure(self) -> Option<(usize, ComponentError)> {
@@ -478,9 +472,9 @@ impl ReorderedEvaluator {
         let mut inbox = std::mem::take(&mut self.inboxes[id]);
         let is_wanted = self.tried_bolt.map_or(self.is_comparable(id), |bolt| {
             let is_upstream = self.dataflow.routing[usize::from(bolt.0)].upstream[id];
-            is_upstream || bolt == component.id
+            (is_upstream || bolt == component.id) && self.failure.is_none()
         });
-        if !is_wanted || self.failure.is_some() {
+        if !is_wanted {
             return;
         }
         let ReorderedEvaluator {
@@ -544,7 +538,10 @@ impl ReorderedEvaluator {
         inbox.clear();
         (self.inboxes[id], self.arenas[id]) = (inbox, arena);
         let counts = self.tried_bolt.is_some() || self.incomparable[id].is_none();
-        self.failure = outcome.err().filter(|_| counts).map(|(root, error)| (id, root, error));
+        if counts && let Err((root, error)) = outcome {
+            self.incomparable[id] = Some(Skipped::FailsInOtherOrder { error: (&error).into() });
+            self.failure.get_or_insert((id, root, error));
+        }
     }
 }
 

@@ -607,6 +607,20 @@ impl RecoveryChecker for BarrierChecker {
         (!self.oracle.is_disabled).then(|| self.oracle.watermark_before(sink))
     }
 
+    fn has_stopped_after_completing(&self, sink: &Component) -> bool {
+        let is_complete = |component: &Component| {
+            let positions = self.oracle.positions[usize::from(component.id.0)].iter();
+            positions.zip(self.log.partitions.iter()).all(|(next, log)| *next == log.len())
+                && component.timing.watermark_slot.is_none()
+                && component.timing.timer_slot.is_none()
+                && component.reads.is_empty()
+        };
+        self.is_stopped
+            && !self.oracle.is_disabled
+            && self.oracle.pending_in_flight().is_none()
+            && self.dataflow.upstream(sink).all(is_complete)
+    }
+
     fn has_finished(&self) -> bool {
         // An enabled oracle knows the outputs that are not visible yet.
         self.uncovered().is_none() && (!self.oracle.is_disabled || self.pending().is_none())

@@ -128,6 +128,10 @@ pub(crate) trait RecoveryChecker {
     fn watermark_before(&self, _sink: &Component) -> Option<i64> {
         None
     }
+    /// Whether the job was stopped when no further row could reach this sink.
+    fn has_stopped_after_completing(&self, _sink: &Component) -> bool {
+        false
+    }
     /// Whether sources have read the whole input, and its effects are durable.
     fn has_finished(&self) -> bool {
         self.pending().is_none()

@@ -25,7 +25,7 @@ pub(super) fn judge(
 ) -> Result<(), Skipped> {
     let topology = &*run.dataflow.topology;
     let reference = topology.whole_input_of(sink).ok_or(Skipped::NoReference)?;
-    run.check_tables_are_final()?;
+    run.check_table_is_final(sink)?;
     let gaps = run.gaps(sink);
     // Exact rows cannot describe records that may or may not have taken effect.
     if let Some(why) = run.cause_of(&gaps)

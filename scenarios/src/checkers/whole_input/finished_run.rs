@@ -79,9 +79,9 @@ impl FinishedRun<'_> {
         Some(table)
     }
 
-    /// Returns the reason if no job has processed the whole input.
-    pub(super) fn check_tables_are_final(&self) -> Result<(), Skipped> {
-        if !self.recovery.has_finished() {
+    /// Returns the reason if no job has processed the whole input of a sink.
+    pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
+        if !self.recovery.has_finished() && !self.recovery.has_stopped_after_completing(sink) {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded() {
             Err(Skipped::Upgraded)

@@ -113,7 +113,7 @@ impl<'a> SqlCheck<'a> {
         oracle: &SinkOracle,
         findings: &mut Findings,
     ) -> Result<ResultFacts, Skipped> {
-        self.run.check_tables_are_final()?;
+        self.run.check_table_is_final(sink)?;
         let gaps = self.run.gaps(sink);
         let (gap, lacks_records) = (self.run.cause_of(&gaps), !gaps.removed.is_empty());
         let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(Skipped::InputRemoved)?;

@@ -2,16 +2,21 @@
 
 use std::sync::Arc;
 
-use stormglass_api::component::{Bolt, BoltContext, Outcome};
+use stormglass_api::component::{
+    Bolt, BoltContext, ComponentError, Outcome, Record, Spout, SpoutContext,
+};
+use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::{COUNT, Count, Words};
+use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::Finding;
 
 /// Emits the first three occurrences of each word with their partitions, so its output depends on
@@ -97,4 +102,54 @@ fn a_clock_excuses_only_the_sinks_behind_it() {
     let outcome = run(topology, "transactional");
     let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
     assert_eq!(violation.subject.to_string(), "publish");
+}
+
+#[derive(Clone, Debug)]
+struct TimedWords;
+
+impl Spout for TimedWords {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["word", "time"]);
+    }
+    fn next(&mut self, record: &Record, cx: &mut dyn SpoutContext) -> Outcome {
+        cx.emit(&[record.text.as_str().into(), Value::Int(0)]);
+        Ok(())
+    }
+}
+
+/// Fails at the last of all records, which only a single task for the whole input gets to count.
+#[derive(Clone, Debug, Default)]
+struct Overflow {
+    tuples: u32,
+}
+
+impl Bolt for Overflow {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&["word"]).state(COUNT).timers();
+    }
+    fn execute(&mut self, _: &Tuple<'_>, _: &mut dyn BoltContext) -> Outcome {
+        self.tuples += 1;
+        if self.tuples == 6000 { Err(ComponentError("too many".into())) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_failure_excuses_only_the_sinks_behind_it() {
+    let topology = || {
+        let mut builder = TopologyBuilder::new("any-order");
+        builder
+            .spout("words", TimedWords, 2)
+            .watermarks("time", WatermarkStrategy::bounded(Span::secs(1)));
+        builder.bolt("a-overflow", Overflow::default(), 2).fields("words", &["word"]);
+        builder.sink("a-sink", 1).shuffle("a-overflow");
+        builder.bolt("by-word", FirstThree, 2).fields("words", &["word"]);
+        builder.sink("publish", 1).shuffle("by-word");
+        builder.commutative_outputs();
+        builder
+    };
+    let outcome = run(topology, "transactional");
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    assert_eq!(violation.subject.to_string(), "publish");
+    let skipped = outcome.skipped(CheckKind::AnyOrder);
+    assert!(matches!(skipped, Some(Skipped::FailsInOtherOrder { .. })), "{skipped:?}");
 }
