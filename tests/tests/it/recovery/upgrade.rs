@@ -190,3 +190,24 @@ fn a_number_as_parallelism_gets_an_example() {
             .unwrap_err();
     assert!(error.to_string().contains("{ count = 3 }"), "{error}");
 }
+
+#[test]
+fn a_stop_leaves_out_only_the_sinks_with_unread_input() {
+    let text = "name = 'stopped'
+        topology.script = 'job'
+        topics.many = { rate = '10/s', rows.count = 400 }
+        topics.few = { rate = '10/s', rows.count = 20 }
+        operation = [{ at = '20s', stop-with-savepoint = {} }]
+        scripts.job = '''
+            CREATE TABLE many (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
+            CREATE TABLE few (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
+            CREATE TABLE begun (k INT) WITH ('connector' = 'blackhole');
+            CREATE TABLE done (k INT) WITH ('connector' = 'blackhole');
+            INSERT INTO begun SELECT k FROM many;
+            INSERT INTO done SELECT k FROM few;'''";
+    let scenario = Arc::new(Scenario::parse(text, "stopped.toml").unwrap());
+    let outcome = setup_with(&scenario, &Registry::default(), 1).run();
+    assert_holds(&outcome);
+    assert_eq!(Vec::from_iter(outcome.results.iter().map(|result| &result.sink)), ["done"]);
+    assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Unfinished));
+}
