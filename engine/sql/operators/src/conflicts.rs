@@ -25,7 +25,7 @@ const WAITING: ValueState = ValueState::new(1, SqlCell::Waiting.name());
 /// Of several live rows the first wins, and the others are forgotten.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FirstRowWins {
-    /// The upsert key of the input, if it has one.
+    /// The upsert key of the input, if it has one. Without it, equal rows count separately.
     pub row_key: Option<Vec<usize>>,
     /// With `DO ERROR`: the name of the table and the columns of its key, with their indices.
     pub fails: Option<(String, Vec<(usize, Column)>)>,
@@ -55,9 +55,9 @@ impl StreamOperator for FirstRowWins {
             let known =
                 live.iter().position(|other| is_same_row(self.row_key.as_deref(), other, row));
             match (known, decode_kind(kind).adds()) {
-                (Some(at), true) => live[at] = packed.clone(),
+                (Some(at), true) if self.row_key.is_some() => live[at] = packed.clone(),
                 (Some(at), false) => drop(live.remove(at)),
-                (None, true) => live.push(packed.clone()),
+                (_, true) => live.push(packed.clone()),
                 (None, false) => {}
             }
         }
@@ -68,7 +68,7 @@ impl StreamOperator for FirstRowWins {
             };
             let key: Vec<String> = columns.iter().map(shown).collect();
             return Err(ComponentError(format!(
-                "{} different rows for `{table}` have the primary key ({}), and the INSERT has ON \
+                "{} rows for `{table}` have the primary key ({}), and the INSERT has ON \
                  CONFLICT DO ERROR: make the key unique, or use DO NOTHING or DO DEDUPLICATE",
                 live.len(),
                 key.join(", ")

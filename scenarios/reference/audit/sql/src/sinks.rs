@@ -28,10 +28,10 @@ impl Candidates {
 
     /// Adds a row, or replaces its earlier version.
     fn upsert(&mut self, change: Change, upsert_key: Option<&[usize]>, cx: &mut Expectation<'_>) {
-        let Some(at) = self.position(&change.row, upsert_key) else {
+        let Some(at) = upsert_key.and_then(|key| self.position(&change.row, Some(key))) else {
             return self.0.push_back(change.row);
         };
-        if change.kind == RowKind::Insert || upsert_key.is_none() {
+        if change.kind == RowKind::Insert {
             cx.report(Rule::KeyConflict, 0);
         }
         self.0[at] = change.row;
@@ -69,10 +69,8 @@ impl Model for NewestWins {
     ) -> Outcome {
         let upsert_key = upserts.row_key.as_deref();
         if input.change.adds() {
-            match upsert_key {
-                _ if !upserts.materializes => {}
-                Some(_) => self.live.upsert(input.into(), upsert_key, cx),
-                None => self.live.0.push_back(input.row.into()),
+            if upserts.materializes {
+                self.live.upsert(input.into(), upsert_key, cx);
             }
             if upserts.drops_update_before && self.live.0.len() > 1 {
                 cx.report(Rule::KeyConflict, 0);
@@ -127,7 +125,7 @@ impl Model for OldestWins {
     fn on_time(&mut self, conflicts: &FirstRowWins, cx: &mut Expectation<'_>) -> Outcome {
         if self.live.0.len() > 1 {
             if conflicts.fails.is_some() {
-                return Err(ComponentError("different rows have the same primary key".into()));
+                return Err(ComponentError("several rows have the same primary key".into()));
             }
             cx.report(Rule::KeyConflict, 0);
             self.live.0.truncate(1);
