@@ -96,6 +96,7 @@ struct PhysicalPlanner<'a> {
     notes: Vec<ScriptNote>,
     caveats: Vec<Caveat>,
     stateful_bolts: Vec<StatefulBolt>,
+    event_time_calls: Vec<TextRange>,
     /// Whether only the traits of a stream are wanted. Slicing does not change them.
     is_probe: bool,
     /// Set for `EXPLAIN`.
@@ -161,6 +162,7 @@ impl<'a> PhysicalPlanner<'a> {
             notes: Vec::new(),
             caveats: Vec::new(),
             stateful_bolts: Vec::new(),
+            event_time_calls: Vec::new(),
             is_probe: false,
             explanation: None,
             traced: None,

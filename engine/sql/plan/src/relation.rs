@@ -89,6 +89,7 @@ pub enum Operator {
         to: i64,
         /// Whether a downstream operator reads the row number.
         needs_row_number: bool,
+        location: TextRange,
     },
     /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
@@ -106,8 +107,14 @@ pub enum Operator {
 
 impl Operator {
     /// Returns a top-N of which all columns are read.
-    pub(crate) fn top_n(partition: Vec<usize>, order: Vec<Order>, from: i64, to: i64) -> Operator {
-        Operator::Rank { partition, order, from, to, needs_row_number: true }
+    pub(crate) fn top_n(
+        partition: Vec<usize>,
+        order: Vec<Order>,
+        from: i64,
+        to: i64,
+        location: TextRange,
+    ) -> Operator {
+        Operator::Rank { partition, order, from, to, needs_row_number: true, location }
     }
 }
 

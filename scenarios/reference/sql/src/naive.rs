@@ -3,6 +3,7 @@
 //! It shares the parser, the binding and evaluation of scalar expressions, and the decoding of
 //! records with the job. It uses no relation, rewrite or operator, and knows neither late rows nor
 //! a time to live. Each step returns a `grid` that covers every table which the query allows.
+//! The plan says which calls with `OVER` run in event time, and so skip rows that have none.
 //!
 //! * A `context` reads `tables` and evaluates `queries`: `from` with `joins` (by a `join_index`),
 //!   `unnest`, `windows` and `patterns` (by a `matcher`), then `subqueries`, `grouping`, `over`
@@ -17,6 +18,7 @@ use stormglass_sql::physical::facts::{PlannedJob, PlannedSink};
 use stormglass_sql::{OnConflict, UpsertMaterialize};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::TextRange;
 
 use self::context::{Context, Database, Moment};
 use crate::cell::OpenCause;
@@ -57,6 +59,7 @@ pub struct SinkQuery {
     types: Vec<SqlType>,
     upsert_key: Option<Vec<usize>>,
     can_drop_updates: bool,
+    event_time_calls: Vec<TextRange>,
     /// Set if the order of arrival decides between the rows of a key.
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,
@@ -77,6 +80,7 @@ impl SinkQuery {
             inserts,
             upsert_key: sink.upsert_key.clone(),
             can_drop_updates: sink.can_drop_updates,
+            event_time_calls: planned.event_time_calls.clone(),
             clock: None,
             gaps: InputGaps::default(),
         }
@@ -94,6 +98,7 @@ impl SinkQuery {
     pub fn meaning(&self, inputs: &[TableInput]) -> Result<Meaning, NoMeaning> {
         let mut database = Database::new(&self.tables, inputs, self.clock);
         database.watermark = self.gaps.watermark;
+        database.event_time_calls = &self.event_time_calls;
         let mut lines = Vec::new();
         for insert in &self.inserts {
             let context = Context::of_insert(&database, insert);

@@ -120,7 +120,12 @@ impl StreamOperator for IntervalJoin {
         let (spec, other, watermark) = (&self.spec, 1 - side, self.watermark(cx));
         let time =
             self.times.map_or_else(|| Some(watermark + 1), |times| row[times[side]].as_int());
-        let Some(time) = time else { return Ok(()) };
+        let Some(time) = time else {
+            if self.join_type.keeps(side) {
+                cx.emit(RowKind::Insert, &spec.concat(side, row, None))?;
+            }
+            return Ok(());
+        };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
         let (mut has_match, can_match) = (false, spec.can_match(side, row));
         let expired = self.expired_until(other, watermark);

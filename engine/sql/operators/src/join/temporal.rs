@@ -49,7 +49,12 @@ impl StreamOperator for TemporalJoin {
         if side == 1 && change == RowKind::UpdateBefore {
             return Ok(());
         }
-        let Some(at) = row[self.times[side]].as_int() else { return Ok(()) };
+        let Some(at) = row[self.times[side]].as_int() else {
+            if side == 0 && self.outer {
+                cx.emit(change, &self.spec.concat(0, row, None))?;
+            }
+            return Ok(());
+        };
         let entry = [at.into(), encode_kind(change), pack_row(row)];
         if at <= cx.watermark() {
             cx.bolt.late(LateKind::Processed, at, row);

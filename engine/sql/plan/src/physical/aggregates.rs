@@ -207,6 +207,7 @@ impl PhysicalPlanner<'_> {
         let calls = Accumulators { calls: calls.clone().into(), has_retractions: has_updates };
         let (operator, changes) = if is_by_time && !has_updates {
             let time = (role == Role::Rowtime).then(|| order[0].column);
+            self.event_time_calls.extend(time.map(|_| location.clone()));
             let over = OverTime { width: columns.len(), time, calls, frame: *frame }.into();
             // A range of time limits the state by itself.
             let expires = frame.by_rows || frame.preceding.is_none();

@@ -28,6 +28,8 @@ pub struct PlannedJob {
     pub emitters: Vec<EmittedRelation>,
     pub caveats: Vec<Caveat>,
     pub stateful_bolts: Vec<StatefulBolt>,
+    /// The calls with `OVER` whose rows wait for the watermark.
+    pub event_time_calls: Vec<TextRange>,
 }
 
 impl PlannedJob {

@@ -58,7 +58,7 @@ fn rank_strategy(
 impl PhysicalPlanner<'_> {
     /// Plans a top-N. A top-1 of inserts that are ordered by time becomes a deduplication.
     pub(super) fn plan_rank(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Rank { partition, order, from, to, needs_row_number, .. } =
+        let Operator::Rank { partition, order, from, to, needs_row_number, location } =
             &relation.operator
         else {
             unreachable!("the relation is a ranking");
@@ -94,6 +94,9 @@ impl PhysicalPlanner<'_> {
             && !has_updates
             && !is_final
         {
+            if role(by) == Role::Rowtime && !by.descending {
+                self.event_time_calls.push(location.clone());
+            }
             let name = self.add_deduplication(child, input.by(partition), by, steps);
             let changes =
                 ChangelogTraits { has_updates: by.descending, follows_watermark, ..changes };

@@ -32,9 +32,26 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         planner.topology.commutative_outputs();
     }
     let sinks = sinks.into_values().map(|inputs| planner.add_sink(inputs)).collect();
-    let PhysicalPlanner { topology, notes, emitters, caveats, stateful_bolts, .. } = planner;
+    let PhysicalPlanner {
+        topology,
+        notes,
+        emitters,
+        caveats,
+        stateful_bolts,
+        event_time_calls,
+        ..
+    } = planner;
     let job = job.clone();
-    Ok(PlannedJob { job, topology, notes, sinks, emitters, caveats, stateful_bolts })
+    Ok(PlannedJob {
+        job,
+        topology,
+        notes,
+        sinks,
+        emitters,
+        caveats,
+        stateful_bolts,
+        event_time_calls,
+    })
 }
 
 /// Returns the operator tree of each insert, and the caveats.

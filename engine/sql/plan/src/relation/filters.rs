@@ -89,7 +89,7 @@ impl Relation {
 
     /// Rewrites `ROW_NUMBER` with an upper bound into a top-N.
     fn rewrite_as_top_n(self, conditions: Vec<Expression>) -> Relation {
-        let Operator::Over { partition, order, calls, .. } = &self.operator else {
+        let Operator::Over { partition, order, calls, location, .. } = &self.operator else {
             return self.add_filter(conditions);
         };
         let is_row_number = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
@@ -110,7 +110,8 @@ impl Relation {
             }
             return self.add_filter(residual);
         }
-        let operator = Operator::top_n(partition.clone(), order.clone(), from, to);
+        let operator =
+            Operator::top_n(partition.clone(), order.clone(), from, to, location.clone());
         Relation { operator, ..self }.add_filter(residual)
     }
 }

@@ -40,6 +40,7 @@ pub(super) struct Database<'a> {
     pub(super) clock: Option<ClockRange>,
     /// A watermark that all operators have reached, unless they have got the final one.
     pub(super) watermark: Option<i64>,
+    pub(super) event_time_calls: &'a [TextRange],
     ties: std::cell::Cell<u64>,
 }
 
@@ -49,7 +50,7 @@ impl<'a> Database<'a> {
         inputs: &'a [TableInput],
         clock: Option<ClockRange>,
     ) -> Self {
-        Database { tables, inputs, clock, watermark: None, ties: 0.into() }
+        Database { tables, inputs, clock, watermark: None, event_time_calls: &[], ties: 0.into() }
     }
 
     /// Returns a new number for a set of tied rows.

@@ -7,7 +7,7 @@ use stormglass_sql_syntax::Ident;
 
 use super::formula::{Formula, all_hold, eval_all};
 use crate::cell::Cell;
-use crate::line::Line;
+use crate::line::{Line, Truth};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Grid {
@@ -81,6 +81,16 @@ impl Grid {
         let kept = |line: Line| {
             let truth = all_hold(conditions, &line.cells);
             line.provided(truth)
+        };
+        self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(kept).collect();
+    }
+
+    /// Removes the lines whose event time an outer join has padded. No watermark releases them.
+    pub(super) fn remove_timeless(&mut self, time: usize) {
+        let kept = |mut line: Line| {
+            let has_time = Truth::is_not_null(&line.cells[time]);
+            line.cells[time] = line.cells[time].without_null();
+            line.provided(has_time)
         };
         self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(kept).collect();
     }

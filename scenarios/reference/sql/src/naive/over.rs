@@ -60,6 +60,9 @@ impl Context<'_> {
             return Ok(());
         };
         let window = self.bind_window(&definitions(over, &select.windows), grid, names)?;
+        if calls.iter().any(|call| self.database.event_time_calls.contains(&call.location)) {
+            grid.remove_timeless(window.order[0].column);
+        }
         let (numbers, others): (Vec<&Expr>, Vec<&Expr>) =
             calls.iter().partition(|call| function_name(call) == "ROW_NUMBER");
         let mut aggregators = Vec::new();

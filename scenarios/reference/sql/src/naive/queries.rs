@@ -213,6 +213,8 @@ impl Context<'_> {
             let lines = self.positions(SortedLines::new(grid.lines, &keys, location), end);
             grid.lines = lines.into_iter().skip(offset).collect();
             grid.has_updates = true;
+        } else if !query.order.is_empty() {
+            grid.remove_timeless(width);
         }
         if query.limit.is_some() || !query.order.is_empty() {
             grid.forget_arrivals();

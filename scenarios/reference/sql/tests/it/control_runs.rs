@@ -96,3 +96,49 @@ fn a_wrongly_pruned_column_is_a_defect_of_the_plan() {
         assert!(!check.holds(), "{query}");
     }
 }
+
+fn assert_plan_is_exact(format: &str, statements: &str, records: &[&str]) {
+    let text = format!(
+        "CREATE TABLE t (k INT, ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3), WATERMARK FOR ts AS ts)
+         WITH ('connector' = 'kafka', 'format' = '{format}'); {statements}"
+    );
+    let script = Script::parse(&text, &FlinkOptions::default().for_script()).unwrap();
+    let topology = script.plan("job").map(with_reference).unwrap().build().unwrap();
+    let oracle = JobOracle::of(&topology).unwrap();
+    let records = records.iter().map(|text| Record::new(Instant::ZERO, *text));
+    let input = vec![ReadPartition::only("t", records)];
+    let comparison = InputComparison::new(oracle, &topology, input, ReadOrder::ByPartition);
+    let sink = &oracle.sinks[0];
+    let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
+    assert!(check.holds() && check.deviations.is_empty(), "{statements}: {check:?}");
+}
+
+#[test]
+fn plan_and_meaning_agree_on_padded_event_times() {
+    let views = "CREATE VIEW j AS SELECT a.k, b.ts FROM t a LEFT JOIN t b
+          ON a.k = b.k AND b.ts BETWEEN a.ts + INTERVAL '1' SECOND AND a.ts + INTERVAL '5' SECOND;
+        CREATE VIEW ranked AS SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) r FROM j;
+        CREATE VIEW latest AS SELECT k, ts FROM
+          (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) r FROM t) WHERE r = 1;";
+    for query in [
+        "SUM(k) OVER (ORDER BY ts) FROM j",
+        "SUM(a.k) OVER (ORDER BY b.ts) FROM t a LEFT JOIN t b ON a.k = b.k + 1",
+        "* FROM j ORDER BY ts",
+        "* FROM ranked WHERE r = 1",
+        "* FROM ranked WHERE r <= 2",
+        "j.k FROM j LEFT JOIN t ON j.k = t.k AND t.ts BETWEEN j.ts AND j.ts + INTERVAL '1' SECOND",
+        "j.k FROM j LEFT JOIN latest FOR SYSTEM_TIME AS OF j.ts ON j.k = latest.k",
+    ] {
+        let records = ["1,1000", "1,3000", "2,4000"];
+        assert_plan_is_exact("csv", &format!("{views} SELECT {query}"), &records);
+    }
+}
+
+#[test]
+fn on_conflict_keeps_the_second_of_two_equal_rows_if_one_is_deleted() {
+    let statements = "CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED) WITH ('connector' = 'jdbc');
+        INSERT INTO o SELECT k FROM t ON CONFLICT DO NOTHING";
+    let insert = r#"{"op":"c","after":{"k":1,"ms":0}}"#;
+    let delete = r#"{"op":"d","before":{"k":1,"ms":0}}"#;
+    assert_plan_is_exact("debezium-json", statements, &[insert, insert, delete]);
+}

@@ -147,7 +147,12 @@ impl Model for Interval {
             Some(columns) => row[columns[side]].as_int(),
             None => Some(cx.clock_millis()),
         };
-        let Some(time) = time else { return Ok(()) };
+        let Some(time) = time else {
+            if join.join_type.keeps(side) {
+                cx.emit(RowKind::Insert, padded(&join.spec, side, row));
+            }
+            return Ok(());
+        };
         if time <= passed_time(join, cx) {
             cx.report(Rule::LateRow, side);
         }
@@ -215,7 +220,12 @@ impl Model for Temporal {
         input: InputChange<'_>,
         cx: &mut Expectation<'_>,
     ) -> Outcome {
-        let Some(time) = input.row[join.times[input.side]].as_int() else { return Ok(()) };
+        let Some(time) = input.row[join.times[input.side]].as_int() else {
+            if input.side == 0 && join.outer {
+                cx.emit(input.change, padded(&join.spec, 0, input.row));
+            }
+            return Ok(());
+        };
         match (input.side, input.change) {
             (0, _) => self.waiting.push(Probe { time, change: input.into() }),
             (_, RowKind::UpdateBefore) => return Ok(()),
