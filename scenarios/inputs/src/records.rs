@@ -97,7 +97,7 @@ fn build(
         Some(_) => Some(tables::stamped(record?, Instant(nanos))),
         None => record,
     };
-    let line_reader = table.map(TopicTable::line_reader);
+    let line_reader = table.map(|table| table.line_reader(input.source.file()));
     let read_line = |record| match &line_reader {
         Some(read) => read(record),
         None => Ok(record),

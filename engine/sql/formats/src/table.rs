@@ -19,6 +19,7 @@ use crate::{FormatColumn, RowFormat};
 pub mod description;
 mod initial_rows;
 mod metadata;
+mod plain_rows;
 mod record_parts;
 mod records;
 mod scan_range;

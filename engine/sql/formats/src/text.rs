@@ -11,6 +11,8 @@ pub enum TimestampStyle {
     #[default]
     Sql,
     Iso,
+    /// Reads both, and an offset from UTC. No format of Flink does that.
+    Any,
 }
 
 impl TimestampStyle {
@@ -32,6 +34,9 @@ pub(super) fn parse(text: &str, ty: SqlType, style: TimestampStyle) -> Option<Va
             Value::Int(datetime::parse_date(text)?)
         }
         SqlType::Time(_) => Value::Int(parse_time(text)?),
+        ty if ty.is_timestamp() && style == TimestampStyle::Any => {
+            Value::Int(datetime::timestamp_millis(text)?)
+        }
         SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, style)?),
         SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, style)?),
         SqlType::Bytes => Value::Bytes(BASE64_STANDARD.decode(text).ok()?.into()),
@@ -59,8 +64,8 @@ fn parse_timestamp(text: &str, style: TimestampStyle) -> Option<i64> {
             (datetime::parse_date(date)?, parse_time(&format!("{time}:00"))?)
         }
         (TimestampStyle::Iso, time) => (datetime::parse_date(date)?, parse_time(time)?),
-        (TimestampStyle::Sql, "24:00:00") => (parse_clamped_date(date)?, datetime::DAY),
-        (TimestampStyle::Sql, time) => (parse_clamped_date(date)?, parse_time(time)?),
+        (_, "24:00:00") => (parse_clamped_date(date)?, datetime::DAY),
+        (_, time) => (parse_clamped_date(date)?, parse_time(time)?),
     };
     Some(days * datetime::DAY + time)
 }

@@ -14,6 +14,9 @@ use super::irregularities::Arrivals;
 use crate::file::csv::CsvParser;
 use crate::file::{Chunk, RecordParser};
 
+/// Ending of a file whose lines are rows in JSON, whatever the format of their table.
+const PLAIN_ROWS: &str = ".rows.jsonl";
+
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
 pub(super) struct TopicTable<'a> {
@@ -50,11 +53,19 @@ impl<'a> TopicTable<'a> {
     /// Returns a function that turns a line of a file into a record. It splits a whole row in JSON
     /// into key and value, and moves the values of metadata columns to the record. The key and the
     /// timestamp that a line has already take precedence.
-    pub(super) fn line_reader(self) -> impl Fn(Record) -> Result<Record, String> + 'a {
+    pub(super) fn line_reader(
+        self,
+        file: Option<&str>,
+    ) -> impl Fn(Record) -> Result<Record, String> + use<'a> {
+        let has_plain_rows = file.is_some_and(|file| file.ends_with(PLAIN_ROWS));
         let codec = self.script.script().codec(&self.table.name);
         move |line| {
             let Some(codec) = codec else { return Ok(line) };
             let mut record = match line.key() {
+                key if has_plain_rows => {
+                    let record = codec.read_row(line.arrival, &line.text).map_err(|why| why.0)?;
+                    key.into_iter().fold(record, |record, key| record.with_key(key))
+                }
                 Some(key) => codec.read_value(line.arrival, &line.text).with_key(key),
                 None => codec.read_line(line.arrival, &line.text).map_err(|why| why.0)?,
             };
@@ -105,7 +116,7 @@ impl RecordParser for TableCsvParser<'_> {
         }
         let used = self.csv.parse(chunk, limit, records)?;
         if let Some((table, columns)) = self.table.zip(self.json_columns.as_ref()) {
-            let read_line = table.line_reader();
+            let read_line = table.line_reader(None);
             for row in records {
                 row.text = json_object(columns, &row.text).into();
                 *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;

@@ -27,10 +27,36 @@ fn canonical_text(value: &TreeNode, json: &str, ty: SqlType) -> String {
             }
             format!("[{}]", items.join(","))
         }
-        SettingsTree::Table(_) if written != "null" => {
-            format!("{:?}", normalize(value, json, &|_| SqlType::Null))
-        }
+        SettingsTree::Table(_) if written != "null" => match object_items(value, json, ty) {
+            Some(items) => format!("[{}]", items.join(",")),
+            None => format!("{:?}", normalize(value, json, &|_| SqlType::Null)),
+        },
         _ => written.to_string(),
+    }
+}
+
+/// Returns the items of a `ROW` or `MAP` that is written as an object, in the form of its list.
+fn object_items(object: &TreeNode, json: &str, ty: SqlType) -> Option<Vec<String>> {
+    match ty {
+        SqlType::Row(row) => {
+            let is_known = |key: &str| row.fields.iter().any(|(name, _)| name == key);
+            let items = row.fields.iter().map(|(name, ty)| match object.get(name) {
+                Some(field) => canonical_text(&field.value, json, *ty),
+                None => "null".to_string(),
+            });
+            object.entries().iter().all(|field| is_known(&field.key)).then(|| items.collect())
+        }
+        SqlType::Map(&(key_type, value_type)) => {
+            let is_bare = key_type.is_integer() || key_type == SqlType::Boolean;
+            let mut items = Vec::from_iter(object.entries().iter().map(|entry| {
+                let plain = if is_bare { entry.key.clone() } else { format!("{:?}", entry.key) };
+                let key = typed_text(&entry.key, key_type).unwrap_or(plain);
+                format!("{key}:{}", canonical_text(&entry.value, json, value_type))
+            }));
+            items.sort();
+            Some(items)
+        }
+        _ => None,
     }
 }
 

@@ -186,6 +186,10 @@ impl MetadataColumn {
         matches!(self.property, Property::Timestamp | Property::Headers)
     }
 
+    pub(super) fn is_from_producer(&self) -> bool {
+        self.is_writable() || matches!(self.property, Property::Event(..))
+    }
+
     /// Converts a field of a line in JSON. A time can have either standard, or be milliseconds.
     pub(super) fn parse(&self, json: &str) -> Option<Value> {
         let (property_type, column_type) = self.types;

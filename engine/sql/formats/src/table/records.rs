@@ -19,7 +19,7 @@ use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, print};
 
 /// Returns the kind of change with a name such as `+I`.
-fn kind_named(name: &Value) -> Outcome<RowKind> {
+pub(super) fn kind_named(name: &Value) -> Outcome<RowKind> {
     let name = name.as_str().unwrap_or_default();
     RowKind::named(name)
         .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))

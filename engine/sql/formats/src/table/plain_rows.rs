@@ -1,0 +1,86 @@
+//! Rows in JSON that do not depend on the format of their table, for tests.
+
+use stormglass_api::component::{Outcome, Record};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sim::settings::suggest;
+use stormglass_sim::time::Instant;
+
+use super::Table;
+use super::description::{ChangelogMode, ColumnOrigin};
+use super::record_parts::KIND_COLUMN;
+use super::records::{TableCodec, kind_named};
+use crate::json::{JsonFormat, find_fields};
+use crate::text::TimestampStyle;
+use crate::{FormatColumn, RowFormat, error};
+
+/// Name of the field with the old row of an update.
+const OLD_ROW: &str = "row_before";
+
+impl TableCodec<'_> {
+    /// Encodes an object with a field for each column in the formats of the table.
+    ///
+    /// # Errors
+    /// If a field is unknown or does not fit its column, or the table cannot have such a change.
+    pub fn read_row(&self, arrival: Instant, json: &str) -> Outcome<Record> {
+        let (table, name) = (self.0, &self.0.name);
+        let row = table.parse_plain_row(json)?;
+        let [kind, old] = find_fields(json, [KIND_COLUMN, OLD_ROW])?;
+        let kind = kind.map(|kind| kind_named(&kind.trim_matches('"').into())).transpose()?;
+        if table.mode == ChangelogMode::Insert
+            && (old.is_some() || kind.is_some_and(|kind| kind != RowKind::Insert))
+        {
+            return error(format!("table `{name}` has only inserts, no updates or deletes"));
+        }
+        let record = match (kind, old) {
+            (None | Some(RowKind::UpdateAfter), Some(old)) => {
+                let old = table.parse_plain_row(old)?;
+                let mut records = table.encode_update(Some(&old[..]), &row)?;
+                if records.len() > 1 {
+                    return error(format!("an update of `{name}` is two rows: -U and +U"));
+                }
+                records.remove(0)
+            }
+            (_, Some(_)) => return error(format!("only an update has `{OLD_ROW}`")),
+            (Some(RowKind::UpdateBefore | RowKind::UpdateAfter), None)
+                if table.format.has_changes() =>
+            {
+                return error(format!(
+                    "an update of `{name}` is one event: write the new row, with the old one \
+                     in `{OLD_ROW}`"
+                ));
+            }
+            (kind, None) => table.encode(kind.unwrap_or(RowKind::Insert), &row)?,
+        };
+        Ok(record.arriving_at(arrival))
+    }
+}
+
+impl Table {
+    /// Returns a value for each declared column; null for those that are left out.
+    fn parse_plain_row(&self, json: &str) -> Outcome<Vec<Value>> {
+        let format = JsonFormat { timestamps: TimestampStyle::Any, ..JsonFormat::default() };
+        for field in format.field_names(json.as_bytes()).unwrap_or_default() {
+            if field != KIND_COLUMN && field != OLD_ROW {
+                self.check_settable(&field)?;
+            }
+        }
+        let columns = self.columns.iter().map(|column| FormatColumn::new(&column.name, column.ty));
+        format.parse_row(&Vec::from_iter(columns), json)
+    }
+
+    fn check_settable(&self, field: &str) -> Outcome {
+        let columns = &self.description.columns;
+        let Some(at) = columns.iter().position(|column| column.name == field) else {
+            let help = suggest(field, columns.iter().map(|column| column.name.as_str()), "columns");
+            return error(format!("table `{}` has no column `{field}`: {help}", self.name));
+        };
+        if columns[at].origin == ColumnOrigin::Computed {
+            return error(format!("`{field}` is a computed column: remove the field"));
+        }
+        if self.parts.metadata.iter().any(|column| column.at == at && !column.is_from_producer()) {
+            return error(format!("`{field}` is metadata that the source sets: remove the field"));
+        }
+        Ok(())
+    }
+}
