@@ -136,7 +136,8 @@ fn build(
             let seen = BTreeSet::new();
             let mut parser = JsonlParser { name: file, readers, named, convert: &read_line, seen };
             let log = read_file(file, limit, &mut parser)?;
-            if log.is_empty() {
+            // A test may leave a table empty. Any other empty file is more likely a mistake.
+            if log.is_empty() && !(table.is_some() && file.ends_with(tables::PLAIN_ROWS)) {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }

@@ -15,7 +15,7 @@ use crate::file::csv::CsvParser;
 use crate::file::{Chunk, RecordParser};
 
 /// Ending of a file whose lines are rows in JSON, whatever the format of their table.
-const PLAIN_ROWS: &str = ".rows.jsonl";
+pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
