@@ -43,7 +43,7 @@ pub use crate::script::{
     Explanation, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
 };
 pub use crate::settings::{
-    AppliedOption, FlinkVersion, IgnoredInput, OptionReader, SCRIPT_EPOCH, ScriptNote,
+    AppliedOption, FlinkVersion, IgnoredInput, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote,
     ScriptNoteKind, ScriptSettings, SetEffect, UpsertMaterialize, duration_text, flink_duration,
     parse_duration,
 };

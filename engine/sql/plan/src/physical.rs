@@ -5,7 +5,7 @@
 //! `aggregates`, `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each
 //! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
 //! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
-//! [`stages`] names the fields that each component emits.
+//! [`stages`] names the fields that each component emits, and [`origins`] its part of the script.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 pub(crate) use self::bolts::free_name;
 use self::explain::PlanText;
 use self::facts::{Caveat, CaveatKind, EmittedRelation, StatefulBolt, TracedOperator};
+use self::origins::Origin;
 use self::state_types::state_types;
 pub use self::upserts::upsert_columns;
 pub use self::whole_job::{build_job, explain};
@@ -38,6 +39,7 @@ pub mod facts;
 mod join_conditions;
 mod joins;
 mod lookups;
+pub mod origins;
 mod patterns;
 mod rankings;
 mod retention;
@@ -90,6 +92,7 @@ struct PhysicalPlanner<'a> {
     can_be_late: bool,
 
     emitters: Vec<EmittedRelation>,
+    origins: Vec<Origin>,
     /// Whether an operator of the current insert processes mini-batches.
     has_mini_batch: bool,
     materializer: Option<String>,
@@ -157,6 +160,7 @@ impl<'a> PhysicalPlanner<'a> {
             is_order_sensitive: false,
             can_be_late: false,
             emitters: Vec::new(),
+            origins: Vec::new(),
             has_mini_batch: false,
             materializer: None,
             notes: Vec::new(),
@@ -177,7 +181,7 @@ impl<'a> PhysicalPlanner<'a> {
         let retracts = relation.inputs.first().is_some_and(|input| self.has_updates(input));
         self.stateful_bolts.push(StatefulBolt {
             name: bolt.into(),
-            offset: self.insert.location.start,
+            offset: relation.operator.location().unwrap_or(&self.insert.location).start,
             relation: Some(relation.clone()),
             interval,
             retracts,
@@ -236,6 +240,7 @@ impl<'a> PhysicalPlanner<'a> {
         let line = if is_step { None } else { self.begin_line() };
         let stream = self.plan_operator(relation, steps)?;
         self.record_facts(relation, &stream, steps);
+        self.record_operator_origins(&relation.operator);
         if let Some(line) = line {
             self.end_line(line, &self.describe(relation, &stream, drops_update_before(steps)));
         }
@@ -275,7 +280,7 @@ impl<'a> PhysicalPlanner<'a> {
             Operator::Sort(order) => self.plan_sort(relation, order, steps),
             Operator::Join { .. } => self.plan_join(relation, steps),
             Operator::LookupJoin { .. } => self.plan_lookup_join(relation, steps),
-            Operator::Match(pattern) => self.plan_match(relation, pattern, steps),
+            Operator::Match(pattern, _) => self.plan_match(relation, pattern, steps),
             Operator::CurrentWatermark => self.plan_current_watermark(relation, steps),
         }
     }
@@ -341,7 +346,7 @@ impl<'a> PhysicalPlanner<'a> {
         }
         self.topology.describe_states(|| state_types(relation, &self.job.tables));
         let ignores_late_rows =
-            matches!(relation.operator, Operator::Table(_) | Operator::Step(_) | Union | Match(_));
+            matches!(relation.operator, Operator::Table(_) | Operator::Step(_) | Union | Match(..));
         self.can_be_late |=
             !ignores_late_rows && self.tables.iter().any(|table| table.watermark.is_some());
     }

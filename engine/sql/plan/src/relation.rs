@@ -73,6 +73,7 @@ pub enum Operator {
         ttl: Option<Span>,
         /// The keys of the groups that take all rows: one for each empty grouping set.
         total_keys: Vec<Vec<Value>>,
+        location: TextRange,
     },
     Over {
         partition: Vec<usize>,
@@ -96,16 +97,31 @@ pub enum Operator {
     /// Appends the watermark at the time when a row is processed.
     CurrentWatermark,
     /// `MATCH_RECOGNIZE`.
-    Match(Arc<MatchSpec>),
+    Match(Arc<MatchSpec>, TextRange),
     /// Session windows: appends window start, end and time.
     Sessions {
         partition: Vec<usize>,
         time: usize,
         gap: i64,
+        location: TextRange,
     },
 }
 
 impl Operator {
+    /// Returns the place of the operator's clause in the script, if it has one.
+    pub fn location(&self) -> Option<&TextRange> {
+        match self {
+            Operator::Join { location, .. }
+            | Operator::LookupJoin { location, .. }
+            | Operator::Group { location, .. }
+            | Operator::Over { location, .. }
+            | Operator::Rank { location, .. }
+            | Operator::Sessions { location, .. }
+            | Operator::Match(_, location) => (!location.is_empty()).then_some(location),
+            _ => None,
+        }
+    }
+
     /// Returns a top-N of which all columns are read.
     pub(crate) fn top_n(
         partition: Vec<usize>,
@@ -147,6 +163,16 @@ impl Relation {
     /// Whether `predicate` holds for any operator of the tree.
     pub fn any(&self, predicate: &dyn Fn(&Relation) -> bool) -> bool {
         predicate(self) || self.inputs.iter().any(|input| input.any(predicate))
+    }
+
+    /// Places the joins without a clause of their own, as those of subqueries, at a statement.
+    pub(crate) fn locate_joins(&mut self, statement: &TextRange) {
+        if let Operator::Join { location, .. } = &mut self.operator
+            && location.start == location.end
+        {
+            location.clone_from(statement);
+        }
+        self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
     /// Returns the indices of the tables that the tree reads.
@@ -218,7 +244,7 @@ impl Relation {
     }
 
     /// Removes duplicate rows.
-    pub fn distinct(self) -> Relation {
+    pub fn distinct(self, location: &TextRange) -> Relation {
         let mut columns = self.columns.clone();
         clear_time_roles(&mut columns);
         let operator = Operator::Group {
@@ -226,6 +252,7 @@ impl Relation {
             calls: Vec::new(),
             ttl: None,
             total_keys: Vec::new(),
+            location: location.clone(),
         };
         Relation { operator, inputs: vec![self], columns }
     }

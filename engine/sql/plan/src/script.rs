@@ -9,7 +9,7 @@ use stormglass_sql_formats::table::{Table, TableCodec};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::user_function::UserFunction;
-use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
+use stormglass_sql_syntax::{Ident, OnConflict, SqlResult, fail_at};
 
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
@@ -19,10 +19,11 @@ use crate::create_table::datagen::generator_rows;
 use crate::job::{Insert, Job};
 use crate::physical;
 use crate::physical::facts::{Caveat, PlannedJob};
+use crate::physical::origins::Origin;
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::is_streamed;
 use crate::settings::{
-    FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
+    FlinkVersion, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
 };
 
 mod namespace;
@@ -84,6 +85,9 @@ pub struct Script {
     pub options: ScriptOptions,
     notes: Vec<ScriptNote>,
     explanations: Vec<Explanation>,
+    /// The name of each view, with the range of its whole statement.
+    views: Vec<Ident>,
+    origins: Vec<Origin>,
 }
 
 impl ScriptError {
@@ -100,7 +104,11 @@ impl Script {
     pub fn parse(text: &str, options: &ScriptOptions) -> Result<Script, Vec<ScriptError>> {
         let (mut script, mut errors) = Script::read(text, options, None);
         match script.job.validate() {
-            Ok(notes) => script.notes.extend(notes),
+            Ok(None) => {}
+            Ok(Some(planned)) => {
+                script.notes.extend(planned.notes);
+                script.origins = planned.origins;
+            }
             Err(more) => errors.extend(more),
         }
         errors.extend(script.job.generator_errors());
@@ -134,7 +142,7 @@ impl Script {
             }
         }
         reader.note_unused_settings();
-        let ScriptReader { tables, inserts, explained, notes, texts, session, .. } = reader;
+        let ScriptReader { tables, inserts, explained, notes, texts, session, views, .. } = reader;
         let shown = |(statement, text)| Explanation { statement, text, caveats: Vec::new() };
         let mut explanations: Vec<_> = texts.into_iter().map(shown).collect();
         for inserts in explained.chunk_by(|a, b| a.statement == b.statement) {
@@ -146,8 +154,8 @@ impl Script {
         }
         explanations.sort_by_key(|explanation| explanation.statement);
         let job = Job::new(&tables, inserts, version);
-        let options = options.clone();
-        (Script { job, options, functions: session.functions, notes, explanations }, errors)
+        let (options, functions, origins) = (options.clone(), session.functions, Vec::new());
+        (Script { job, options, functions, notes, explanations, views, origins }, errors)
     }
 
     /// The settings at the last `INSERT` or query.
@@ -158,6 +166,17 @@ impl Script {
     /// Settings and options that were passed over, stand-ins, and refusals of other releases.
     pub fn notes(&self) -> &[ScriptNote] {
         &self.notes
+    }
+
+    /// Returns the part of the script that a component of its whole job computes.
+    pub fn origin(&self, component: &str) -> Option<&Origin> {
+        self.origins.iter().find(|origin| origin.component == component)
+    }
+
+    /// Returns the name of the view whose statement contains a byte of the script.
+    pub fn view_at(&self, offset: usize) -> Option<&str> {
+        let view = self.views.iter().find(|view| view.location.contains(&offset))?;
+        Some(&view.name)
     }
 
     /// Returns the tables that are read. Each has a spout and a topic of its name.
@@ -252,11 +271,11 @@ impl Job {
         physical::build_job(name, self)
     }
 
-    /// Plans the job, and returns the planner's notes, or the mistake of each insert.
-    fn validate(&self) -> Result<Vec<ScriptNote>, Vec<ScriptError>> {
-        let Some(last) = self.inserts.last() else { return Ok(Vec::new()) };
+    /// Returns the plan of a job that has inserts, or the mistake of each insert.
+    fn validate(&self) -> Result<Option<PlannedJob>, Vec<ScriptError>> {
+        let Some(last) = self.inserts.last() else { return Ok(None) };
         let error = match self.plan("job") {
-            Ok(planned) => return Ok(planned.notes),
+            Ok(planned) => return Ok(Some(planned)),
             Err(error) => error,
         };
         let alone = |insert: &Insert| {
@@ -282,6 +301,7 @@ impl Job {
                 table.declared_name
             ),
             ignored: None,
+            topic: NoteTopic::Other,
         };
         let sources = self.sources().into_iter();
         sources.filter(|table| written.contains(&&table.storage)).map(note).collect()
@@ -305,6 +325,7 @@ impl Job {
                  final rows"
             ),
             ignored: None,
+            topic: NoteTopic::Other,
         };
         self.inserts.iter().filter(|insert| insert.settings.is_batch).map(note).collect()
     }

@@ -53,7 +53,13 @@ pub enum ScriptNoteKind {
 
 impl ScriptNoteKind {
     pub(crate) fn at(self, location: &Range<usize>, text: String) -> ScriptNote {
-        ScriptNote { kind: self, location: location.clone(), text, ignored: None }
+        ScriptNote {
+            kind: self,
+            location: location.clone(),
+            text,
+            ignored: None,
+            topic: NoteTopic::Other,
+        }
     }
 }
 
@@ -65,6 +71,21 @@ pub struct ScriptNote {
     pub location: Range<usize>,
     pub text: String,
     pub ignored: Option<IgnoredInput>,
+    pub topic: NoteTopic,
+}
+
+/// The subject of a note, by which a short report merges it with others.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum NoteTopic {
+    /// Addresses, credentials and other options of one table that need no simulation.
+    TableOptions,
+    /// A stand-in for a part of a table, described without the table's name.
+    TablePart(String),
+    /// An insert that lacks `ON CONFLICT`.
+    OnConflict,
+    /// A setting that is misspelt, or does not apply where it stands.
+    LikelyMistake,
+    Other,
 }
 
 /// A part of a script that has no effect here, and may have one on Flink's result.

@@ -95,7 +95,9 @@ fn sort_columns(operator: &Operator) -> Vec<usize> {
             partition.iter().copied().chain(order.iter().map(|by| by.column)).collect()
         }
         Operator::Sort(order) => order.iter().map(|by| by.column).collect(),
-        Operator::Match(spec) => spec.partition.iter().copied().chain([spec.time_column]).collect(),
+        Operator::Match(spec, _) => {
+            spec.partition.iter().copied().chain([spec.time_column]).collect()
+        }
         _ => Vec::new(),
     }
 }
@@ -236,7 +238,7 @@ impl<'a> Analysis<'a> {
                 partition.iter().for_each(|at| self.group_by(&row[*at]));
                 self.session_gap = self.session_gap.max(*gap);
             }
-            Operator::Match(spec) => {
+            Operator::Match(spec, _) => {
                 self.interval = self.interval.max(spec.within.unwrap_or(0));
                 for condition in spec.stages.iter().filter_map(|stage| stage.condition.as_ref()) {
                     let row = self.match_row(condition, &row);

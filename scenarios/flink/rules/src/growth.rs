@@ -79,11 +79,10 @@ fn growth_of(bolt: &StatefulBolt, planned: &PlannedJob) -> Option<StateGrowth> {
     Some(growth)
 }
 
-/// Returns the position of a table or a join in the script.
+/// Returns the position of a table in the script.
 fn own_offset(relation: &Relation, tables: &[Table]) -> Option<usize> {
     match &relation.operator {
         Operator::Table(at) => Some(tables[*at].description.location.start),
-        Operator::Join { location, .. } if !location.is_empty() => Some(location.start),
         _ => None,
     }
 }
@@ -156,7 +155,7 @@ impl<'a> Limits<'a> {
             },
             Operator::Sessions { gap, .. } => Limits::new("SESSION", Some(*gap), None),
             Operator::Sort(_) => Limits::new("ORDER BY", Some(0), None),
-            Operator::Match(pattern) => Limits::new("MATCH_RECOGNIZE", pattern.within, None),
+            Operator::Match(pattern, _) => Limits::new("MATCH_RECOGNIZE", pattern.within, None),
             _ => return None,
         })
     }

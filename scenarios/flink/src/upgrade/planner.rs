@@ -117,6 +117,8 @@ struct GraphPlanner<'a> {
     old: &'a Job,
     topology: &'a Topology,
     insert: &'a Insert,
+    /// The clause that is being planned, or else its insert.
+    location: std::ops::Range<usize>,
     /// The operators of the insert that have not been visited.
     traced: Vec<TracedOperator>,
     graph: Vec<FlinkOperator>,
@@ -126,7 +128,8 @@ struct GraphPlanner<'a> {
 pub(super) fn plan(job: &Job, topology: &Topology, old: &Job) -> Vec<FlinkOperator> {
     let mut graph = Vec::new();
     for (insert, (traced, materializer)) in job.inserts.iter().zip(trace(job)) {
-        let mut planner = GraphPlanner { job, old, topology, insert, traced, graph };
+        let location = insert.location.clone();
+        let mut planner = GraphPlanner { job, old, topology, insert, location, traced, graph };
         planner.plan_insert(materializer);
         graph = planner.graph;
     }
@@ -162,7 +165,7 @@ impl GraphPlanner<'_> {
         new.reads_updates = flow.has_updates;
         new.inputs = std::mem::take(&mut flow.from);
         let table = new.table.map(|at| &self.job.tables[at].description.location);
-        new.location = table.unwrap_or(&self.insert.location).clone();
+        new.location = table.unwrap_or(&self.location).clone();
         let equal = self.graph.iter().position(|other| {
             other.is_like(&new) && other.table == new.table && other.inputs == new.inputs
         });
@@ -312,6 +315,19 @@ impl GraphPlanner<'_> {
 
     /// Plans the `needed` columns of a relation. A window aggregate follows if `is_aggregated`.
     fn plan(&mut self, relation: &Relation, needed: &ColumnSet, is_aggregated: bool) -> Flow {
+        let own = relation.operator.location().unwrap_or(&self.location).clone();
+        let outer = std::mem::replace(&mut self.location, own);
+        let flow = self.plan_clause(relation, needed, is_aggregated);
+        self.location = outer;
+        flow
+    }
+
+    fn plan_clause(
+        &mut self,
+        relation: &Relation,
+        needed: &ColumnSet,
+        is_aggregated: bool,
+    ) -> Flow {
         if let Some(row) = projection(relation) {
             let (input, read) =
                 (&relation.inputs[0], needed.iter().map(|at| columns_read(&row[*at])));
@@ -363,7 +379,7 @@ impl GraphPlanner<'_> {
             Operator::Join { .. } => self.plan_join(relation, needed, bolt),
             Operator::Rank { .. } => self.plan_rank(relation, needed, bolt),
             Operator::Over { .. } => self.plan_over(relation, needed, bolt),
-            Operator::Match(_) | Operator::Sort(_) => self.plan_ordered(relation, bolt),
+            Operator::Match(..) | Operator::Sort(_) => self.plan_ordered(relation, bolt),
             _ => self.plan_stateless(relation, needed),
         };
         flow.has_updates = traced.map_or(flow.has_updates, |stage| stage.changes.has_updates);

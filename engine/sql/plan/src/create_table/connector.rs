@@ -12,7 +12,9 @@ use stormglass_sql_formats::table::description::{
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
 use crate::session::Session;
-use crate::settings::{FlinkVersion, IgnoredInput, ScriptNote, ScriptNoteKind, parse_duration};
+use crate::settings::{
+    FlinkVersion, IgnoredInput, NoteTopic, ScriptNote, ScriptNoteKind, parse_duration,
+};
 
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
@@ -139,7 +141,10 @@ pub(super) fn connect(
         table.stand_ins.push(format!("{role} stands in for the connector '{connector}'"));
     }
     let mut notes = check_options(table, declaration.session.version)?;
-    let stand_in = |text: &String| note(table, ScriptNoteKind::StandIn, &table.location, text);
+    let stand_in = |text: &String| ScriptNote {
+        topic: NoteTopic::TablePart(text.clone()),
+        ..note(table, ScriptNoteKind::StandIn, &table.location, text)
+    };
     notes.extend(table.stand_ins.iter().map(stand_in));
     Ok(notes)
 }
@@ -350,7 +355,8 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
     }
     if let Some(first) = passed_over.first() {
         let keys: Vec<&str> = passed_over.iter().map(|option| option.key.as_str()).collect();
-        notes.push(note(table, ScriptNoteKind::PassedOver, &first.location, &keys.join(", ")));
+        let listed = note(table, ScriptNoteKind::PassedOver, &first.location, &keys.join(", "));
+        notes.push(ScriptNote { topic: NoteTopic::TableOptions, ..listed });
     }
     Ok(notes)
 }

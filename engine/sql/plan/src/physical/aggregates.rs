@@ -235,7 +235,7 @@ impl PhysicalPlanner<'_> {
     }
 
     pub(super) fn plan_sessions(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Sessions { partition, time, gap } = &relation.operator else {
+        let Operator::Sessions { partition, time, gap, .. } = &relation.operator else {
             unreachable!("the relation has sessions");
         };
         let input = self.plan(&relation.inputs[0], &[])?;

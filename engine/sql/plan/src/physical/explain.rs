@@ -68,7 +68,7 @@ impl PhysicalPlanner<'_> {
             Operator::Over { .. } => "OverAggregate".into(),
             Operator::Union => "Union".into(),
             Operator::Sort(_) => "Sort".into(),
-            Operator::Match(_) => "Match".into(),
+            Operator::Match(..) => "Match".into(),
             _ => "Windows".into(),
         };
         let mode = match (stream.changes.has_updates, omits_before) {

@@ -9,6 +9,7 @@ use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
+use super::origins::Origin;
 use crate::job::{Insert, Job};
 use crate::relation::Relation;
 use crate::relation::changelog_mode::ChangelogTraits;
@@ -26,6 +27,7 @@ pub struct PlannedJob {
     pub sinks: Vec<PlannedSink>,
     /// The last entry of a component describes its output.
     pub emitters: Vec<EmittedRelation>,
+    pub origins: Vec<Origin>,
     pub caveats: Vec<Caveat>,
     pub stateful_bolts: Vec<StatefulBolt>,
     /// The calls with `OVER` whose rows wait for the watermark.
@@ -72,7 +74,7 @@ pub struct EmittedRelation {
 #[derive(Clone, Debug)]
 pub struct StatefulBolt {
     pub name: String,
-    /// Position of its statement in the script, in bytes.
+    /// Position of its clause or statement in the script, in bytes.
     pub offset: usize,
     /// The operator; `None` for the materializer of a sink.
     pub relation: Option<Relation>,

@@ -84,7 +84,7 @@ fn known_fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
         Operator::Over { calls, .. } => {
             input.iter().cloned().chain(calls.iter().map(result)).collect()
         }
-        Operator::Match(_) => Vec::new(),
+        Operator::Match(..) => Vec::new(),
         _ => input,
     }
 }

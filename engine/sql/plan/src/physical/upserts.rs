@@ -21,7 +21,9 @@ use crate::job::Insert;
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::is_streamed;
 use crate::relation::upsert_keys::{ColumnSet, UpsertKeys};
-use crate::settings::{FlinkVersion, ScriptNoteKind, UpsertMaterialize, parse_duration};
+use crate::settings::{
+    FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
+};
 
 /// Returns the primary key of a table among its written columns, if the table takes upserts.
 pub fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
@@ -182,7 +184,8 @@ impl PhysicalPlanner<'_> {
         if self.job.version == FlinkVersion::V2_3 {
             return fail_at(location, message, help);
         }
-        self.add_note(ScriptNoteKind::Version, format!("{message}; {help}"));
+        let note = ScriptNoteKind::Version.at(location, format!("{message}; {help}"));
+        self.notes.push(ScriptNote { topic: NoteTopic::OnConflict, ..note });
         Ok(())
     }
 

@@ -20,6 +20,7 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
     for insert in &job.inserts {
         planner.insert = insert;
         let input = planner.plan_insert()?;
+        planner.record_insert_origins();
         sinks.entry(&insert.sink).or_default().push((insert, input));
     }
     let is_commutative = |(_, input): &(&Insert, SinkInput)| {
@@ -36,6 +37,7 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         topology,
         notes,
         emitters,
+        origins,
         caveats,
         stateful_bolts,
         event_time_calls,
@@ -48,6 +50,7 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         notes,
         sinks,
         emitters,
+        origins,
         caveats,
         stateful_bolts,
         event_time_calls,

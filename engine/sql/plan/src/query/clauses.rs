@@ -123,6 +123,6 @@ impl Planner<'_> {
         }
         let relation = subquery.relation.truncate(subquery.width);
         check_comparable(&relation, &select.location)?;
-        Ok(Subquery { relation: relation.distinct(), ..subquery })
+        Ok(Subquery { relation: relation.distinct(&select.location), ..subquery })
     }
 }

@@ -60,7 +60,8 @@ impl Planner<'_> {
         let is_event_time = time_role == Role::Rowtime;
         let spec =
             MatchSpec { partition, time_column, is_event_time, stages, skip, within, measures };
-        Ok(Relation { operator: Operator::Match(spec.into()), inputs: vec![relation], columns })
+        let operator = Operator::Match(spec.into(), table.location.clone());
+        Ok(Relation { operator, inputs: vec![relation], columns })
     }
 }
 

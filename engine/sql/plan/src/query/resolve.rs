@@ -191,7 +191,7 @@ impl Resolver<'_> {
                  {ty} from the arguments"
             );
             let ignored = Some(IgnoredInput::Function(function.to_lowercase()));
-            Ok(ScriptNote { kind: ScriptNoteKind::StandIn, location, text, ignored })
+            Ok(ScriptNote { ignored, ..ScriptNoteKind::StandIn.at(&location, text) })
         };
         let tolerate = |error| {
             if self.session.is_lenient { self.session.version.tolerate(error) } else { Err(error) }
@@ -251,7 +251,7 @@ impl Resolver<'_> {
                     inputs.push(extended);
                 }
             }
-            Operator::Match(spec) => {
+            Operator::Match(spec, _) => {
                 let (spec, mut visible) = (Arc::make_mut(spec), visible.clone());
                 // The operator writes the processing time into the rows that it stores.
                 visible[spec.time_column].role = Role::Plain;

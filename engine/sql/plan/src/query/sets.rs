@@ -60,12 +60,16 @@ fn plan_set_operation(
     let (left, right) = (cast_columns(left, &types), cast_columns(right, &types));
     Ok(match (operator, all) {
         (SetOperator::Union, true) => union(left, right),
-        (SetOperator::Union, false) => union(left, right).distinct(),
+        (SetOperator::Union, false) => union(left, right).distinct(location),
         (SetOperator::Intersect, false) => {
-            join_on_all_columns(left, right, JoinType::Semi).distinct()
+            join_on_all_columns(left, right, JoinType::Semi).distinct(location)
         }
-        (SetOperator::Except, false) => join_on_all_columns(left, right, JoinType::Anti).distinct(),
-        (operator, true) => plan_multiset(left, right, operator == SetOperator::Intersect),
+        (SetOperator::Except, false) => {
+            join_on_all_columns(left, right, JoinType::Anti).distinct(location)
+        }
+        (operator, true) => {
+            plan_multiset(left, right, operator == SetOperator::Intersect, location)
+        }
     })
 }
 
@@ -117,7 +121,12 @@ pub(super) fn with_default_rows(relation: Relation, rows: Vec<Vec<Value>>) -> Re
 
 /// Plans `INTERSECT ALL` or `EXCEPT ALL`. Each row is repeated `min(left, right)` or `left - right`
 /// times, by its counts on the two sides.
-fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation {
+fn plan_multiset(
+    left: Relation,
+    right: Relation,
+    intersects: bool,
+    location: &TextRange,
+) -> Relation {
     let width = left.width();
     let columns = left.columns.clone();
     // The marks of a row sum to its count on each side, or to the difference of these counts.
@@ -144,8 +153,13 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
     };
     let mut counts = columns.clone();
     counts.extend(calls.iter().map(|call| Column::new("", call.ty)));
-    let operator =
-        Operator::Group { keys: (0..width).collect(), calls, ttl: None, total_keys: Vec::new() };
+    let operator = Operator::Group {
+        keys: (0..width).collect(),
+        calls,
+        ttl: None,
+        total_keys: Vec::new(),
+        location: location.clone(),
+    };
     let groups = Relation { operator, inputs: vec![merged], columns: counts.clone() };
     groups.step(Step::Repeat(times), counts).truncate(width)
 }

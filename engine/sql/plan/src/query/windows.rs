@@ -6,7 +6,7 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
-use stormglass_sql_syntax::{Expr, SqlResult, WindowCall, fail_at};
+use stormglass_sql_syntax::{Expr, SqlResult, TextRange, WindowCall, fail_at};
 
 use super::is_proctime;
 use crate::binder::{Binder, Scope};
@@ -29,7 +29,7 @@ pub(super) fn assign_windows(
     let lengths = args.into_iter().map(length).collect::<Result<Vec<_>, _>>()?;
     let partition = binder.bind_all(&call.partition)?;
     let (step, size, offset) = match lengths[..] {
-        [gap] => return Ok(assign_sessions(relation, partition, time, gap)),
+        [gap] => return Ok(assign_sessions(relation, partition, time, gap, &call.name.location)),
         [size, offset] => (size, size, offset),
         [step, size, offset] if size % step == 0 || in_group_by => (step, size, offset),
         _ => {
@@ -145,11 +145,13 @@ fn assign_sessions(
     partition: Vec<Expression>,
     time: Option<usize>,
     gap: i64,
+    location: &TextRange,
 ) -> Relation {
     let (input, partition) = relation.with_keys(partition);
     let (input, time) = with_time(input, time);
     let columns = windowed_columns(&input, time);
-    Relation { operator: Operator::Sessions { partition, time, gap }, inputs: vec![input], columns }
+    let operator = Operator::Sessions { partition, time, gap, location: location.clone() };
+    Relation { operator, inputs: vec![input], columns }
 }
 
 /// Makes the window bounds of an aggregation in processing time plain columns: no watermark tells

@@ -47,7 +47,7 @@ impl ClockWindows<'_> {
             Operator::Step(Step::Windows(time, windows)) => {
                 (*time, ClockShape::Fixed(*windows), keys)
             }
-            Operator::Sessions { partition, time, gap } => {
+            Operator::Sessions { partition, time, gap, .. } => {
                 (*time, ClockShape::Sessions(*gap), partition.clone())
             }
             Operator::Step(step) => {

@@ -24,8 +24,8 @@ use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
 use crate::session::{ResolvedName, Session};
 use crate::settings::{
-    AppliedOption, FlinkVersion, IgnoredInput, OptionReader, ScriptNote, ScriptNoteKind, SetEffect,
-    parse_duration,
+    AppliedOption, FlinkVersion, IgnoredInput, NoteTopic, OptionReader, ScriptNote, ScriptNoteKind,
+    SetEffect, parse_duration,
 };
 
 mod inserts;
@@ -73,6 +73,7 @@ pub(super) struct ScriptReader<'a> {
     /// The inserts after `EXPLAIN`.
     pub(super) explained: Vec<Insert>,
     pub(super) notes: Vec<ScriptNote>,
+    pub(super) views: Vec<Ident>,
     /// The texts of `DESCRIBE` and `SHOW`, by statement.
     pub(super) texts: Vec<(usize, String)>,
 }
@@ -107,19 +108,14 @@ impl<'a> ScriptReader<'a> {
 
     /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
     fn pass_over(&mut self, location: &TextRange, text: String) -> SqlResult {
-        self.ignore(location, text, None)
+        self.ignore(ScriptNoteKind::PassedOver.at(location, text))
     }
 
-    fn ignore(
-        &mut self,
-        location: &TextRange,
-        text: String,
-        ignored: Option<IgnoredInput>,
-    ) -> SqlResult {
+    fn ignore(&mut self, note: ScriptNote) -> SqlResult {
         if self.scenario.is_some() {
-            return fail_at(location, format!("{text} has no effect"), "remove it");
+            return fail_at(&note.location, format!("{} has no effect", note.text), "remove it");
         }
-        self.notes.push(ScriptNote { ignored, ..ScriptNoteKind::PassedOver.at(location, text) });
+        self.notes.push(note);
         Ok(())
     }
 
@@ -211,9 +207,12 @@ impl<'a> ScriptReader<'a> {
             SetEffect::Cut(limit) => {
                 self.note(ScriptNoteKind::Cut, location, format!("`{key}` is cut to {limit}"));
             }
-            SetEffect::PassedOver { meant } => {
-                let hint = meant.map(|key| format!(" (did you mean '{key}'?)")).unwrap_or_default();
-                return self.pass_over(location, format!("SET '{key}'{hint}"));
+            SetEffect::PassedOver { meant: Some(meant) } => {
+                return self
+                    .ignore(mistake(location, format!("SET '{key}' (did you mean '{meant}'?)")));
+            }
+            SetEffect::PassedOver { meant: None } => {
+                return self.pass_over(location, format!("SET '{key}'"));
             }
         }
         self.sets.push(set.clone());
@@ -245,7 +244,7 @@ impl<'a> ScriptReader<'a> {
                 }
                 Some(_) => continue,
             };
-            self.notes.push(ScriptNoteKind::PassedOver.at(location, format!("SET '{key}': {why}")));
+            self.notes.push(mistake(location, format!("SET '{key}': {why}")));
         }
     }
 
@@ -272,7 +271,9 @@ impl<'a> ScriptReader<'a> {
                 name => {
                     let options = options.cloned().unwrap_or_default();
                     let ignored = IgnoredInput::Hint { name: name.into(), options };
-                    self.ignore(&hint.location, format!("the hint `{name}`"), Some(ignored))?;
+                    let note =
+                        ScriptNoteKind::PassedOver.at(&hint.location, format!("the hint `{name}`"));
+                    self.ignore(ScriptNote { ignored: Some(ignored), ..note })?;
                 }
             }
         }
@@ -295,7 +296,9 @@ impl<'a> ScriptReader<'a> {
             }
             Definition::View(columns, query) => {
                 let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
-                let (relation, written) = self.plan(query, parsed)?;
+                let (mut relation, written) = self.plan(query, parsed)?;
+                relation.locate_joins(&parsed.location);
+                self.views.push(Ident::new(own, &parsed.location));
                 let written = WrittenSource::View(written, columns.clone());
                 let view =
                     SchemaObject::View(Arc::new(rename_columns(relation, columns)?), written);
@@ -567,4 +570,8 @@ fn table_names(parsed: &ParsedStatement) -> impl Iterator<Item = &ObjectName> {
 
 fn is_options_of(hint: &Hint, name: &ObjectName) -> bool {
     hint.name == "OPTIONS" && hint.anchor == name.name.location
+}
+
+fn mistake(location: &TextRange, text: String) -> ScriptNote {
+    ScriptNote { topic: NoteTopic::LikelyMistake, ..ScriptNoteKind::PassedOver.at(location, text) }
 }

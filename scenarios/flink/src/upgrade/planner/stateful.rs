@@ -382,7 +382,7 @@ impl GraphPlanner<'_> {
         let columns = variable(input, &Vec::from_iter(0..input.width())).into_iter().collect();
         let mut flow = self.plan(input, &columns, false);
         let stored = self.project(&mut flow, &columns);
-        let Operator::Match(pattern) = &relation.operator else {
+        let Operator::Match(pattern, _) = &relation.operator else {
             let mut new = self.keyed(TemporalSort, bolt, &flow, &stored, &[]);
             new.states = vec![state("dataState", "map", flow.fields(&stored))];
             self.add(&mut flow, new);

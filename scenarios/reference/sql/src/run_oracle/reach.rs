@@ -96,7 +96,7 @@ fn outputs(relation: &Relation, side: usize, row: RowPattern) -> Vec<RowPattern>
     match &relation.operator {
         Operator::Step(step) => Vec::from_iter(after_step(step, row)),
         Operator::Group { keys, .. } => vec![values_at(keys)],
-        Operator::Match(pattern) => vec![values_at(&pattern.partition)],
+        Operator::Match(pattern, _) => vec![values_at(&pattern.partition)],
         Operator::Over { partition, .. }
         | Operator::Rank { partition, .. }
         | Operator::Sessions { partition, .. } => {

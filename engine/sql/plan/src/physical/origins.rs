@@ -1,0 +1,68 @@
+//! The part of the script that each component computes, by which reports name it.
+
+use stormglass_sql_syntax::TextRange;
+
+use super::PhysicalPlanner;
+use crate::relation::Operator;
+
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub component: String,
+    /// The operator in the words of SQL.
+    pub operator: &'static str,
+    pub place: OriginPlace,
+}
+
+#[derive(Clone, Debug)]
+pub enum OriginPlace {
+    /// The declared name of the table that is scanned.
+    Table(String),
+    /// The operator's clause, or else its statement.
+    Clause(TextRange),
+}
+
+impl PhysicalPlanner<'_> {
+    pub(super) fn record_operator_origins(&mut self, operator: &Operator) {
+        let place = match operator {
+            Operator::Table(at) => {
+                OriginPlace::Table(self.tables[*at].description.declared_name.clone())
+            }
+            _ => OriginPlace::Clause(operator.location().unwrap_or(&self.insert.location).clone()),
+        };
+        self.record_origins(sql_name(operator), &place);
+    }
+
+    pub(super) fn record_insert_origins(&mut self) {
+        self.record_origins("INSERT", &OriginPlace::Clause(self.insert.location.clone()));
+    }
+
+    /// Gives an origin to the components that were added since the last call.
+    fn record_origins(&mut self, operator: &'static str, place: &OriginPlace) {
+        if self.is_probe || self.origins.len() == self.fields.len() {
+            return;
+        }
+        for name in self.fields.keys() {
+            if let Err(at) = self.origins.binary_search_by(|known| known.component.cmp(name)) {
+                let origin = Origin { component: name.clone(), operator, place: place.clone() };
+                self.origins.insert(at, origin);
+            }
+        }
+    }
+}
+
+fn sql_name(operator: &Operator) -> &'static str {
+    match operator {
+        Operator::Table(_) | Operator::Values(_) | Operator::Step(_) => "SELECT",
+        Operator::Union => "UNION",
+        Operator::Join { as_of: Some(_), .. } => "temporal join",
+        Operator::Join { .. } => "join",
+        Operator::LookupJoin { .. } => "look-up join",
+        Operator::Group { .. } => "aggregation",
+        Operator::Over { .. } => "OVER",
+        Operator::Rank { .. } => "ranking",
+        Operator::Sort(_) => "ORDER BY",
+        Operator::CurrentWatermark => "CURRENT_WATERMARK",
+        Operator::Match(..) => "MATCH_RECOGNIZE",
+        Operator::Sessions { .. } => "SESSION",
+    }
+}
