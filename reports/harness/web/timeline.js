@@ -30,7 +30,7 @@ const whole = t => LEFT + t / END * (width - LEFT - RIGHT);
 let ink;
 listen("layout", () => { ink = new Proxy({}, { get: (known, name) => known[name] ??= colour(name) }); });
 // Colours of events by their signs; the rest is grey.
-const CLASSES = [["✗", "ink"], ["!?Ffx#", "fault"], ["GR^|-t", "restore"], ["()i~$S", "checkpoint"], ["vELdm", "election"]];
+const CLASSES = [["✗", "ink"], ["!F#", "fault"], ["?fx", "ink"], ["GR^|-t", "restore"], ["()i~$S", "checkpoint"], ["vELdm", "election"]];
 const colourOf = sign => (CLASSES.find(([signs]) => signs.includes(sign)) || [0, "soft"])[1];
 // Black or white, whichever can be read on a colour.
 const on = colour => {
@@ -90,8 +90,9 @@ function drawGround(list) {
     if (x(t) + words.length * 3.5 < width) say(words, x(t), rows.axis.y + 11, "soft", "center");
   }
   for (const band of D.bands) {
-    if (band.until > band.from) box("fault", x(band.from), top, x(band.until), height, 0.08);
-    box("fault", x(band.from) - 0.5, top, x(band.from) + 0.5, height, 0.5);
+    // Among the lanes, only the target has the colour of a fault.
+    if (band.until > band.from) box("fault", x(band.from), top, x(band.until), rows.lanes.y, 0.08);
+    box("soft", x(band.from) - 0.5, top, x(band.from) + 0.5, height, 0.5);
   }
   for (const { at } of D.violations) if (at >= t0 && at <= t1) {
     pen.strokeStyle = ink.ink; pen.lineWidth = 1.5; pen.setLineDash([2, 3]); pen.beginPath();

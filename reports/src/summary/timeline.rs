@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
@@ -181,9 +182,14 @@ fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (Nod
             let words = format!("{task} saved tuples in flight in {checkpoint} of {generation}");
             (observer, '~', words)
         }
-        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => {
-            (observer, '#', words)
-        }
+        O::Input(
+            InputEvent::Trimmed { .. }
+            | InputEvent::Lost { .. }
+            | InputEvent::ChangesLost { .. }
+            | InputEvent::Truncated { .. },
+        )
+        | O::TransactionExpired { .. }
+        | O::TransactionLost { .. } => (observer, '#', words),
         O::Restored { generation, checkpoint, .. } => {
             let words = match checkpoint {
                 Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
@@ -197,7 +203,7 @@ fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (Nod
         }
         O::TransactionAborted { .. } => (observer, 't', words),
         O::PartitionDrained { .. } => (observer, 'e', words),
-        O::Leads { .. } => (observer, 'L', words),
+        O::Leads { .. } | O::Input(InputEvent::TakenOver { .. }) => (observer, 'L', words),
         O::Raft(RaftPoint::VoteGranted { .. }) => (observer, 'v', words),
         O::Raft(RaftPoint::Elected { .. }) => (observer, 'E', words),
         O::Raft(RaftPoint::SteppedDown { .. }) => (observer, 'd', words),
