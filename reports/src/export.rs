@@ -56,6 +56,9 @@ pub struct OutputArgs {
     pub until: Option<Instant>,
 }
 
+/// Maximum size of an input for which the report on a query shows its final tables.
+const MAX_RECORDS_FOR_TABLES: u64 = 10_000;
+
 /// Export files that are written but not yet renamed into place.
 #[must_use]
 pub struct Outputs(Vec<(Format, Output)>);
@@ -73,6 +76,9 @@ impl OutputArgs {
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         setup.record.causes |= needs_buffer;
         setup.record.rows = setup.record.rows.max(self.row_recording());
+        if setup.topology.is_sql() && setup.log.len() <= MAX_RECORDS_FOR_TABLES {
+            setup.record.rows = RowRecording::All;
+        }
         setup.record.brief_history = !exports_any(&[Format::Perfetto]);
         setup.record.history |= !setup.record.brief_history;
         let untraced = self.html.as_ref().map(|_| setup.clone());
@@ -168,7 +174,8 @@ impl OutputArgs {
             let window = self.window();
             let mut outcome = report.outcome.clone();
             outcome.control_events.retain(|(at, _)| window.contains(&at.time));
-            output.write(html::page(&Report { outcome: &outcome, ..*report }).as_bytes());
+            let terminal = report.terminal.verbose();
+            output.write(html::page(&Report { outcome: &outcome, terminal, ..*report }).as_bytes());
             result.record_write_error(output.finish_and_report().map_err(diagnostic));
         }
         for (_, output) in outputs.0 {

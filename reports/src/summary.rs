@@ -1,5 +1,5 @@
 //! Text report of one run: the verdict, the faults, the recoveries, throughput and latency, and the
-//! command that repeats the run.
+//! command that repeats the run. `short` selects the parts that are shown by default.
 
 use stormglass_api::time::END;
 use stormglass_format::plan::PlannedOperation;
@@ -23,6 +23,7 @@ mod recovery;
 pub(crate) mod report;
 mod script;
 pub(crate) mod script_notes;
+mod short;
 pub mod sparklines;
 #[cfg(test)]
 mod tests;
@@ -46,9 +47,17 @@ const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
 impl Report<'_> {
     pub fn page(&self) -> String {
-        let has_run = self.outcome.upgrade.as_ref().is_none_or(|upgrade| upgrade.has_started);
+        if self.terminal.is_verbose() { self.full_page() } else { self.short_page() }
+    }
+
+    fn has_run(&self) -> bool {
+        self.outcome.upgrade.as_ref().is_none_or(|upgrade| upgrade.has_started)
+    }
+
+    fn full_page(&self) -> String {
+        let has_run = self.has_run();
         let parts = [
-            self.headline(),
+            self.headline() + &self.run_line(),
             self.last_output_section(),
             self.loss_evidence_section(),
             self.script_section(),
@@ -106,7 +115,7 @@ impl Report<'_> {
             }
             Verdict::Broken { violations } => {
                 let invariants: Vec<&str> =
-                    violations.iter().map(|v| v.invariant().name()).collect();
+                    violations.iter().map(|v| self.invariant_name(v.invariant())).collect();
                 // A script that fails on its own rows cannot finish.
                 let is_stuck = self.scenario.origin.script().is_some()
                     && matches!(&violations[..], [only] if only.invariant() == Invariant::Progress);
@@ -175,19 +184,20 @@ impl Report<'_> {
     }
 
     fn headline(&self) -> String {
-        let RunOutcome { scenario, seed, .. } = self.outcome;
         let (style, sentence) = self.verdict_sentence();
         let name = self.verdict_label();
         let text = wrap(&format!("{name}: {sentence}"), self.terminal.width() - 2).join("\n  ");
-        let out = self.terminal.styled(style, name) + &text[name.len()..] + "\n";
+        self.terminal.styled(style, name) + &text[name.len()..] + "\n"
+    }
+
+    fn run_line(&self) -> String {
+        let RunOutcome { scenario, seed, .. } = self.outcome;
         let ended = words::instant(self.outcome.ended);
         let coordinators = match self.outcome.coordinators {
             1 => String::new(),
             n => format!(", {n} coordinators"),
         };
-        out + &format!(
-            "{scenario}, seed {seed}{coordinators}, ended after {ended} of virtual time\n"
-        )
+        format!("{scenario}, seed {seed}{coordinators}, ended after {ended} of virtual time\n")
     }
 
     /// Renders the evidence of permanent data loss, if that is why the run is not judged.
@@ -332,11 +342,12 @@ impl Report<'_> {
         line(
             "throughput",
             format!(
-                "{} records/s; {} records read, {} of them replayed; {} tuples executed",
+                "{} records/s; {} records read, {} of them replayed; {} {} executed",
                 words::thousandths(flow.records_per_second_milli),
                 count(flow.read),
                 count(flow.replayed),
-                count(flow.hops)
+                count(flow.hops),
+                self.names().terms("tuples")
             ),
         );
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
@@ -365,15 +376,10 @@ impl Report<'_> {
         if self.outcome.useful_work.ppm >= BOTTLENECK_PPM {
             line("useful work", self.useful_work());
         }
-        if let Some(busiest) = self.outcome.bottleneck() {
-            let share = words::percent(busiest.busiest.min(1_000_000), 1_000_000);
-            line("bottleneck", format!("{} (busy {share})", busiest.component));
-        }
+        self.bottleneck().into_iter().for_each(|text| line("bottleneck", text));
         for (index, error) in self.outcome.errors.iter().enumerate() {
-            let ErrorFacts { component, record, text, times, error } = error;
             let label = if index == 0 { "errors" } else { "" };
-            let times = plural(*times, "time");
-            line(label, format!("{component} fails on {record} ({text:?}), {times}: {error}"));
+            line(label, self.describe_error(error));
         }
         line("published", self.published());
         self.add_duplicates(&mut line);
@@ -389,6 +395,19 @@ impl Report<'_> {
             line("provoked", format_nonzero(&self.outcome.rare_events));
         }
         lines
+    }
+
+    fn bottleneck(&self) -> Option<String> {
+        let busiest = self.outcome.bottleneck()?;
+        let share = words::percent(busiest.busiest.min(1_000_000), 1_000_000);
+        Some(format!("{} (busy {share})", self.names().title(&busiest.component)))
+    }
+
+    fn describe_error(&self, facts: &ErrorFacts) -> String {
+        let ErrorFacts { component, record, text, times, error } = facts;
+        let text = text::script::binary(text.as_bytes()).unwrap_or_else(|| format!("{text:?}"));
+        let (component, times) = (self.names().title(component), plural(*times, "time"));
+        format!("{component} fails on {record} ({text}), {times}: {error}")
     }
 
     fn add_checkpoints(&self, line: &mut impl FnMut(&'static str, String)) {
@@ -427,7 +446,10 @@ impl Report<'_> {
                 END => "came after the end of the input".to_string(),
                 _ => format!("was due {behind} before the watermark"),
             };
-            line("", format!("{record} {lateness} of `{component}`"));
+            let operator = self.names().script_operator(component, None);
+            let owner =
+                operator.map_or_else(|| format!("`{component}`"), |name| format!("the {name}"));
+            line("", format!("{record} {lateness} of {owner}"));
         }
         if late.len() > MAX_LATE_LISTED {
             line("", "`--json` lists all of them".to_string());
@@ -438,7 +460,7 @@ impl Report<'_> {
         let work = &self.outcome.useful_work;
         format!(
             "{} spent {}% of its CPU time on new records while faults were active ({} of {})",
-            work.component,
+            self.names().title(&work.component),
             words::thousandths(work.ppm / 10),
             words::span(work.useful),
             words::span(work.available)
@@ -500,10 +522,13 @@ impl Report<'_> {
 
     /// Renders the digest, the seed, and the command that repeats the run.
     pub(crate) fn footer(&self) -> String {
+        let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
+        if !self.terminal.is_verbose() {
+            return self.terminal.rerun(label, self.rerun_command);
+        }
         let mut out = labelled("digest", &self.outcome.digest.to_string(), 0, 8, self.terminal);
         out.push_str(&labelled("seed", &self.outcome.seed.to_string(), 0, 8, self.terminal));
         // The command is not wrapped, so that it can be copied.
-        let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
         out + &self.terminal.styled(Style::Dim, &format!("{label:<8}")) + self.rerun_command + "\n"
     }
 }

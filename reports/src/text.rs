@@ -15,6 +15,7 @@ pub mod json;
 pub(crate) mod lives;
 pub mod recovery;
 pub mod rows;
+pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 mod topic;

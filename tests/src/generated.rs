@@ -141,7 +141,8 @@ fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
 
 fn checked_outcome(setup: Setup, audit: &mut AuditCounts) -> Result<RunOutcome, JobFailure> {
     let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
-    let (names, outcome) = (Names { places, topology: &topology, trace: None }, setup.run());
+    let (names, outcome) =
+        (Names { places, topology: &topology, trace: None, script: None }, setup.run());
     *audit += outcome.audit_counts();
     match &outcome.verdict {
         Verdict::Holds => Ok(outcome),

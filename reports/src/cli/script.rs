@@ -53,6 +53,12 @@ pub(crate) fn input(text: &str) -> Result<(String, PathBuf), String> {
     Ok((table.to_string(), file.into()))
 }
 
+/// Returns the setting that `--input` stands for. The scenario finds the `file` at `path`.
+pub(crate) fn input_setting(table: &str, file: &Path, path: &str) -> Override {
+    let is_csv = file.extension().is_some_and(|extension| extension == "csv");
+    Override::at(&["topics", table, if is_csv { "csv" } else { "jsonl" }, "file"], path)
+}
+
 fn release(text: &str) -> Result<String, String> {
     flink_version(text).map(|_| text.to_string())
 }
@@ -136,12 +142,7 @@ impl ScriptArgs {
                 let problem = Diagnostic::new("--input", format!("`{table}` has two files"));
                 return Err(problem.help("put its records into one file"));
             }
-            let kind = if file.extension().is_some_and(|extension| extension == "csv") {
-                "csv"
-            } else {
-                "jsonl"
-            };
-            let setting = Override::at(&["topics", table, kind, "file"], relative(file));
+            let setting = input_setting(table, file, &relative(file));
             add(&format!("--input {table}={}", file.display()), setting);
         }
         if let Some(release) = self.flink_version.as_deref().filter(|_| sets_version) {

@@ -83,7 +83,8 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
         });
     } else {
         let sentence = describe_reproduction(&case, &outcome, registry);
-        result.text.push_str(&format!("\n{}\n", sentence.trim_end()));
+        result.text += &report.terminal.details(|| "\n".into());
+        result.text += &format!("{}\n", sentence.trim_end());
     }
     if !reproduced {
         result.exit = ExitStatus::CouldNotJudge;

@@ -14,7 +14,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
 
-use crate::cli::script::ScriptArgs;
+use crate::cli::script::{ScriptArgs, input_setting};
 use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
@@ -165,7 +165,13 @@ pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
     let mut words = vec!["run".to_string(), args.scenario.clone()];
     words.extend(shell::options("plan", args.plan.iter().map(|plan| plan.display())));
     words.extend(shell::options("seed", args.plan.is_none().then_some(args.seed)));
-    words.extend(shell::options("set", &args.settings));
+    let inputs = &args.script.inputs;
+    let files = inputs.iter().map(|(table, file)| format!("{table}={}", file.display()));
+    words.extend(shell::options("input", files));
+    let is_input = |setting: &Override| {
+        inputs.iter().any(|(table, file)| input_setting(table, file, "").key() == setting.key())
+    };
+    words.extend(shell::options("set", args.settings.iter().filter(|it| !is_input(it))));
     words.extend(shell::options("rescale", &args.rescale));
     words.extend(shell::options("bug", &args.bugs));
     words

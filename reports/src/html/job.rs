@@ -27,7 +27,7 @@ use crate::page::Align::{self, Left, Right};
 use crate::summary::Report;
 use crate::text::lives::difference::paired;
 use crate::text::lives::{LifeLine, LifeWriter, shortened};
-use crate::text::words::{self, count, event_time, plural};
+use crate::text::words::{self, Names, count, event_time, plural};
 
 /// Maximum number of rows that are listed for a sink.
 const MAX_SINK_ROWS: usize = 1_000;
@@ -48,7 +48,7 @@ pub(super) struct JobData {
 #[derive(Debug, Serialize)]
 struct ComponentJson {
     name: String,
-    kind: &'static str,
+    kind: String,
     /// Index of its first task.
     first: u16,
     tasks: u16,
@@ -96,7 +96,10 @@ impl JobData {
         serde_json::to_writer(std::io::BufWriter::new(&mut packed), &tables.json)
             .expect("it is plain data");
         JobData {
-            components: topology.in_order().map(|spec| component(spec, samples)).collect(),
+            components: topology
+                .in_order()
+                .map(|spec| component(spec, samples, &report.names()))
+                .collect(),
             edges,
             times: samples.iter().map(|sample| sample.at.nanos() / 1_000).collect(),
             lives: BASE64_STANDARD.encode(packed.finish().expect("it is written to memory")),
@@ -124,7 +127,7 @@ fn edge_label(topology: &Topology, input: &Input) -> String {
     }
 }
 
-fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
+fn component(component: &Component, samples: &[GaugeSample], names: &Names<'_>) -> ComponentJson {
     let gauges = |sample: &GaugeSample| sample.components[usize::from(component.id.0)];
     let shares = |time: fn(ComponentGauges) -> Span| {
         // Each sample with the one before it. The first is paired with itself.
@@ -138,9 +141,11 @@ fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
     ComponentJson {
         name: component.name.to_string(),
         kind: match component.kind {
-            ComponentKind::Spout(_) => "source",
-            ComponentKind::Bolt(_) => "bolt",
-            ComponentKind::Sink(_) => "sink",
+            ComponentKind::Spout(_) => "source".into(),
+            ComponentKind::Bolt(_) => {
+                names.script_operator(&component.name, None).unwrap_or("bolt".into())
+            }
+            ComponentKind::Sink(_) => "sink".into(),
         },
         first: component.first_task.0 - 1,
         tasks: component.parallelism,

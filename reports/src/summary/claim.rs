@@ -13,7 +13,7 @@ use crate::text::words::{count, plural};
 struct CauseTotal<'a> {
     cause: &'a DeviationCause,
     rows: u64,
-    sinks: Vec<&'a str>,
+    sinks: Vec<String>,
 }
 
 impl Report<'_> {
@@ -74,12 +74,13 @@ impl Report<'_> {
         for result in &self.outcome.results {
             for deviation in &result.deviations {
                 let (cause, rows) = (&deviation.cause, deviation.count);
+                let sink = self.names().title(&result.sink);
                 match totals.iter_mut().find(|total| total.cause.name() == cause.name()) {
                     Some(total) => {
                         total.rows += rows;
-                        total.sinks.push(&result.sink);
+                        total.sinks.push(sink);
                     }
-                    None => totals.push(CauseTotal { cause, rows, sinks: vec![&result.sink] }),
+                    None => totals.push(CauseTotal { cause, rows, sinks: vec![sink] }),
                 }
             }
         }

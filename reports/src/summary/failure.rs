@@ -11,6 +11,7 @@ use crate::text::words::{self, count, plural};
 
 /// Maximum number of events shown; earlier ones are omitted.
 const MAX_EVENTS: usize = 12;
+const MAX_EVENTS_IN_SHORT: usize = 4;
 
 /// Renders the section; empty if the run has no violation.
 pub fn page(report: &Report<'_>) -> String {
@@ -21,10 +22,10 @@ pub fn page(report: &Report<'_>) -> String {
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
         Finding::UpgradeHarmed { .. } => "Hazard: upgrade".to_string(),
-        _ => format!("{verdict}: {}", invariant.name()),
+        _ => format!("{verdict}: {}", report.invariant_name(invariant)),
     };
     let mut out = terminal.styled(Style::Red, &heading) + "\n";
-    out.push_str(&terminal.paragraph(invariant.statement()));
+    out.push_str(&terminal.paragraph(&names.terms(invariant.statement())));
     out.push('\n');
     let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));
     out.push_str(&terminal.paragraph(&sentence));
@@ -33,7 +34,11 @@ pub fn page(report: &Report<'_>) -> String {
     out.push('\n');
     for (number, other) in rest.iter().enumerate() {
         let label = if number == 0 { "also" } else { "" };
-        let text = format!("{}: {}", other.invariant().name(), names.finding(&other.finding));
+        let text = format!(
+            "{}: {}",
+            report.invariant_name(other.invariant()),
+            names.finding(&other.finding)
+        );
         out.push_str(&labelled(label, &text, 2, 12, terminal));
         out.push_str(wrong_rows(&other.finding).trim_start_matches('\n'));
     }
@@ -42,7 +47,7 @@ pub fn page(report: &Report<'_>) -> String {
 }
 
 /// Lists the rows in which a table differs from the expected table.
-fn wrong_rows(finding: &Finding) -> String {
+pub(super) fn wrong_rows(finding: &Finding) -> String {
     match finding {
         Finding::RowsDiffer { difference, .. } => {
             format!("\n{}", rows::list_difference(difference))
@@ -55,7 +60,8 @@ fn wrong_rows(finding: &Finding) -> String {
 /// Renders the events that prove a violation, in aligned columns.
 fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     let names = report.names();
-    let skipped = violation.events.len().saturating_sub(MAX_EVENTS);
+    let limit = if report.terminal.is_verbose() { MAX_EVENTS } else { MAX_EVENTS_IN_SHORT };
+    let skipped = violation.events.len().saturating_sub(limit);
     let shown = &violation.events[skipped..];
     let mut out = String::new();
     if !shown.is_empty() {

@@ -36,7 +36,23 @@ impl<'a> Report<'a> {
     }
 
     pub fn names(&self) -> Names<'_> {
-        Names { trace: self.outcome.trace.as_deref(), ..Names::new(self.scenario, self.topology) }
+        // The components of an upgrade belong to two scripts.
+        let script = self.scenario.origin.script().filter(|_| self.outcome.upgrade.is_none());
+        Names {
+            trace: self.outcome.trace.as_deref(),
+            script,
+            ..Names::new(self.scenario, self.topology)
+        }
+    }
+
+    /// Names a broken invariant. A short report on a script does so in plain words.
+    pub(crate) fn invariant_name(&self, invariant: Invariant) -> &'static str {
+        let is_plain = self.scenario.origin.script().is_some() && !self.terminal.is_verbose();
+        match invariant {
+            Invariant::StateEqualsOracle if is_plain => "wrong state",
+            Invariant::OutputEqualsOracle if is_plain => "wrong rows",
+            _ => invariant.name(),
+        }
     }
 
     pub fn heading(&self, text: &str) -> String {

@@ -15,6 +15,12 @@ impl Report<'_> {
             let is_repeated = std::mem::replace(&mut previous, label) == label;
             out += &labelled(if is_repeated { "" } else { label }, &text, 2, 14, self.terminal);
         }
+        out + &self.statement_outputs()
+    }
+
+    pub(super) fn statement_outputs(&self) -> String {
+        let Some(parsed) = self.scenario.origin.script() else { return String::new() };
+        let mut out = String::new();
         for (statement, text) in &explanations(parsed.script()) {
             out += &format!("\n{}", self.heading(&format!("Output of statement {statement}")));
             out.extend(text.lines().map(|line| format!("  {line}").trim_end().to_string() + "\n"));

@@ -3,9 +3,14 @@
 use std::ops::Range;
 
 use stormglass_flink_rules::script_hazards;
-use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario};
-use stormglass_sql::ScriptNoteKind;
-use stormglass_sql::generator_rows;
+use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
+use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
+
+use crate::page::{LABEL_WIDTH, WIDTH, columns};
+use crate::text::words::{join_with_and, plural};
+
+/// Width of the text behind a label, in columns.
+const ROOM: usize = WIDTH - LABEL_WIDTH;
 
 /// Returns labelled lines on the script of a scenario; none if it has no script.
 pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
@@ -75,4 +80,90 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     }
     lines.dedup();
     lines
+}
+
+/// Returns the labelled notes of a short report. Notes of one kind are merged, except for warnings.
+/// Of several scripts, the last one is to be deployed: only its warnings count.
+pub(crate) fn brief(scripts: &[&ScenarioScript]) -> Vec<(&'static str, String)> {
+    let Some(last) = scripts.last() else { return Vec::new() };
+    let mut lines = Vec::from_iter(warnings(last).into_iter().map(|text| ("warning", text)));
+    lines.extend(stand_ins(scripts).map(|text| ("stand-in", text)));
+    lines.extend(passed_over(last).map(|text| ("ignored", text)));
+    lines
+}
+
+fn warnings(parsed: &ScenarioScript) -> Vec<String> {
+    let warning = |note: &ScriptNote| match (&note.topic, note.kind) {
+        (NoteTopic::OnConflict, _) => {
+            Some("Flink 2.3 needs ON CONFLICT here, such as DO DEDUPLICATE".to_string())
+        }
+        (NoteTopic::LikelyMistake, _) => Some(format!("no effect of {}", note.text)),
+        (_, ScriptNoteKind::Version) => Some(note.text.clone()),
+        _ => None,
+    };
+    let notes = parsed.script().notes().iter();
+    let found = notes.filter_map(|note| Some((warning(note)?, parsed.line(&note.location))));
+    with_lines(found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
+}
+
+fn stand_ins(scripts: &[&ScenarioScript]) -> Option<String> {
+    let notes = scripts.iter().flat_map(|parsed| parsed.script().notes());
+    let replaced =
+        notes.filter(|note| matches!(note.kind, ScriptNoteKind::StandIn | ScriptNoteKind::Cut));
+    let texts = replaced.map(|note| match &note.topic {
+        NoteTopic::TablePart(text) => text.clone(),
+        _ => note.text.clone(),
+    });
+    first_that_fit(distinct(texts), ROOM * 7 / 4)
+}
+
+fn passed_over(parsed: &ScenarioScript) -> Option<String> {
+    let notes = parsed.script().notes().iter();
+    let notes = notes.filter(|note| note.kind == ScriptNoteKind::PassedOver);
+    let tables = notes.clone().filter(|note| note.topic == NoteTopic::TableOptions).count() as u64;
+    let options =
+        (tables > 0).then(|| format!("addresses or other options of {}", plural(tables, "table")));
+    let others = notes.filter(|note| note.topic == NoteTopic::Other).map(|note| note.text.clone());
+    first_that_fit(distinct(options.into_iter().chain(others)), ROOM)
+}
+
+/// Lists the hazards that the plan shows, whether or not they occur in a run.
+pub(super) fn risks(parsed: &ScenarioScript) -> Option<String> {
+    let hazards = script_hazards(parsed.script()).into_iter();
+    let found = hazards.map(|it| (it.kind.name().to_string(), parsed.line(&it.location)));
+    let kinds = with_lines(found).into_iter().map(|(kind, lines)| format!("{kind} in {lines}"));
+    let kinds = kinds.reduce(|list, kind| format!("{list}; {kind}"))?;
+    Some(format!("{kinds} can make rows wrong; `check` tries that"))
+}
+
+/// Returns each text once, with all its lines: `lines 3 and 8`.
+fn with_lines(found: impl Iterator<Item = (String, usize)>) -> Vec<(String, String)> {
+    let mut found = distinct(found);
+    found.sort_by_key(|(_, line)| *line);
+    let locate = |text: &String| {
+        let equal = found.iter().filter(|(other, _)| other == text);
+        let lines = Vec::from_iter(equal.map(|(_, line)| line.to_string()));
+        let noun = if lines.len() == 1 { "line" } else { "lines" };
+        (text.clone(), format!("{noun} {}", join_with_and(&lines)))
+    };
+    distinct(found.iter().map(|(text, _)| text)).into_iter().map(locate).collect()
+}
+
+pub(super) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for item in items {
+        if !kept.contains(&item) {
+            kept.push(item);
+        }
+    }
+    kept
+}
+
+/// Joins the texts that fit into `width` columns, at least one, and counts the others.
+fn first_that_fit(texts: Vec<String>, width: usize) -> Option<String> {
+    let list = |shown: usize| match texts.len() - shown {
+        0 => texts.join("; "),
+        more => format!("{}; {more} more (-v)", texts[..shown].join("; ")),
+    };
+    (1..=texts.len()).rev().find(|shown| *shown == 1 || columns(&list(*shown)) <= width).map(list)
 }

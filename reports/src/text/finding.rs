@@ -8,8 +8,8 @@ use stormglass_cluster::observation::fact::Fact;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
-use crate::text::rows;
 use crate::text::words::{Names, amount, count, instant, plural};
+use crate::text::{rows, script};
 
 const POSITION_NOTE: &str =
     " (for the result of a timer, the offset says when it fired and names no record)";
@@ -27,7 +27,7 @@ impl Names<'_> {
                 listed.extend((more > 0).then(|| format!("{} more", count(more))));
                 format!(
                     "{} never {verb} {} that will not be read again: {}",
-                    self.component(*component),
+                    self.title(self.component(*component)),
                     plural(*records, "record"),
                     listed.join(", ")
                 )
@@ -74,6 +74,7 @@ impl Names<'_> {
                     places: submitted.places.clone(),
                     topology: &submitted.topology,
                     trace: None,
+                    script: None,
                 };
                 format!("{}: {}", submitted.name, names.finding(finding))
             }
@@ -106,10 +107,24 @@ impl Names<'_> {
                 format!("{} is {found}, threshold {}", threshold.metric, threshold.bound())
             }
             other => {
-                let (template, facts) = other.told();
+                let (template, mut facts) = other.told();
+                // The first fact of a name fills its placeholder.
+                facts.splice(0..0, self.example_row(other).map(|row| ("example", Fact::Text(row))));
                 let is_unclear = other.element().is_none() && self.may_name_timer_result(&facts);
                 self.fill(template, &facts, None) + if is_unclear { POSITION_NOTE } else { "" }
             }
+        }
+    }
+
+    /// Formats the example of a wrong table with the columns of the script.
+    pub(crate) fn example_row(&self, finding: &Finding) -> Option<String> {
+        match finding {
+            Finding::TableDiffers { component, example, .. }
+            | Finding::PlanDiffers { component, example, .. }
+            | Finding::HazardOccurred { component, example, .. } => {
+                script::row(self.script?, self.component(*component), &example.as_ref()?.0)
+            }
+            _ => None,
         }
     }
 

@@ -352,7 +352,7 @@ impl<'a> LifeWriter<'a> {
             O::Acking(AckingEvent::Kept { component, next }) => format!(
                 "counts all before {} as done by {}",
                 record(next),
-                self.names.component(component)
+                self.names.title(self.names.component(component))
             ),
             O::Acking(AckingEvent::Acked { task, root, .. }) => {
                 return (name(task), format!("gets the ack of {}", record(root)));
@@ -360,7 +360,7 @@ impl<'a> LifeWriter<'a> {
             O::Acking(AckingEvent::Committed { task, tuples, .. }) => format!(
                 "commits state and outputs of {}, with its input position after {}",
                 name(task),
-                plural(tuples, "tuple")
+                plural(tuples, &self.names.terms("tuple"))
             ),
             _ => self.names.observation_in_words(node, observation),
         };

@@ -12,6 +12,7 @@ use stormglass_sql::Script;
 
 use crate::page::{self, Align, Table, Terminal};
 use crate::summary::report::Report;
+use crate::text::script;
 use crate::text::words::{self, count, plural};
 
 /// Maximum width of a value in the report of a run, in columns.
@@ -45,19 +46,83 @@ fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
     columns.extend(
         rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)),
     );
-    // Columns that do not fit continue in a table below.
-    let (mut out, mut rest) = (report.heading(&heading), &columns[..]);
+    report.heading(&heading) + &render_folded(&columns, 2, report.terminal)
+}
+
+/// Renders columns as a table. Those that do not fit continue in a table below.
+fn render_folded(columns: &[Column], margin: usize, terminal: Terminal) -> String {
+    let (mut out, mut rest) = (String::new(), columns);
     while !rest.is_empty() {
-        let (indent, mut end) = (if rest.len() == columns.len() { 2 } else { 4 }, 0);
+        let (indent, mut end) = (if rest.len() == columns.len() { margin } else { margin + 2 }, 0);
         let fits = |column: &&Column| {
             end += column.width() + 2;
             indent + end - 2 <= page::WIDTH
         };
         let (fitting, overflow) = rest.split_at(rest.iter().take_while(fits).count().max(1));
-        out.push_str(&render(fitting, indent, report.terminal));
+        out.push_str(&render(fitting, indent, terminal));
         rest = overflow;
     }
     out
+}
+
+/// Renders the sinks in the fullest form that fits into `lines`: a table each, a line each, or only
+/// their sizes.
+pub(crate) fn brief(report: &Report<'_>, lines: usize) -> String {
+    let terminal = report.terminal;
+    let sinks = report.outcome.rows.iter().filter(|rows| rows.changes.len() > rows.inherited);
+    let samples = Vec::from_iter(sinks.map(|rows| SinkSample::new(report, rows)));
+    let tables = |rows| String::from_iter(samples.iter().map(|sink| sink.table(rows, terminal)));
+    let single_lines = String::from_iter(samples.iter().map(|sink| sink.line(terminal)));
+    let mut forms = (2..=FIRST_ROWS).rev().map(tables).chain([single_lines]);
+    forms.find(|text| text.lines().count() <= lines).unwrap_or_else(|| {
+        let sizes = Vec::from_iter(samples.iter().map(|sink| sink.title.as_str()));
+        terminal.line("result", &sizes.join("; "))
+    })
+}
+
+/// The final table of a sink, or its first rows if the run has kept only those.
+struct SinkSample<'a> {
+    /// The size and the name of the sink.
+    title: String,
+    fields: &'a [RowField],
+    rows: Vec<PublishedRow>,
+}
+
+impl<'a> SinkSample<'a> {
+    fn new(report: &Report<'_>, sink: &'a SinkRows) -> Self {
+        let name = report.names().title(&sink.sink);
+        let published = report.outcome.published.get(&sink.sink).copied();
+        let is_cut = sink.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
+        let mut rows = sink.table();
+        // Nulls sort first, and show little.
+        if rows.len() > FIRST_ROWS {
+            rows.sort_by_key(|row| row.values.contains(&Value::Null));
+        }
+        let title = match (is_cut, published) {
+            (false, _) => format!("{} of {name}", plural(rows.len() as u64, "row")),
+            (true, Some(outputs)) => format!("{} of {name}", plural(outputs, "output")),
+            (true, None) => format!("outputs of {name}"),
+        };
+        SinkSample { title, fields: &sink.fields, rows }
+    }
+
+    fn columns(&self, rows: usize) -> Vec<Column> {
+        let shown = &self.rows[..rows.min(self.rows.len())];
+        let columns = self.fields.iter().map(|it| Column::from_field(it, shown, MAX_VALUE_WIDTH));
+        columns.filter(|column| !column.cells.is_empty()).collect()
+    }
+
+    fn table(&self, rows: usize, terminal: Terminal) -> String {
+        terminal.line("result", &format!("{} (--rows FILE writes all)", self.title))
+            + &render_folded(&self.columns(rows), page::LABEL_WIDTH, terminal)
+    }
+
+    fn line(&self, terminal: Terminal) -> String {
+        let cells = self.columns(1).into_iter().map(|it| format!("{}={}", it.name, it.cells[0]));
+        let example = words::unless_empty(", such as ", &Vec::from_iter(cells).join(", "), "");
+        let width = terminal.width() - page::LABEL_WIDTH;
+        terminal.line("result", &truncated(self.title.clone() + &example, width))
+    }
 }
 
 /// Renders rows as a table with all fields and untruncated values. Columns are left-aligned, so
@@ -74,6 +139,15 @@ pub fn table(
     render(&columns, indent, terminal)
 }
 
+fn truncated(text: String, width: usize) -> String {
+    if page::columns(&text) <= width {
+        return text;
+    }
+    let ends = text.char_indices().map(|(at, _)| at);
+    let end = ends.take_while(|at| page::columns(&text[..*at]) < width).last();
+    format!("{}…", &text[..end.unwrap_or(0)])
+}
+
 struct Column {
     name: String,
     align: Align,
@@ -87,13 +161,11 @@ impl Column {
         let values = || rows.iter().map(|row| row.get(&field.name));
         let cell = |value: Option<&Value>| {
             let text = match value {
+                _ if let Some(literal) = value.and_then(script::binary_value) => literal,
                 Some(Value::Str(text)) => page::printable(text).replace(['\n', '\t'], " "),
                 other => other.map_or(String::new(), Value::to_string),
             };
-            match page::columns(&text) > width {
-                true => text.chars().take(width - 1).chain(['…']).collect(),
-                false => text,
-            }
+            truncated(text, width)
         };
         let is_number = |value: &Value| matches!(value, Value::Int(_) | Value::Float(_));
         let is_numeric = field.is_decimal() || values().flatten().any(is_number);

@@ -55,7 +55,12 @@ impl Cluster {
         Cluster { scenario, topology }
     }
     fn names(&self) -> Names<'_> {
-        Names { places: ClusterLayout::new(&self.scenario), topology: &self.topology, trace: None }
+        Names {
+            places: ClusterLayout::new(&self.scenario),
+            topology: &self.topology,
+            trace: None,
+            script: None,
+        }
     }
     fn component(&self, name: &str) -> ComponentId {
         self.topology.find(name).unwrap().id

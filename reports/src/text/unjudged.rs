@@ -10,6 +10,7 @@ use stormglass_sim::fault::DamageKind;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
+use crate::text::script;
 use crate::text::words::{Names, count, instant, plural, span};
 
 impl Names<'_> {
@@ -27,12 +28,22 @@ impl Names<'_> {
                 self.observation(&last.observation)
             );
         }
+        let mut why = why.clone();
+        if let Why::RecordFails { text, .. } = &mut why
+            && let Some(literal) = script::binary(text.0.as_bytes())
+        {
+            text.0 = literal;
+        }
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
     }
 
     /// Explains why a check did not run.
     pub fn skip_reason(&self, why: &Skipped) -> String {
+        let mut why = why.clone();
+        if let Skipped::UnknownState { bolt, .. } = &mut why {
+            bolt.0 = self.title(&bolt.0);
+        }
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
     }
@@ -61,6 +72,15 @@ impl Names<'_> {
 
     /// Describes a warning about the job.
     pub fn warning(&self, warning: &Warning) -> String {
+        let mut warning = warning.clone();
+        if let Warning::NothingPublished { sink: name, .. }
+        | Warning::Program { component: name, .. }
+        | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::WatermarkStood { bolt: name, .. }
+        | Warning::WatermarkStands { bolt: name, .. } = &mut warning
+        {
+            name.0 = self.title(&name.0);
+        }
         let (template, facts) = warning.told();
         self.fill(template, &facts, None)
     }
@@ -99,7 +119,8 @@ impl Names<'_> {
                 format!("no completed checkpoint covers the last watermark of {}", self.task(task))
             }
             Pending::InFlight { tuples } => {
-                plural(tuples, "tuple") + " in flight in the last checkpoint were not executed"
+                plural(tuples, &self.terms("tuple"))
+                    + " in flight in the last checkpoint were not executed"
             }
             Pending::Outputs { task, outputs, checkpoint } => {
                 let outputs = outputs.map_or("outputs".to_string(), |n| plural(n, "output"));
@@ -113,7 +134,7 @@ impl Names<'_> {
             ),
             Pending::RecordFails { root, component, times } => format!(
                 "{} fails on {} every time ({} so far)",
-                self.component(component),
+                self.title(self.component(component)),
                 self.topology.record_name(root),
                 plural(times, "time")
             ),

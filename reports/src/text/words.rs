@@ -9,7 +9,7 @@ use stormglass_cluster::observation::fact::Fact;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_cluster::raft::ReplicaId;
-use stormglass_format::scenario::{MetricValue, Role, Scenario};
+use stormglass_format::scenario::{MetricValue, Role, Scenario, ScenarioScript};
 pub use stormglass_harness::text::words::*;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
@@ -18,6 +18,7 @@ use stormglass_sql::timestamp_text;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::printable;
+use crate::text::script;
 
 /// Formats the value of a metric: `2.300 s`, `12,000`, `981.5/s`.
 pub fn amount(amount: MetricValue) -> String {
@@ -56,11 +57,18 @@ pub struct Names<'a> {
     pub topology: &'a Topology,
     /// Gives the values behind fingerprints and ids of tuples.
     pub trace: Option<&'a Trace>,
+    /// The script of the topology, whose names and terms replace those of the engine.
+    pub script: Option<&'a ScenarioScript>,
 }
 
 impl<'a> Names<'a> {
-    pub fn new(scenario: &Scenario, topology: &'a Topology) -> Self {
-        Names { places: ClusterLayout::new(scenario), topology, trace: None }
+    pub fn new(scenario: &'a Scenario, topology: &'a Topology) -> Self {
+        Names {
+            places: ClusterLayout::new(scenario),
+            topology,
+            trace: None,
+            script: scenario.origin.script(),
+        }
     }
 
     /// Returns the name of a process: `worker-2`.
@@ -68,9 +76,36 @@ impl<'a> Names<'a> {
         self.places.name(node)
     }
 
-    /// Returns the name of a task: `count[2]`. A buggy engine may refer to a task that does not
-    /// exist, which gives `task 77`.
+    /// Returns the name of a task for people.
     pub fn task(&self, task: TaskId) -> String {
+        let exists = (1..=self.topology.tasks()).contains(&task.0);
+        let component = exists.then(|| self.topology.component_of(task));
+        let operator =
+            component.and_then(|it| self.script_operator(&it.name, Some(task.0 - it.first_task.0)));
+        operator.unwrap_or_else(|| self.task_id(task))
+    }
+
+    /// Returns the name of a component for people: `count`, or `the join in line 80`.
+    pub fn title(&self, component: &str) -> String {
+        let operator = self.script_operator(component, None);
+        let part = operator.or_else(|| script::bare_query(self.script?, component));
+        part.map_or_else(|| component.to_string(), |part| format!("the {part}"))
+    }
+
+    pub(crate) fn script_operator(&self, component: &str, task: Option<u16>) -> Option<String> {
+        let parsed = self.script?;
+        let is_bolt = matches!(self.topology.find(component)?.kind, ComponentKind::Bolt(_));
+        script::operator(parsed, component, task).filter(|_| is_bolt)
+    }
+
+    /// Puts a text without names or data into the terms that the author of the job knows.
+    pub fn terms(&self, text: &str) -> String {
+        if self.script.is_some() { script::in_sql_terms(text) } else { text.to_string() }
+    }
+
+    /// Returns the name of a task in the topology: `count[2]`. A buggy engine may refer to a task
+    /// that does not exist, which gives `task 77`.
+    fn task_id(&self, task: TaskId) -> String {
         match (1..=self.topology.tasks()).contains(&task.0) {
             true => self.topology.task_name(task),
             false => format!("task {}", task.0),
@@ -122,7 +157,7 @@ impl<'a> Names<'a> {
         observer: Option<NodeId>,
     ) -> String {
         let (mut out, mut pieces) = (String::new(), template.split(['{', '}']));
-        out += pieces.next().unwrap_or_default();
+        out += &self.terms(pieces.next().unwrap_or_default());
         while let (Some(placeholder), Some(text)) = (pieces.next(), pieces.next()) {
             let (hole, fallback) = placeholder.split_once('|').unwrap_or((placeholder, ""));
             let (name, spec) = hole.split_once(':').unwrap_or((hole, ""));
@@ -136,10 +171,10 @@ impl<'a> Names<'a> {
             let value = if repeats_observer {
                 String::new()
             } else {
-                self.format_fact(fact, spec, fallback)
+                self.format_fact(fact, &self.terms(spec), &self.terms(fallback))
             };
             out += &value;
-            out += if value.is_empty() { text.trim_start() } else { text };
+            out += &self.terms(if value.is_empty() { text.trim_start() } else { text });
         }
         out
     }
@@ -157,7 +192,7 @@ impl<'a> Names<'a> {
             _ => 0,
         };
         match (spec, fact) {
-            ("", _) => self.format_default(fact),
+            ("", _) => self.format_for_people(fact),
             ("number", _) => number.to_string(),
             ("root", Fact::Tuple(root, _) | Fact::Record(root)) => self.topology.record_name(*root),
             _ if spec.contains('@') => self
@@ -168,7 +203,7 @@ impl<'a> Names<'a> {
             ("byte", _) => bytes(number),
             ("ppm", _) => format!("{}%", thousandths(number / 10)),
             ("milli", _) => thousandths(number),
-            _ if spec.contains('*') => spec.replace('*', &self.format_default(fact)),
+            _ if spec.contains('*') => spec.replace('*', &self.format_for_people(fact)),
             _ if spec.contains('#') => spec.replace('#', &number.to_string()),
             _ => plural(number, spec),
         }
@@ -179,6 +214,16 @@ impl<'a> Names<'a> {
     }
 
     /// Formats a fact whose placeholder specifies no format.
+    fn format_for_people(&self, fact: &Fact) -> String {
+        match fact {
+            Fact::Task(task) => self.task(*task),
+            Fact::Component(component) => self.title(self.component(*component)),
+            Fact::Phrase(parts) => parts.iter().map(|part| self.format_for_people(part)).collect(),
+            _ => self.format_default(fact),
+        }
+    }
+
+    /// Formats a fact with the names of the topology, as exports have it.
     pub(crate) fn format_default(&self, fact: &Fact) -> String {
         match fact {
             Fact::Missing | Fact::Flag(_) => String::new(),
@@ -187,7 +232,7 @@ impl<'a> Names<'a> {
             Fact::Number(n) | Fact::Hex(n) => n.to_string(),
             Fact::Duration(time) => span(*time),
             Fact::EventTime(time) => event_time(*time),
-            Fact::Task(task) => self.task(*task),
+            Fact::Task(task) => self.task_id(*task),
             Fact::Component(component) => self.component(*component).to_string(),
             Fact::Partition(partition) => self.topology.partition_name(*partition),
             Fact::Record(root) => self.topology.record_name(*root),
@@ -198,7 +243,7 @@ impl<'a> Names<'a> {
                 let text = self.traced_tuple(|step| step.input == (*root, *child));
                 format!(
                     "{} of {}",
-                    text.unwrap_or("a tuple".into()),
+                    text.unwrap_or_else(|| self.terms("a tuple")),
                     self.topology.record_name(*root)
                 )
             }

@@ -4,6 +4,8 @@
 //! `comfy-table` cannot continue a row on the next line of a narrow terminal: it breaks the numbers
 //! inside their cells instead.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use unicode_width::UnicodeWidthStr;
 
 #[cfg(test)]
@@ -13,12 +15,22 @@ mod tests;
 pub const WIDTH: usize = 100;
 /// Minimum page width, in columns.
 const MIN_WIDTH: usize = 40;
+/// Width of the labels of a short report, in columns.
+pub const LABEL_WIDTH: usize = 9;
 
-/// Capabilities of the output device: colour support, and width in columns.
+static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
+
+/// Makes the reports on standard output show their details, as `--verbose` asks.
+pub fn set_verbose() {
+    IS_VERBOSE.store(true, Ordering::Relaxed);
+}
+
+/// The form of a report: colour support, width in columns, and amount of detail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terminal {
     colours: bool,
     width: usize,
+    is_verbose: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -38,8 +50,8 @@ pub enum Style {
 }
 
 impl Terminal {
-    /// A file or a pipe: no colours, [`WIDTH`] columns.
-    pub const NONE: Terminal = Terminal { colours: false, width: WIDTH };
+    /// A file: no colours, [`WIDTH`] columns, all details.
+    pub const NONE: Terminal = Terminal { colours: false, width: WIDTH, is_verbose: true };
 
     /// Detects the capabilities of standard output. Pipes, `NO_COLOR` and `TERM=dumb` disable
     /// colours.
@@ -53,7 +65,38 @@ impl Terminal {
         Terminal {
             colours: std::io::stdout().is_terminal() && !no_color && !dumb,
             width: width.clamp(MIN_WIDTH, WIDTH),
+            is_verbose: IS_VERBOSE.load(Ordering::Relaxed),
         }
+    }
+
+    pub fn is_verbose(self) -> bool {
+        self.is_verbose
+    }
+
+    #[must_use]
+    pub fn verbose(self) -> Terminal {
+        Terminal { is_verbose: true, ..self }
+    }
+
+    #[must_use]
+    pub fn short(self) -> Terminal {
+        Terminal { is_verbose: false, ..self }
+    }
+
+    /// Renders a part that a short report leaves out.
+    pub fn details(self, render: impl FnOnce() -> String) -> String {
+        if self.is_verbose { render() } else { String::new() }
+    }
+
+    /// Renders an entry of a short report, wrapped behind its label.
+    pub fn line(self, label: &str, text: &str) -> String {
+        labelled(label, text, 0, LABEL_WIDTH.max(columns(label) + 1), self)
+    }
+
+    /// Renders a command behind its label. It is not wrapped, so that it can be copied.
+    pub fn rerun(self, label: &str, command: &str) -> String {
+        let label = format!("{label:<0$} ", LABEL_WIDTH - 1);
+        self.styled(Style::Dim, &label) + command + "\n"
     }
 
     /// Returns the line width in columns.

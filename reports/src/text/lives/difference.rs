@@ -118,7 +118,9 @@ impl LifeWriter<'_> {
     /// Names the components that can have made a table wrong.
     fn origin_of_rows(&self, table: &TableDifference) -> String {
         let (wrong, unknown) = (table.component, self.bolts_before(table));
-        let (name, others) = (self.names.component(wrong), unknown.join(", "));
+        let (name, bolt) =
+            (self.names.title(self.names.component(wrong)), self.names.terms("bolt"));
+        let others = Vec::from_iter(unknown.iter().map(|name| self.names.title(name))).join(", ");
         let has_no_origin = |row: &Vec<Value>| {
             self.trace.full_at.is_none() && self.finder.of_wrong_row(wrong, row).events.is_empty()
         };
@@ -126,9 +128,9 @@ impl LifeWriter<'_> {
             _ if table.surplus.is_empty() && table.missing.first().is_some_and(has_no_origin) => {
                 "No source has emitted the values of the first missing row.".to_string()
             }
-            0 => format!("No bolt before {name} differs from what the job defines."),
+            0 => format!("No {bolt} before {name} differs from what the job defines."),
             1 => format!("The rows come from {others}."),
-            _ => format!("The rows come from these bolts, last first: {others}."),
+            _ => format!("The rows come from these {bolt}s, last first: {others}."),
         }
     }
 

@@ -14,7 +14,7 @@ fn on_a_narrow_terminal_the_last_columns_stand_below() {
     let mut table = Table::new(&[("who", Align::Left), ("what", Align::Left), ("n", Align::Right)]);
     table.row(["worker-1", "a text of 24 characters.", "17"].map(String::from));
     table.row(["store", "", ""].map(String::from));
-    let text = table.render(2, Terminal { colours: false, width: 38 });
+    let text = table.render(2, Terminal { colours: false, width: 38, ..Terminal::NONE });
     let lines = ["  who       what", "       n", "  worker-1  a text of 24 characters."];
     assert_eq!(text, lines.join("\n") + "\n      17\n  store\n");
 }
@@ -31,7 +31,7 @@ fn wide_and_combining_characters_keep_columns_aligned() {
 fn colours_change_no_column() {
     let mut table = Table::new(&[("a", Align::Right), ("b", Align::Left)]);
     table.styled_row([("1".to_string(), Style::Red), ("long".to_string(), Style::Green)]);
-    let colourful = table.render(0, Terminal { colours: true, width: WIDTH });
+    let colourful = table.render(0, Terminal { colours: true, width: WIDTH, ..Terminal::NONE });
     let mut plain = colourful.replace("\x1b[0m", "");
     for code in ["\x1b[2m", "\x1b[1;31m", "\x1b[1;32m"] {
         assert!(plain.contains(code));

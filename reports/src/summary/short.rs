@@ -1,0 +1,188 @@
+//! The short report of a run: the verdict, its remedy, all warnings, the faults, a few rows, and
+//! the command that repeats the run.
+
+use stormglass_format::scenario::{InputSource, ScenarioScript};
+use stormglass_scenarios::outcome::results::DeviationCause;
+use stormglass_scenarios::outcome::{Quantiles, Verdict};
+use stormglass_verdict::finding::{Finding, Invariant, Violation};
+
+use super::report::Report;
+use super::script_notes::{self, distinct};
+use super::{failure, timeline};
+use crate::text::words::{self, count, join_with_and, plural, unless_empty};
+use crate::text::{recovery, rows, script};
+
+/// Number of lines up to which rows fill the report on a script.
+const SCRIPT_LINES: usize = 15;
+/// The same for any other job, whose report is also about the cluster.
+const TOPOLOGY_LINES: usize = 25;
+/// Maximum number of faults that are listed one by one.
+const MAX_LISTED_FAULTS: usize = 6;
+
+impl Report<'_> {
+    pub(super) fn short_page(&self) -> String {
+        let (top, notes, budget) = match self.scenario.origin.script() {
+            Some(parsed) => (self.headline(), self.script_facts(parsed), SCRIPT_LINES),
+            None => (self.headline() + &self.run_line(), self.cluster_facts(), TOPOLOGY_LINES),
+        };
+        let sections = [
+            self.last_output_section(),
+            self.loss_evidence_section(),
+            self.upgrade_section(),
+            self.submitted_section(),
+        ];
+        let mut out = top + &self.findings() + &self.warnings() + &sections.concat() + &notes;
+        if self.has_run() && self.outcome.violations().is_empty() {
+            out += &rows::brief(self, budget.saturating_sub(out.lines().count() + 1));
+        }
+        out += &unless_empty("", &self.statement_outputs(), "\n");
+        if self.show_timeline {
+            out += &unless_empty("\n", &timeline::page(self), "\n");
+        }
+        out + &self.footer()
+    }
+
+    fn entries(&self, label: &str, texts: impl IntoIterator<Item = String>) -> String {
+        texts.into_iter().map(|text| self.terminal.line(label, &text)).collect()
+    }
+
+    fn findings(&self) -> String {
+        // The headline has the whole finding of a threshold.
+        let violations = if self.misses_thresholds() { &[][..] } else { self.outcome.violations() };
+        let describe = |Violation { finding, at, .. }: &Violation| {
+            self.hazard(finding).unwrap_or_else(|| {
+                let time = match finding.invariant() {
+                    Invariant::ExpectedRows => String::new(),
+                    _ => format!("at {}: ", words::instant(*at)),
+                };
+                self.terminal.line("found", &(time + &self.names().finding(finding)))
+                    + failure::wrong_rows(finding).trim_start_matches('\n')
+            })
+        };
+        let needs_analysis =
+            |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::ExpectedRows);
+        let next = violations.iter().any(needs_analysis).then(|| match self.shrunk {
+            Some(_) => "`explain` the case file below, to see the cause".to_string(),
+            None => "`shrink` the case file below, then `explain` it, to see the cause".to_string(),
+        });
+        String::from_iter(violations.iter().map(describe)) + &self.entries("next", next)
+    }
+
+    /// Renders the cause, a wrong row and the remedy, if the finding is a hazard of a script.
+    fn hazard(&self, finding: &Finding) -> Option<String> {
+        let Finding::HazardOccurred { hazard: name, component, .. } = finding else { return None };
+        let names = self.names();
+        let sink = names.component(*component);
+        let result = self.outcome.results.iter().find(|result| result.sink == sink)?;
+        let hazard = result.deviations.iter().find_map(|deviation| match &deviation.cause {
+            DeviationCause::Hazard(hazard) if hazard.kind.name() == name.0 => Some(hazard),
+            _ => None,
+        })?;
+        let place = script::place(names.script?, &hazard.location);
+        let example = names.example_row(finding);
+        let remedy = format!("{}; `--allow {}` accepts the hazard", hazard.remedy, name.0);
+        Some(
+            self.terminal.line("cause", &format!("{place}: {}", hazard.message))
+                + &self.entries("example", example)
+                + &self.terminal.line("remedy", &remedy),
+        )
+    }
+
+    fn warnings(&self) -> String {
+        let (outcome, names) = (self.outcome, self.names());
+        let uncompared = outcome.uncompared().filter(|_| outcome.verdict == Verdict::Holds);
+        let inputs = self.scenario.unsimulated();
+        // The reason why a run is not judged has the input or the error already.
+        let is_judged = outcome.unjudged().is_none();
+        let left_out = inputs.iter().filter(|_| is_judged);
+        let errors = outcome.errors.iter().filter(|_| is_judged);
+        self.entries("warning", outcome.warnings.iter().map(|warning| names.warning(warning)))
+            + &self.entries("skipped", uncompared.map(|why| names.skip_reason(why)))
+            + &self.entries("left out", left_out.map(|input| self.scenario.describe_input(input)))
+            + &self.entries("error", errors.map(|error| self.describe_error(error)))
+    }
+
+    fn script_facts(&self, parsed: &ScenarioScript) -> String {
+        let notes = script_notes::brief(&[parsed]);
+        let notes = notes.iter().map(|(label, text)| self.terminal.line(label, text));
+        let risks = script_notes::risks(parsed).filter(|_| !self.outcome.verdict.is_hazard());
+        self.entries("risk", risks)
+            + &String::from_iter(notes)
+            + &self.entries("input", self.generated_input())
+            + &self.entries("late", self.late_records())
+            + &self.terminal.line("faults", &(self.fault_summary() + "; --verbose shows more"))
+    }
+
+    fn generated_input(&self) -> Option<String> {
+        let topics = self.scenario.script_topics();
+        let generated =
+            topics.iter().filter(|(_, it)| matches!(it.source, InputSource::Rows { .. }));
+        let tables = Vec::from_iter(generated.map(|(table, _)| table.name.clone()));
+        let tables = match tables.len() {
+            0 => return None,
+            all @ 3.. if all == topics.len() => format!("all {all} tables"),
+            _ => join_with_and(&tables),
+        };
+        Some(format!("generated rows for {tables}; --input TABLE=FILE reads yours"))
+    }
+
+    fn late_records(&self) -> Option<String> {
+        let names = self.names();
+        let components = distinct(self.outcome.late.iter().map(|late| &late.component));
+        let titles = distinct(components.into_iter().map(|component| names.title(component)));
+        let place = match titles.len() {
+            0 => return None,
+            1 => titles[0].clone(),
+            all => format!("{} and {} more", titles[0], all - 1),
+        };
+        Some(format!("{} at {place}", plural(self.outcome.flow.late, "record")))
+    }
+
+    fn fault_summary(&self) -> String {
+        let faults = &self.outcome.faults;
+        if faults.is_empty() {
+            return "none".to_string();
+        }
+        let effective = faults.iter().filter(|fault| fault.took_effect);
+        let kinds = distinct(effective.map(|fault| fault.planned.kind())).join(", ");
+        format!(
+            "{} of {} took effect{}, {}",
+            self.outcome.effective_faults(),
+            faults.len(),
+            unless_empty(" (", &kinds, ")"),
+            plural(self.outcome.restarts.len() as u64, "restart")
+        )
+    }
+
+    fn cluster_facts(&self) -> String {
+        let faults = match self.outcome.faults.len() {
+            1..=MAX_LISTED_FAULTS => format!("\n{}\n", self.faults_section()),
+            _ => self.terminal.line("faults", &self.fault_summary()),
+        };
+        let Quantiles { count: samples, p50, p99, .. } = self.outcome.flow.latency;
+        let [p50, p99] = [p50, p99].map(words::span);
+        let rate = words::thousandths(self.outcome.flow.records_per_second_milli);
+        let scale = self.outcome.input.scale.map(|scale| format!(", scaled 1:{}", count(scale)));
+        let load = format!("{rate} records/s{}", scale.unwrap_or_default());
+        let latency = format!("p50 {p50}, p99 {p99} at {load}; --verbose shows more");
+        let mut effects = Vec::new();
+        self.add_duplicates(&mut |label, text| effects.push(format!("{label}: {text}")));
+        faults
+            + &self.entries("recovery", self.recovery_summary())
+            + &self.entries("latency", (samples > 0).then_some(latency))
+            + &self.entries("busiest", self.bottleneck())
+            + &self.entries("late", self.late_records())
+            + &self.entries("effects", effects)
+    }
+
+    fn recovery_summary(&self) -> Option<String> {
+        let time = self.outcome.recovery_time;
+        let longest = match time.unknown() {
+            Some(why) => format!("time unknown: {}", recovery::unknown_reason(why)),
+            None => format!("at most {}", words::span(time.known()?)),
+        };
+        let restarts = plural(self.outcome.restarts.len() as u64, "restart");
+        let replayed = plural(self.outcome.flow.replayed, "record");
+        Some(format!("{longest}; {restarts}, {replayed} replayed"))
+    }
+}

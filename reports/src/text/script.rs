@@ -1,0 +1,77 @@
+//! The names by which reports speak of a SQL script: its tables, views, columns and lines.
+
+use std::ops::Range;
+
+use stormglass_api::value::Value;
+use stormglass_format::scenario::ScenarioScript;
+use stormglass_sql::physical::origins::OriginPlace;
+
+/// Terms of the engine, each with its counterpart in SQL. Longer phrases come first.
+const TERMS: [(&str, &str); 8] = [
+    ("a spout or bolt", "the query"),
+    ("a bolt", "an operator"),
+    ("bolt", "operator"),
+    ("spout", "source"),
+    ("tuple", "row"),
+    ("oracle", "reference run"),
+    ("`, `.idle_after(..)`", "`"),
+    ("`.idle_after(..)`", "`scan.watermark.idle-timeout`"),
+];
+
+/// Puts a text of Stormglass into the terms of SQL. It must have no names or data of the user.
+pub(crate) fn in_sql_terms(text: &str) -> String {
+    TERMS.iter().fold(text.to_string(), |text, (engine, sql)| text.replace(engine, sql))
+}
+
+/// Names a place in a script: `line 80 (view located_orders)`.
+pub(crate) fn place(parsed: &ScenarioScript, location: &Range<usize>) -> String {
+    let view = parsed.script().view_at(location.start).map(|view| format!(" (view {view})"));
+    format!("line {}{}", parsed.line(location), view.unwrap_or_default())
+}
+
+/// Names the part of a script that a bolt computes, with the index of a `task` if one is meant:
+/// `join[1] in line 80 (view located_orders)`.
+pub(crate) fn operator(parsed: &ScenarioScript, bolt: &str, task: Option<u16>) -> Option<String> {
+    let origin = parsed.script().origin(bolt)?;
+    let index = task.map(|index| format!("[{index}]")).unwrap_or_default();
+    let place = match &origin.place {
+        OriginPlace::Table(table) => format!("from {table}"),
+        OriginPlace::Clause(location) => format!("in {}", place(parsed, location)),
+    };
+    Some(format!("{}{index} {place}", origin.operator))
+}
+
+/// Names the sink of a query without a target table: `SELECT in line 12`.
+pub(crate) fn bare_query(parsed: &ScenarioScript, sink: &str) -> Option<String> {
+    let insert = parsed.script().job.inserts.iter().find(|insert| insert.sink == sink)?;
+    insert.target.is_none().then(|| format!("SELECT in {}", place(parsed, &insert.location)))
+}
+
+/// Formats a row of a sink with its columns: `(region="north", orders=4)`.
+pub(crate) fn row(parsed: &ScenarioScript, sink: &str, values: &[Value]) -> Option<String> {
+    let output = parsed.script().outputs().into_iter().find(|output| output.sink == sink)?;
+    let cells = output.columns.iter().zip(values).map(|((column, _), value)| {
+        format!("{column}={}", binary_value(value).unwrap_or_else(|| value.to_string()))
+    });
+    (output.columns.len() == values.len())
+        .then(|| format!("({})", Vec::from_iter(cells).join(", ")))
+}
+
+/// Formats bytes that are not readable text as a literal of SQL: `x'00000009'`.
+pub(crate) fn binary(bytes: &[u8]) -> Option<String> {
+    let is_readable = |c: char| !c.is_control() || "\n\r\t".contains(c);
+    let is_text = str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_readable));
+    (!is_text).then(|| hex_literal(bytes))
+}
+
+pub(crate) fn binary_value(value: &Value) -> Option<String> {
+    match value {
+        Value::Str(text) if value.as_json().is_none() => binary(text.as_bytes()),
+        Value::Bytes(bytes) => Some(hex_literal(bytes)),
+        _ => None,
+    }
+}
+
+fn hex_literal(bytes: &[u8]) -> String {
+    format!("x'{}'", String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))))
+}
