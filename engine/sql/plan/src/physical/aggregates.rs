@@ -46,7 +46,7 @@ fn trend(call: &AggregateCall) -> Monotonicity {
 
 impl PhysicalPlanner<'_> {
     pub(super) fn plan_group(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Group { keys, calls, ttl: hint, .. } = &relation.operator else {
+        let Operator::Group { keys, calls, ttl: hint, location, .. } = &relation.operator else {
             unreachable!("the relation is a group");
         };
         let child = &relation.inputs[0];
@@ -56,7 +56,8 @@ impl PhysicalPlanner<'_> {
             input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
         let window_end = window_end_column(&child.columns, keys).filter(|_| has_windows);
         let is_final = window_end.is_some();
-        let ttl = if is_final { None } else { self.ttl(*hint, None, StateContent::Groups) };
+        let ttl =
+            if is_final { None } else { self.ttl(*hint, Some(location), StateContent::Groups) };
 
         let retracts = input.changes.has_updates;
         // For Flink's sinks, `DISTINCT` is an updating query like any other aggregation.

@@ -97,7 +97,7 @@ impl PhysicalPlanner<'_> {
             if role(by) == Role::Rowtime && !by.descending {
                 self.event_time_calls.push(location.clone());
             }
-            let name = self.add_deduplication(child, input.by(partition), by, steps);
+            let name = self.add_deduplication(relation, input.by(partition), by, steps);
             let changes =
                 ChangelogTraits { has_updates: by.descending, follows_watermark, ..changes };
             return Ok(Stream::new(name, input.delay, changes, steps));
@@ -105,7 +105,8 @@ impl PhysicalPlanner<'_> {
 
         let strategy = rank_strategy(child, &input.changes, partition, order);
         let retracts = strategy == RankStrategy::Retract;
-        let ttl = if is_final { None } else { self.ttl(None, None, StateContent::Ranking) };
+        let ttl =
+            if is_final { None } else { self.ttl(None, Some(location), StateContent::Ranking) };
         let top = TopN {
             ttl: ttl.filter(|_| retracts).map(Ttl::new),
             zone: relation.window_zone(),
@@ -128,16 +129,17 @@ impl PhysicalPlanner<'_> {
     /// Adds the bolt that keeps the first or the last row of each key, with the row number 1.
     fn add_deduplication(
         &mut self,
-        child: &Relation,
+        ranking: &Relation,
         input: BoltInput<'_>,
         by: &Order,
         steps: &[Step],
     ) -> String {
+        let (child, location) = (&ranking.inputs[0], ranking.operator.location());
         let time = (child.columns[by.column].role == Role::Rowtime).then_some(by.column);
         let (name, operator) = if by.descending {
-            ("latest", self.keep_last_row(time, None, None))
+            ("latest", self.keep_last_row(time, None, location))
         } else {
-            let ttl = self.ttl(None, None, StateContent::FirstRows);
+            let ttl = self.ttl(None, location, StateContent::FirstRows);
             ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::FirstRow))
         };
         let row_number = Step::Extend(vec![Expression::literal(1_i64, SqlType::BigInt)]);
