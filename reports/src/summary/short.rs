@@ -4,6 +4,7 @@
 use stormglass_format::scenario::{InputSource, ScenarioScript};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
+use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use super::report::Report;
@@ -32,6 +33,7 @@ impl Report<'_> {
             self.submitted_section(),
         ];
         let mut out = top + &self.findings() + &self.warnings() + &sections.concat() + &notes;
+        out += &self.entries("checked", self.expected_rows());
         if self.has_run() && self.outcome.violations().is_empty() {
             out += &rows::brief(self, budget.saturating_sub(out.lines().count() + 1));
         }
@@ -100,6 +102,13 @@ impl Report<'_> {
             + &self.entries("skipped", uncompared.map(|why| names.skip_reason(why)))
             + &self.entries("left out", left_out.map(|input| self.scenario.describe_input(input)))
             + &self.entries("error", errors.map(|error| self.describe_error(error)))
+    }
+
+    fn expected_rows(&self) -> Option<String> {
+        let checks = self.outcome.checks.iter().filter(|_| self.outcome.verdict == Verdict::Holds);
+        let ran = checks.filter(|it| it.check == CheckKind::ExpectedRows && it.skipped.is_none());
+        let sinks = Vec::from_iter(ran.filter_map(|facts| facts.subject.clone()));
+        (!sinks.is_empty()).then(|| format!("expected-rows of {}", join_with_and(&sinks)))
     }
 
     fn script_facts(&self, parsed: &ScenarioScript) -> String {

@@ -148,9 +148,9 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}oops,,\n"));
     let output = folder.run(&["run", "mine.toml", "--case", "mine.case.json"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
-    assert_contains(&output.out, &["50 records checked", "dead letters  1 record"]);
+    assert_contains(&output.out, &["50 records checked", "1 row of dead-letters"]);
     let again = folder.run(&["replay", "mine.case.json"]);
-    assert_contains(&again.out, &["dead letters  1 record", "reproduced: same digest"]);
+    assert_contains(&again.out, &["1 row of dead-letters", "reproduced: same digest"]);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
     let changed = usage_error(&folder, &["replay", "mine.case.json"]);
     assert_contains(

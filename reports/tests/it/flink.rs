@@ -3,5 +3,6 @@
 pub(crate) mod check;
 pub(crate) mod imports;
 pub(crate) mod scripts;
+pub(crate) mod short_runs;
 pub(crate) mod unsimulated;
 pub(crate) mod upgrades;

@@ -5,15 +5,28 @@ use crate::program::{FLIGHTS, Folder, flights_with_bug};
 
 #[test]
 fn a_summary() {
-    let output = Folder::new("a_summary").run(&FLIGHTS);
+    let output = Folder::new("a_summary").run(&[&FLIGHTS[..], &["-v"]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert_plain_layout(&output.out);
     insta::assert_snapshot!(output.out);
 }
 
 #[test]
+fn the_short_report_has_faults_and_rows_or_the_finding() {
+    let folder = Folder::new("short_report");
+    for (arguments, parts) in [
+        (FLIGHTS.to_vec(), ["holds: ", "slow-disk", "\nrecovery ", "\nresult ", "\nrerun "]),
+        (flights_with_bug(&[]), ["broken: ", "slow-disk", "\nfound ", "`shrink`", "\nreplay "]),
+    ] {
+        let page = folder.run(&arguments).out;
+        assert_plain_layout(&page);
+        assert!(page.lines().count() <= 30 && parts.iter().all(|it| page.contains(it)), "{page}");
+    }
+}
+
+#[test]
 fn a_failure() {
-    let arguments = flights_with_bug(&[]);
+    let arguments = flights_with_bug(&["-v"]);
     let output = Folder::new("a_failure").run(&arguments);
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     assert_plain_layout(&output.out);
@@ -23,7 +36,7 @@ fn a_failure() {
 
 #[test]
 fn a_short_timeline() {
-    let counts = ["--set", "input.words.count=3000", "--timeline"];
+    let counts = ["--set", "input.words.count=3000", "--timeline", "-v"];
     let output = Folder::new("a_timeline")
         .run(&[&["run", "word-count", "--seed", "3"][..], &counts].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
@@ -111,7 +124,8 @@ fn what_is_gone_for_good() {
                 .write("plan.json", &format!("{{ {head}, \"faults\": [{}] }}", faults.join(", ")));
             let run =
                 ["run", "word-count", "--plan", "plan.json", "--set", "cluster.coordinators=3"];
-            let output = folder.run(&[&run[..], &["--set", "input.words.count=5000"]].concat());
+            let output =
+                folder.run(&[&run[..], &["--set", "input.words.count=5000", "-v"]].concat());
             assert_eq!((output.code, output.err.as_str()), (Some(2), ""), "{}", output.out);
             assert_plain_layout(&output.out);
             output.out[..output

@@ -15,7 +15,7 @@ fn the_printed_command_reproduces_a_failure_byte_for_byte() {
     assert!(command.starts_with("cargo run -- replay stormglass-runs/"), "{command}");
     let again = folder.shell(command);
     assert_eq!((again.code, again.err.as_str()), (Some(1), ""));
-    assert_eq!(again.out, first.out.clone() + "\nreproduced: same digest, same verdict\n");
+    assert_eq!(again.out, first.out.clone() + "reproduced: same digest, same verdict\n");
 }
 
 #[test]
@@ -68,8 +68,10 @@ fn two_processes_print_the_same() {
 #[test]
 fn a_timeline_does_not_change_the_run() {
     let folder = Folder::new("listeners");
-    let (silent, with_timeline) =
-        (folder.run(&flights_with_bug(&[])), folder.run(&flights_with_bug(&["--timeline"])));
+    let (silent, with_timeline) = (
+        folder.run(&flights_with_bug(&["-v"])),
+        folder.run(&flights_with_bug(&["-v", "--timeline"])),
+    );
     let digest = |page: &str| page.lines().find(|l| l.starts_with("digest")).unwrap().to_string();
     assert_eq!(digest(&silent.out), digest(&with_timeline.out));
 }

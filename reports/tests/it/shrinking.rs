@@ -44,10 +44,9 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     let side_by_side = folder.run(&["shrink", "it.case.json", "--jobs", "3"]);
     assert_eq!(side_by_side, shrunk, "the number of jobs shows nowhere");
 
-    let replayed = folder.shell(labelled(&shrunk.out, "replay"));
+    let replayed = folder.shell(&format!("{} -v", labelled(&shrunk.out, "replay")));
     assert_eq!((replayed.code, replayed.err.as_str()), (Some(1), ""));
     assert!(replayed.out.ends_with("reproduced: same digest, same verdict\n"), "{}", replayed.out);
-    assert_eq!(labelled(&replayed.out, "digest"), labelled(&shrunk.out, "digest"));
     assert_contains(&replayed.out, &["\n  shrunk      5 faults to 1"]);
 
     let pin = ["pin", "it.min.case.json", "--into", "kept", "--name", "one-too-far"];

@@ -51,7 +51,7 @@ fn late_rows_of_a_query_are_in_reports_and_sweeps() {
     folder.write("late.toml", scenario);
     let rows = ["01", "30", "02", "31"].map(|second| format!("a,2025-03-01 10:00:{second}\n"));
     folder.write("late.csv", &format!("id,ts\n{}", rows.concat()));
-    let page = flat(&folder.run(&["run", "late.toml"]).out);
+    let page = flat(&folder.run(&["run", "late.toml", "-v"]).out);
     assert!(page.contains("1 late record, dropped p0@2 was"), "{page}");
     let sweep = "stormglass sweep late.toml --vary input.partitions=1,2 --seeds 1 \
                  --measure late --measure completeness";

@@ -34,7 +34,11 @@ pub(super) fn assert_shows(output: &ProgramOutput, code: i32, parts: &[&str]) {
 #[test]
 fn the_shipped_script_runs_on_its_rows() {
     let folder = Folder::new("scripts-example");
-    assert_shows(&folder.run(&EXAMPLE), 0, &["holds", "orders from example-orders.jsonl", "crash"]);
+    assert_shows(
+        &folder.run(&EXAMPLE),
+        0,
+        &["holds", "3 rows of revenue", "--input orders=", "crash"],
+    );
     let rows = folder.run(&[&EXAMPLE[..], &["--rows", "-", "--final"]].concat());
     assert_shows(&rows, 0, &["north", "100.40"]);
     assert_eq!(rows.out.lines().count(), 3, "{}", rows.out);
@@ -99,7 +103,7 @@ fn the_report_has_notes_and_explanations() {
     let explain = "EXPLAIN SELECT page, COUNT(*) FROM clicks GROUP BY page;\n";
     let folder =
         job("notes", &format!("SET 'state.checkpoints.dir' = 's3://a';\n{explain}{COUNT}"));
-    let parts = ["passed over", "state.checkpoints.dir", "Output of statement 4"];
+    let parts = ["ignored", "state.checkpoints.dir", "Output of statement 4"];
     assert_shows(&folder.run(&["run", "job.sql"]), 0, &parts);
     assert_shows(&job("explain", explain).run(&["run", "job.sql"]), 0, &["clicks"]);
 }
@@ -131,7 +135,7 @@ fn a_scenario_names_a_script() {
 fn a_time_to_live_is_a_hazard_unless_it_is_allowed() {
     let folder = job("ttl", &format!("SET 'table.exec.state.ttl' = '1 s';\n{COUNT}"));
     let run = ["run", "job.sql", "--input", "clicks=clicks.jsonl"];
-    assert_shows(&folder.run(&run), 1, &["hazard: ttl leaves 1 row wrong", "job.sql:"]);
+    assert_shows(&folder.run(&run), 1, &["hazard: ttl leaves 1 row wrong", "line 7: "]);
     let compare = "stormglass compare job.sql --recovery checkpoints,acking --seeds 2";
     assert_shows(&folder.shell(compare), 1, &["A hazard occurs in 2 of 2 runs"]);
     let allowed = folder.run(&[&run[..], &["--allow", "ttl"]].concat());
@@ -217,7 +221,11 @@ fn the_restart_strategy_of_a_script_takes_effect() {
     let set = "SET restart-strategy = fixed-delay; SET restart-strategy.fixed-delay.attempts = 9;
         SET restart-strategy.fixed-delay.delay = 7 s;
         SET state.backend = rocksdb; SET state.backend.incremental = true;";
-    assert_shows(&job("restart", &format!("{set}{COUNT}")).run(&["run", "job.sql"]), 0, &[" 7.0"]);
+    assert_shows(
+        &job("restart", &format!("{set}{COUNT}")).run(&["run", "job.sql", "-v"]),
+        0,
+        &[" 7.0"],
+    );
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn a_configuration_is_accounted_for_with_and_without_a_script() {
 #[test]
 fn the_options_of_a_manifest_take_effect() {
     let (folder, manifest) = (job("manifest", COUNT), case("deployment-manifest.yaml"));
-    let output = folder.run(&["run", "job.sql", "--flink-config", &manifest]);
+    let output = folder.run(&["run", "job.sql", "-v", "--flink-config", &manifest]);
     assert_shows(&output, 2, &["`restart-strategy.none` gave up", "parallelism.default = 3"]);
     assert_shows(&folder.run(&["run", &manifest]), 64, &["a manifest", "--flink-config"]);
 }

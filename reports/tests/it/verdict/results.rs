@@ -59,7 +59,7 @@ fn an_open_cell_hides_no_wrong_row() {
         let folder = insert("open_cell", "", &sink, &query);
         expect(&folder, "job.sql", 0, "the result is one that the script allows");
         let planted = "job.sql --bug retraction-ignored";
-        assert!(expect(&folder, planted, 1, "group-2").starts_with("broken"));
+        assert!(expect(&folder, planted, 1, "aggregation[").starts_with("broken"));
         assert!(differing_rows(&folder, planted)["unexplained"].as_u64() > Some(30));
     }
 }
@@ -72,8 +72,12 @@ fn a_time_to_live_excuses_only_its_own_rows() {
     let allowed = expect(&folder, "job.sql --allow ttl", 0, "allowed hazard ttl leaves 2 rows");
     assert!(!allowed.contains(MEANS));
     for allow in ["", "--allow ttl"] {
-        let page =
-            expect(&folder, &format!("job.sql --bug retraction-ignored {allow}"), 1, "group-2");
+        let page = expect(
+            &folder,
+            &format!("job.sql --bug retraction-ignored {allow}"),
+            1,
+            "aggregation[",
+        );
         assert!(page.starts_with("broken") && !page.contains("Hazard: ttl"), "{page}");
     }
 }
