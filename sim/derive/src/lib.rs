@@ -64,7 +64,7 @@ pub fn is_fact(input: TokenStream) -> TokenStream {
     expand(input, facts::is_fact)
 }
 
-/// Adds `ALL`, `NAMES` and `name()` to a `Copy` enum without fields. A variant's name is in
+/// Adds `ALL`, `NAMES`, `DOCS` and `name()` to a `Copy` enum without fields. A variant's name is in
 /// kebab-case, unless `#[name = ".."]` gives another.
 ///
 /// An enum whose names users type has `#[names(what = "a scope", plural = "scopes")]`, the nouns

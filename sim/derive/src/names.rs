@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{Attribute, DeriveInput, Error, Fields, Ident, LitStr, Result};
 
-use crate::input::{find, name_of, variants};
+use crate::input::{doc, find, name_of, variants};
 
 pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
     let (mut idents, mut names) = (Vec::new(), Vec::new());
@@ -20,6 +20,7 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
         idents.push(&variant.ident);
         names.push(name);
     }
+    let docs = variants(input)?.into_iter().map(|variant| doc(&variant.attrs));
     let ty = &input.ident;
     let traits = find(&input.attrs, "names").map(|nouns| traits(ty, nouns)).transpose()?;
     Ok(quote! {
@@ -28,6 +29,8 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
             pub const ALL: &'static [Self] = &[#(Self::#idents),*];
             /// Names of all variants, in declaration order.
             pub const NAMES: &'static [&'static str] = &[#(#names),*];
+            /// Documentation comments of all variants, in declaration order.
+            pub const DOCS: &'static [&'static str] = &[#(#docs),*];
             /// Returns the name of this variant.
             pub const fn name(self) -> &'static str {
                 Self::NAMES[self as usize]

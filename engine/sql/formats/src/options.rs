@@ -21,7 +21,8 @@ const CSV_OPTIONS: &str = "field-delimiter null-literal ignore-parse-errors quot
     disable-quote-character escape-character allow-comments array-element-delimiter \
     write-bigdecimal-in-scientific-notation";
 
-fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone {
+/// Returns the options of a format, without its prefix.
+pub fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone {
     let lists = match format {
         "csv" => [CSV_OPTIONS, ""],
         "raw" => ["charset endianness", ""],

@@ -4,7 +4,7 @@ use stormglass_sim::settings::nearest;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::scalar;
 
-fn names() -> impl Iterator<Item = &'static str> {
+pub fn names() -> impl Iterator<Item = &'static str> {
     let lines = include_str!("built_in.txt").lines();
     lines.filter(|line| !line.starts_with('#')).flat_map(str::split_whitespace)
 }
@@ -13,10 +13,19 @@ pub(crate) fn is_built_in(name: &str) -> bool {
     names().any(|known| known.eq_ignore_ascii_case(name))
 }
 
+/// Whether the table of scalar functions has this name. Calls with special rules are not in it.
+pub fn is_scalar(name: &str) -> bool {
+    scalar::find(name).is_some()
+}
+
+pub fn is_aggregate(name: &str) -> bool {
+    Aggregate::find(name).is_some()
+}
+
 /// Whether a name is neither that of a built-in function nor a misspelling of one.
 pub(crate) fn is_user_function(name: &str) -> bool {
     !is_built_in(name)
-        && scalar::find(name).is_none()
-        && Aggregate::find(name).is_none()
+        && !is_scalar(name)
+        && !is_aggregate(name)
         && nearest(name, scalar::names().chain(names())).is_none()
 }

@@ -22,7 +22,7 @@
 //! * [`create_table`] reads the declaration of a table.
 //! * [`query`] reads queries, and `binder` resolves the names and types in their expressions.
 //! * A [`job`] has one tree of operators ([`relation`]) per insert.
-//! * `built_in` has the names of Flink's functions.
+//! * [`built_in`] has the names of Flink's functions.
 //! * [`physical`] turns the trees into spouts and bolts.
 
 pub use stormglass_sql_formats::table::TableCodec;
@@ -49,7 +49,7 @@ pub use crate::settings::{
 };
 
 pub mod binder;
-mod built_in;
+pub mod built_in;
 pub mod create_table;
 pub mod job;
 pub mod physical;

@@ -9,14 +9,16 @@ use stormglass_sql::physical::facts::{
 use stormglass_sql::{Explanation, Script, duration_text};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
-/// The cause of a hazard.
+/// The cause of a hazard. The guide shows the comments of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum HazardKind {
     /// State expires while rows still need it.
     Ttl,
-    /// A retraction differs from the row that it retracts.
+    /// A retraction differs from the row that it retracts: by `NOW()`, `UUID()`, metadata or a
+    /// look-up.
     NonDeterministic,
-    /// The changes of different rows meet under one key of a sink.
+    /// The changes of different rows meet under one key of a sink, so that a retraction deletes a
+    /// key that another row still has. Or change events arrive out of order.
     Disorder,
     /// A replay does not write each key that the lost attempt wrote.
     Recovery,
@@ -30,15 +32,17 @@ pub enum HazardKind {
     UnknownRetraction,
     /// An update without its old row is skipped.
     LostUpdate,
-    /// The result depends on the order in which rows arrive.
+    /// The result depends on the order in which rows arrive: ties in an `ORDER BY`, also of times;
+    /// `LAST_VALUE` and the like.
     ArrivalOrder,
     /// A row arrives behind the watermark.
     LateRows,
     /// A row from the future moves the watermark.
     Watermark,
-    /// A table without new records holds the watermark back.
+    /// A table without new records holds the watermark back, as in a temporal join with a table
+    /// that seldom changes.
     StuckWatermark,
-    /// A delete in a versioned table does not have its own time.
+    /// A delete in a versioned table does not have its own time: it reaches back, or has no effect.
     VersionTime,
     /// An update reaches a sink as a delete and an insert.
     BriefDelete,

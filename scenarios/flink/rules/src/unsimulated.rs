@@ -1,7 +1,7 @@
 //! Settings, options, hints and functions that bear on a job's result, and are not simulated.
 //!
 //! An input *bears on the result* if the real engine can write other rows because of it, or refuses
-//! the job. Addresses, resources and tuning do not. `rules` has the options that can.
+//! the job. Addresses, resources and tuning do not. [`rules`] has the options that can.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,7 +14,7 @@ use stormglass_sql::{IgnoredInput, Script, ScriptNote, TableConnector, TableOpti
 use self::rules::{JobFeature, SETTINGS, TABLE_OPTIONS};
 use crate::options::{FlinkOptions, table};
 
-mod rules;
+pub mod rules;
 
 /// An input that keeps a job from being judged, unless the user allows it by name.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::SqlType;
 
@@ -18,21 +19,27 @@ pub enum ChangelogMode {
 }
 
 /// The family of a table's connector. No connector contacts the address in its options.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 pub enum TableConnector {
     /// No connector: the records are those of a scenario's topic.
     Scenario,
+    /// A topic of inserts, or of changes if its format has them.
     Kafka,
+    /// A topic of upserts and tombstones by primary key.
     UpsertKafka,
+    /// A table of a database. It is read once, looked up, or written: with a key, as upserts.
     Jdbc,
     /// The change log of a database: `mysql-cdc`, `postgres-cdc` and others.
     Cdc,
+    /// Files in a format, without folders for partitions.
     Filesystem,
     /// Paimon, Iceberg, Hudi, Delta Lake, Fluss, or a table of a catalog.
     TableFormat,
-    /// `datagen` or `faker`.
+    /// Rows that are generated as the options `fields.*` describe.
     Generator,
+    /// A sink that shows each change as a line.
     Print,
+    /// A sink that accepts all changes.
     Blackhole,
     /// Stands in as a log or, with a primary key, as an upsert table.
     Unknown,

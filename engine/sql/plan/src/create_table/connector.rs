@@ -20,7 +20,24 @@ const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
 /// Options of a table without a connector.
 const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
-const FORMATS: [&str; 6] = ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
+/// The names of the connectors of each family. A first `*` matches any beginning.
+pub const CONNECTORS: [(TableConnector, &[&str]); 9] = [
+    (Kafka, &["kafka"]),
+    (UpsertKafka, &["upsert-kafka"]),
+    (Jdbc, &["jdbc"]),
+    (Cdc, &["*-cdc"]),
+    (Filesystem, &["filesystem"]),
+    (
+        TableConnector::TableFormat,
+        &["paimon", "iceberg", "hudi", "delta", "fluss", "hive", "table-store"],
+    ),
+    (Generator, &["datagen", "faker"]),
+    (Print, &["print"]),
+    (Blackhole, &["blackhole"]),
+];
+/// The formats that need no stand-in.
+pub const FORMATS: [&str; 6] =
+    ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
 
 /// Hudi's option for the primary key.
 pub const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
@@ -92,20 +109,16 @@ fn is_format_option(table: &TableDescription, key: &str) -> bool {
 }
 
 fn kind_of(connector: &str) -> TableConnector {
-    match connector {
-        "kafka" => Kafka,
-        "upsert-kafka" => UpsertKafka,
-        "jdbc" => Jdbc,
-        "filesystem" => Filesystem,
-        "paimon" | "iceberg" | "hudi" | "delta" | "fluss" | "hive" | "table-store" => {
-            TableConnector::TableFormat
-        }
-        "datagen" | "faker" => Generator,
-        "print" => Print,
-        "blackhole" => Blackhole,
-        _ if connector.ends_with("-cdc") => Cdc,
-        _ => Unknown,
-    }
+    let fits = |name: &&str| {
+        name.strip_prefix('*').map_or(*name == connector, |suffix| connector.ends_with(suffix))
+    };
+    CONNECTORS.iter().find(|(_, names)| names.iter().any(fits)).map_or(Unknown, |(kind, _)| *kind)
+}
+
+/// Returns the options that a connector of Flink knows, in lists that are separated by spaces.
+/// Without a list, any option is accepted.
+pub fn connector_options(connector: TableConnector) -> Vec<&'static str> {
+    KNOWN.iter().filter(|(kinds, _)| kinds.contains(&connector)).map(|(_, list)| *list).collect()
 }
 
 /// Fills in the connector, the place, the formats and the changelog modes of a table.
@@ -313,8 +326,7 @@ fn check_rules(table: &TableDescription) -> SqlResult {
 /// Returns notes on the options that have no effect. An option that Flink's connector does not know
 /// is an error if a release of Flink is chosen.
 fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<Vec<ScriptNote>> {
-    let known = KNOWN.iter().filter(|(kinds, _)| kinds.contains(&table.connector));
-    let known: Vec<&str> = known.map(|(_, list)| *list).collect();
+    let known = connector_options(table.connector);
     let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
     for option in &table.options {
         let key = option.key.as_str();

@@ -150,7 +150,8 @@ impl ValueType {
         }
     }
 
-    fn expected(self) -> String {
+    /// Describes the valid values.
+    pub fn expected(self) -> String {
         match self {
             ValueType::Flag => "true or false".into(),
             ValueType::Whole { min: i32::MIN, .. } => "a whole number".into(),

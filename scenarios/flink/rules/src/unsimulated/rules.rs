@@ -13,20 +13,20 @@ use self::JobFeature::{
     Any, Batch, EventTime, ExpiringState, Join, Lookup, Sql, Streaming, Windows,
 };
 use self::OptionValues::{All, AllBut, Durations, Only};
-use self::TableUse::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Written};
+use self::TableUsage::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Written};
 use super::RowOrigin;
 use crate::options::table::{CHECKPOINT_INTERVAL, SAVEPOINT_PATH};
 
-pub(super) struct OptionRule<Condition> {
+pub struct OptionRule<Condition> {
     /// Separated by spaces.
-    keys: &'static str,
-    pub(super) values: OptionValues,
+    pub keys: &'static str,
+    pub values: OptionValues,
     pub(super) needs: Condition,
-    pub(super) difference: &'static str,
+    pub difference: &'static str,
 }
 
 /// Lists are separated by spaces, and compared without case.
-pub(super) enum OptionValues {
+pub enum OptionValues {
     All,
     Only(&'static str),
     AllBut(&'static str),
@@ -34,7 +34,7 @@ pub(super) enum OptionValues {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum JobFeature {
+pub enum JobFeature {
     Any,
     Sql,
     Streaming,
@@ -47,7 +47,7 @@ pub(super) enum JobFeature {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum TableUse {
+pub enum TableUsage {
     /// For an option that selects rows. Generated rows stand for the selected ones.
     ReadFromGivenRows,
     Watermarked,
@@ -60,7 +60,7 @@ pub(super) enum TableUse {
 pub(super) const UNORDERED_LOOKUPS: &str = "Flink lets look-ups overtake each other";
 pub(super) const OTHER_STATE: &str = "Flink keeps other state, so other rows expire";
 
-pub(super) static SETTINGS: &[OptionRule<JobFeature>] = &[
+pub static SETTINGS: &[OptionRule<JobFeature>] = &[
     rule(CHECKPOINT_INTERVAL, Durations(Span::is_zero), Any, "Flink takes no checkpoints"),
     rule(SAVEPOINT_PATH, All, Any, "Flink starts from this savepoint"),
     rule(
@@ -145,7 +145,7 @@ pub(super) static SETTINGS: &[OptionRule<JobFeature>] = &[
     ),
 ];
 
-pub(super) static TABLE_OPTIONS: &[OptionRule<TableUse>] = &[
+pub static TABLE_OPTIONS: &[OptionRule<TableUsage>] = &[
     // Sources.
     rule("scan.watermark.alignment.max-drift", All, Watermarked, "Flink pauses a fast partition"),
     rule("lookup.cache", Only("full"), LookedUp, "Flink sees changes only after a reload"),
@@ -267,7 +267,7 @@ impl JobFeature {
     }
 }
 
-impl TableUse {
+impl TableUsage {
     pub(super) fn applies_to(self, at: usize, job: &Job, rows: RowOrigin) -> bool {
         let table = &job.tables[at];
         match self {
