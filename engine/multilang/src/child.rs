@@ -71,6 +71,10 @@ impl ChildProgram {
         let env = seeds.into_iter().chain(self.env.clone()).collect();
         match ChildProcess::start(&self.command, &env, &self.folder) {
             Ok(process) => Ok(Connection::new(process, self.timeout)),
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => Err(format!(
+                "`{name}` cannot be started: spouts, bolts and functions in other languages need \
+                 Linux or macOS; on Windows, use WSL"
+            )),
             Err(error) => Err(format!(
                 "`{name}` cannot be started in `{}`: {error}; check the folder and PATH",
                 PathBuf::from(".").join(&self.folder).display()

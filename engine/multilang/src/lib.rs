@@ -5,8 +5,8 @@
 //! it has received. So a copy of a run starts a new child and repeats the requests, a case needs
 //! only the answers, and a second child that answers differently proves that a run does not repeat.
 //!
-//! * `process` has the pipes and the real clock, and `reaper` ends children that outlive this
-//!   process. No other module touches the platform.
+//! * `process` has the pipes and the real clock. `unix` has its system calls, and `reaper` ends
+//!   children that outlive this process. On other systems `unsupported` refuses to start a child.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
 //! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
@@ -19,8 +19,13 @@ mod function;
 mod handshake;
 mod process;
 mod protocol;
+#[cfg(unix)]
 mod reaper;
 mod shell;
+#[cfg(unix)]
+mod unix;
+#[cfg(not(unix))]
+mod unsupported;
 pub mod values;
 
 pub use causes::DamageCause;

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, Signal, kill_process_group};
 use stormglass_sim::time::Span;
 
-use crate::reaper;
+#[cfg(unix)]
+use crate::unix as system;
+#[cfg(not(unix))]
+use crate::unsupported as system;
 
 /// Maximum output of one turn, on both pipes together.
 pub(crate) const MAX_TURN_MEGABYTES: usize = 8;
@@ -69,7 +70,7 @@ impl ChildProcess {
         let mut command = Command::new(name);
         command.args(arguments).envs(env).current_dir(Path::new(".").join(folder));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let (mut child, pid_dir) = reaper::spawn(&mut command)?;
+        let (mut child, pid_dir) = system::spawn(&mut command)?;
         let process = ChildProcess {
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take(),
@@ -84,7 +85,7 @@ impl ChildProcess {
             turn_bytes: 0,
             status: None,
         };
-        rustix::io::ioctl_fionbio(&process.stdin, true)?;
+        system::set_nonblocking(&process.stdin)?;
         Ok(process)
     }
 
@@ -126,18 +127,9 @@ impl ChildProcess {
         }
         let left =
             self.deadline.checked_duration_since(Instant::now()).ok_or(PipeError::TimedOut)?;
-        let pipes = [
-            self.stdout.as_ref().map(|pipe| PollFd::new(pipe, PollFlags::IN)),
-            self.stderr.as_ref().map(|pipe| PollFd::new(pipe, PollFlags::IN)),
-            (!self.unsent.is_empty()).then(|| PollFd::new(&self.stdin, PollFlags::OUT)),
-        ];
-        let mut pipes: Vec<PollFd<'_>> = pipes.into_iter().flatten().collect();
-        // After a signal no pipe is ready, and the caller comes again.
-        _ = poll(&mut pipes, Timespec::try_from(left).ok().as_ref());
-        // Only the open pipes have an entry in `pipes`.
-        let mut ready = pipes.iter().map(|pipe| !pipe.revents().is_empty());
-        let [has_output, has_errors] = [self.stdout.is_some(), self.stderr.is_some()]
-            .map(|is_open| is_open && ready.next() == Some(true));
+        let stdin = (!self.unsent.is_empty()).then_some(&self.stdin);
+        let [has_output, has_errors] =
+            system::await_pipes(stdin, self.stdout.as_ref(), self.stderr.as_ref(), left);
         if has_output {
             self.turn_bytes += read_into(&mut self.stdout, &mut self.output);
         }
@@ -171,9 +163,7 @@ impl ChildProcess {
     /// Kills the child and its descendants. The id of the group is reserved until the wait.
     pub(crate) fn kill(&mut self) -> Option<ExitStatus> {
         if self.status.is_none() {
-            _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
-            _ = self.child.kill();
-            reaper::forget(&self.child);
+            system::kill(&mut self.child);
             self.status = self.child.wait().ok();
         }
         self.status

@@ -1,0 +1,29 @@
+//! Replaces `unix` on systems without process groups and `poll` for pipes: no child starts.
+
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "children are real")]
+
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use std::time::Duration;
+
+pub(crate) fn spawn(_: &mut Command) -> io::Result<(Child, PathBuf)> {
+    Err(ErrorKind::Unsupported.into())
+}
+
+pub(crate) fn set_nonblocking(_: &ChildStdin) -> io::Result<()> {
+    unreachable!("no child starts")
+}
+
+pub(crate) fn await_pipes(
+    _: Option<&ChildStdin>,
+    _: Option<&ChildStdout>,
+    _: Option<&ChildStderr>,
+    _: Duration,
+) -> [bool; 2] {
+    unreachable!("no child starts")
+}
+
+pub(crate) fn kill(_: &mut Child) {
+    unreachable!("no child starts")
+}
