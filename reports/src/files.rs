@@ -146,7 +146,7 @@ pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Fil
     if script::is_script(name) {
         return Ok((script::implied_scenario(name, &settings, &read_file)?, Files::next_to(name)));
     }
-    if !name.contains('/') && !name.ends_with(".toml") {
+    if !name.contains(std::path::is_separator) && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
     let text = SourceText::without_secrets(&read(Path::new(name))?, name)?;

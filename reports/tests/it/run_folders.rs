@@ -43,3 +43,13 @@ fn a_damaged_run_folder_is_read_or_refused() {
     assert_eq!(again.code, Some(0), "{}", again.err);
     assert!(folder.read("run/rows.jsonl").contains("\"seed\":\"2\""));
 }
+
+#[test]
+fn a_folder_has_one_writer_at_a_time() {
+    use stormglass_harness::campaign::folder::FolderLock;
+    let folder = tempfile::tempdir().unwrap();
+    let first = FolderLock::acquire(folder.path());
+    assert!(first.is_ok() && FolderLock::acquire(folder.path()).is_err());
+    drop(first);
+    assert!(FolderLock::acquire(folder.path()).is_ok());
+}

@@ -22,6 +22,7 @@ pub const VERSION: u32 = 1;
 const ROWS_FILE: &str = "rows.jsonl";
 const TIMES_FILE: &str = "times.jsonl";
 const END_FILE: &str = "end.json";
+const LOCK_FILE: &str = ".lock";
 /// Maximum time to wait for another process to release the folder's lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -86,11 +87,6 @@ impl LineFile {
         Ok(LineFile { file: file.map_err(|error| Unwritable::new(&path, &error))?, path })
     }
 
-    /// Returns false if another process holds the lock.
-    pub fn try_lock(&self) -> bool {
-        self.file.try_lock().is_ok()
-    }
-
     pub fn append(&mut self, value: &impl Serialize) -> Result<(), Unwritable> {
         self.append_line(&(serde_json::to_string(value).expect("rows are plain data") + "\n"))
     }
@@ -102,7 +98,35 @@ impl LineFile {
     pub fn truncate(&self, len: u64) -> Result<(), Unwritable> {
         let unwritable = |error| Unwritable::new(&self.path, &error);
         let is_longer = self.file.metadata().map_err(unwritable)?.len() > len;
-        if is_longer { self.file.set_len(len).map_err(unwritable) } else { Ok(()) }
+        // Windows cannot truncate through a handle that only appends.
+        let shorten = || OpenOptions::new().write(true).open(&self.path)?.set_len(len);
+        if is_longer { shorten().map_err(unwritable) } else { Ok(()) }
+    }
+}
+
+/// Excludes other writers from a folder until it is dropped. The lock has a file of its own,
+/// because on Windows a locked file cannot be read.
+pub struct FolderLock {
+    _file: File,
+}
+
+impl FolderLock {
+    /// # Errors
+    /// If the folder cannot be written, or another process keeps the lock.
+    pub fn acquire(folder: &Path) -> Result<FolderLock, CommandError> {
+        let path = folder.join(LOCK_FILE);
+        let file = OpenOptions::new().create(true).write(true).truncate(false).open(&path);
+        let file = file.map_err(|error| Unwritable::new(&path, &error))?;
+        // A process that was just killed may still hold the lock.
+        let wait_start = Instant::now();
+        while file.try_lock().is_err() {
+            if wait_start.elapsed() > LOCK_TIMEOUT {
+                let folder = folder.display();
+                return Err(format!("{folder}: another process is writing to it").into());
+            }
+            std::thread::sleep(LOCK_TIMEOUT / 20);
+        }
+        Ok(FolderLock { _file: file })
     }
 }
 
@@ -112,6 +136,7 @@ pub struct RunFolder {
     rows: LineFile,
     times: LineFile,
     opened_at: Instant,
+    _lock: FolderLock,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -209,15 +234,8 @@ impl RunFolder {
     fn open(path: &Path) -> Result<Self, CommandError> {
         let rows = LineFile::open(path.join(ROWS_FILE))?;
         let times = LineFile::open(path.join(TIMES_FILE))?;
-        // A process that was just killed may still hold the lock.
-        let wait_start = Instant::now();
-        while !rows.try_lock() {
-            if wait_start.elapsed() > LOCK_TIMEOUT {
-                return Err(format!("{}: another process is writing to it", path.display()).into());
-            }
-            std::thread::sleep(LOCK_TIMEOUT / 20);
-        }
-        Ok(RunFolder { path: path.to_path_buf(), rows, times, opened_at: Instant::now() })
+        let _lock = FolderLock::acquire(path)?;
+        Ok(RunFolder { path: path.to_path_buf(), rows, times, opened_at: Instant::now(), _lock })
     }
 
     /// Appends a row and its wall-clock time.

@@ -58,8 +58,9 @@ impl Terminal {
     #[cfg(feature = "cli")]
     pub fn of_stdout() -> Terminal {
         use std::io::IsTerminal;
-        let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+        let no_color = anstyle_query::no_color();
+        let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb")
+            || anstyle_query::windows::enable_ansi_colors() == Some(false);
         let size = terminal_size::terminal_size_of(std::io::stdout());
         let width = size.map_or(WIDTH, |(terminal_size::Width(width), _)| width.into());
         Terminal {

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
-use stormglass_harness::campaign::folder::LineFile;
+use stormglass_harness::campaign::folder::{FolderLock, LineFile};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_studies::planted_bugs::blind_search::{CpuTimes, SeedRow};
 
@@ -66,6 +66,7 @@ impl Manifest {
 pub(super) struct ResultLog {
     rows: LineFile,
     times: LineFile,
+    _lock: FolderLock,
 }
 
 impl ResultLog {
@@ -74,11 +75,7 @@ impl ResultLog {
     pub(super) fn open(folder: &Path) -> Result<ResultLog, Error> {
         let rows = LineFile::open(folder.join("worlds.jsonl"))?;
         let times = LineFile::open(folder.join("worlds.times.jsonl"))?;
-        if !rows.try_lock() {
-            let message = "another process is writing to it";
-            return Err(Diagnostic::new(&rows.path.display().to_string(), message).into());
-        }
-        Ok(ResultLog { rows, times })
+        Ok(ResultLog { rows, times, _lock: FolderLock::acquire(folder)? })
     }
 
     /// Returns the entries that are complete in both files, and removes what follows them.

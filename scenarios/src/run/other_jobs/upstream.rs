@@ -314,7 +314,7 @@ pub(crate) fn relative_loader<'a>(
     from: &'a str,
     loader: &'a Loader<'a>,
 ) -> impl Fn(&str) -> Result<InputFile, String> + use<'a> {
-    let folder = from.rfind('/').map_or("", |end| &from[..=end]);
+    let folder = from.rfind(std::path::is_separator).map_or("", |end| &from[..=end]);
     move |name| match from.ends_with(".toml") {
         true => loader(&format!("{folder}{name}")),
         false => catalog::file(name),
