@@ -177,12 +177,12 @@ fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
     }
 }
 
-/// Reads a text file that an argument names.
+/// Reads a text file that an argument names. Line ends of Windows become `\n`.
 ///
 /// # Errors
 /// If it cannot be read.
 pub fn read(path: &Path) -> Result<String, Diagnostic> {
-    std::fs::read_to_string(path).map_err(|error| {
+    std::fs::read_to_string(path).map(|text| text.replace("\r\n", "\n")).map_err(|error| {
         Diagnostic::new(
             &path.display().to_string(),
             format!("cannot be read: {}", describe_io_error(&error)),

@@ -45,6 +45,19 @@ fn the_shipped_script_runs_on_its_rows() {
 }
 
 #[test]
+fn line_ends_of_windows_give_the_same_run() {
+    let folder = job("crlf", COUNT);
+    let run = ["run", "job.sql", "--input", "clicks=clicks.jsonl", "--rows", "-"];
+    let expected = folder.run(&run).out;
+    for file in ["job.sql", "clicks.jsonl"] {
+        folder.write(file, &folder.read(file).replace('\n', "\r\n"));
+    }
+    let output = folder.run(&run);
+    assert_shows(&output, 0, &["counts"]);
+    assert_eq!(output.out, expected);
+}
+
+#[test]
 fn other_commands_take_a_script() {
     let folder = job("commands", COUNT);
     assert_shows(&folder.run(&["plan", "job.sql"]), 0, &["crash"]);

@@ -286,6 +286,7 @@ pub(crate) fn load_scenario(
         |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
     let read = |loader: &Loader<'_>, file: &str| {
         let text = loader(file).and_then(|content| content.into_text(file));
+        let text = text.map(|text| text.replace("\r\n", "\n"));
         text.map_err(|why| error(why, String::new()))
     };
     let loaded = match from.ends_with(".toml") {
