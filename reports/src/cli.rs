@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 pub use stormglass_harness::campaign::args::MergeArgs;
+use stormglass_harness::help::heading;
 pub use stormglass_harness::shrink::ShrinkArgs;
 pub(crate) use stormglass_harness::values;
 use stormglass_multilang::Programs;
@@ -16,6 +17,7 @@ use stormglass_topologies::Registry;
 pub use crate::command::bugs::BugsArgs;
 pub use crate::command::campaign::CampaignArgs;
 pub use crate::command::explain::ExplainArgs;
+pub use crate::command::fault_plan::FaultPlanArgs;
 pub use crate::command::flink::check::CheckArgs;
 pub use crate::command::flink::import::{ImportArgs, ImportCommand};
 pub use crate::command::flink::upgrade::UpgradeArgs;
@@ -23,164 +25,145 @@ pub use crate::command::list::ListArgs;
 pub use crate::command::new::NewArgs;
 use crate::command::panics;
 pub use crate::command::pin::PinArgs;
-pub use crate::command::plan::PlanArgs;
+pub use crate::command::query_state::QueryStateArgs;
 pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
-pub use crate::command::sql::SqlArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::studies::calibrate::CalibrateArgs;
 pub use crate::command::studies::compare::CompareArgs;
 pub use crate::command::studies::sweep::SweepArgs;
 use crate::files;
 use crate::stderr::note;
-use crate::{command, page};
+use crate::{command, page, shell};
 
+mod help;
+mod manual;
+mod reference;
 pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 
+pub use help::HELP;
+pub use manual::ManualArgs;
 pub use script::ScriptArgs;
 
-/// Simulate a stream-processing cluster under faults, check exactly-once, and replay any run from
-/// its seed
+/// Test Flink SQL scripts and other streaming jobs under simulated failures
+///
+/// Stormglass simulates a whole cluster in one process, injects crashes and faults of networks,
+/// disks and clocks, and checks that every record counts exactly once. Any run can be repeated from
+/// its seed.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "stormglass", version, max_term_width = 100, after_help = EXITS)]
-#[command(propagate_version = false)]
+#[command(name = "stormglass", version)]
 pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
     pub command: CliCommand,
+    /// Print the full report
+    #[arg(short, long, global = true, help_heading = heading::GENERAL)]
+    pub verbose: bool,
     /// Show no progress
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
     pub quiet: bool,
     /// Let a scenario or a case start the programs that it names
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
     pub allow_programs: bool,
 }
 
-const EXITS: &str = "Exit codes: 0 holds, 1 broken, 2 not judged, 64 usage, 70 internal error, \
-                     74 output could not be written";
-
-const CAMPAIGN: &str = "\
-Each run ends in one of these verdicts:
-  holds       all invariants hold
-  broken      an invariant is broken, or a threshold of the scenario is missed: the run is shrunk,
-              explained and saved as a case
-  hazard      a SQL script gives other rows than it means, by Flink's design; counts as broken
-  not judged  no fault took effect (vacuous), more was lost than a cluster must survive (out of
-              budget), or the checkers could not decide
-
-Ctrl-C ends a campaign with the results so far (exit code 130); a second one ends it at once.
-For long campaigns build with all optimisations: cargo run --release -- campaign ...
-
-Exit codes: 0 all hold, 1 broken, 2 not judged or nothing ran, 64 usage, 70 internal error,
-74 output could not be written";
-
-const CHECK: &str = "\
-Exit codes: 0 no hazard that is not allowed, 1 hazard, 2 not judged, 64 usage, 70 internal error,
-74 output could not be written";
-
-const COMPARE: &str = "\
-What to compare:
-  compare word-count --recovery all
-  compare word-count --set checkpoint.interval=1s --against checkpoint.interval=10s
-  compare ONE.toml OTHER.toml
-
-With each seed, all variants get the same faults: the same processes are struck at the same times.
-Each variant must keep the strongest guarantee that its recovery mechanism can keep. All numbers are
-medians over the seeds. Of two variants, the differences are taken seed by seed. A difference is
-beyond chance if the 95 % confidence interval of its median, by the sign test, does not contain 0.
-
-Exit codes: 0 each variant keeps its guarantee, 1 one does not, 2 too many runs were not judged,
-64 usage, 70 internal error, 74 output could not be written";
-
-const ADVISE: &str = "\
-Examples:
-  advise orders/scenario.toml --mtbf 2d --max-recovery 5min --max-latency 2min
-  advise --state 20GB --rate 50k/s --bandwidth 10Gbit/s --mtbf 2d
-
-Exit codes: 0 the advice meets the goals, 1 no settings do, 64 usage, 70 internal error, 74 output
-could not be written";
-
-const CALIBRATE: &str = "\
-Example:
-  calibrate cluster.toml --measured failures.csv --out costs.toml
-  sweep cluster.toml --set costs.toml --vary checkpoint.interval=1s..60s:log8
-
-Each line of the table is a failure: ckpt_age_ms is the age of the newest complete checkpoint, and
-caught_up_ms the time until outputs were on time again. Other columns change the scenario for their
-line: interval_ms, rate, svc_per_subtask (records that a task can process per second), spare, and
-any key, such as state.bytes-per-key.
-
-Exit codes: 0 answered, 64 usage, 70 internal error, 74 output could not be written";
-
-const SQL: &str = "\
-Example:
-  sql word-count 'SELECT word, count FROM count ORDER BY count DESC LIMIT 5' --at 10s
-
-Each component with keys is a table: the columns are its key and its states, as the last
-completed checkpoint has them. Each sink is a table of the rows that it has made visible, under any
-recovery mechanism; `publish` is the result of `topology.sql`. Without a query, the tables are
-listed.
-
-The whole run is judged, also with --at. If the job fails, standard error says why, and the exit
-code is that of `run`.";
-
-/// The subcommands.
+/// The subcommands. Each has its group and its examples in [`HELP`].
 #[derive(Clone, Debug, Subcommand)]
 pub enum CliCommand {
-    /// Run a scenario once, check it and report what happened
+    /// Run a SQL script or a scenario under faults, and check it
+    ///
+    /// The job runs once, on a simulated cluster. No real broker or database is contacted. The
+    /// first line of the report is the verdict. The same seed gives the same run on any machine.
     Run(RunArgs),
-    /// Search for small inputs with which a Flink SQL script gives other rows than it means
-    #[command(after_help = CHECK)]
+    /// Find inputs for which a Flink SQL script gives wrong rows
+    ///
+    /// A hazard is a way in which Flink, by design and without an error, gives other rows than the
+    /// script means: for example, because state has expired. The command searches for a few rows
+    /// that show each hazard, and tries a remedy. It fails if it finds a hazard that is not
+    /// allowed.
     Check(CheckArgs),
-    /// Show the faults that a seed would inject, without running
-    Plan(PlanArgs),
-    /// Run a case file again and check that the result is the same to the byte
-    Replay(ReplayArgs),
-    /// Shrink a failing case to the smallest run that fails for the same reason
-    Shrink(ShrinkArgs),
-    /// Explain a failure by its records and its faults, or follow a record or a key in any run
+    /// Check that a changed SQL script can start from a savepoint
+    ///
+    /// The old script runs until a savepoint, and the new one starts from it. The report says
+    /// whether Flink restores the state, and whether the results are right afterwards. No real job
+    /// is changed.
+    Upgrade(UpgradeArgs),
+    /// Run a job with many seeds, and save each kind of failure
+    ///
+    /// A run holds if all invariants hold. It is broken if an invariant is broken or a threshold of
+    /// the scenario is missed; it is then shrunk, explained and saved as a case file. A hazard of a
+    /// SQL script counts as broken. A run is not judged if no fault took effect, if more was lost
+    /// than a cluster must survive, or if the checkers could not decide.
+    ///
+    /// Ctrl-C ends a campaign with the results so far; a second one ends it at once.
+    Campaign(CampaignArgs),
+    /// Create a project with a job and tests: SQL, Python or Rust
+    New(NewArgs),
+    /// Show the causes of a failure, or follow a record or a key
     Explain(ExplainArgs),
+    /// Run a saved case again, and check that it ends the same
+    ///
+    /// A case file records one run. `run` and `campaign` save one for a failure, and print its
+    /// path. The result must be the same to the byte.
+    Replay(ReplayArgs),
+    /// Reduce a case to the smallest run with the same failure
+    Shrink(ShrinkArgs),
     /// Keep a failing case as a regression test
     Pin(PinArgs),
-    /// Run scenarios with many seeds; shrink and explain each kind of failure
-    #[command(after_help = CAMPAIGN)]
-    Campaign(CampaignArgs),
-    /// Merge the run folders of a campaign or sweep that ran in shards
-    Merge(MergeArgs),
-    /// Run a scenario over a grid of settings and plot the results
-    Sweep(SweepArgs),
-    /// Compare recovery mechanisms, settings or scenarios under the same faults
-    #[command(after_help = COMPARE)]
-    Compare(CompareArgs),
     /// Write a scenario for a job that runs on a real cluster
     #[command(subcommand)]
     Import(ImportCommand),
-    /// Find the cheapest settings that meet goals for recovery time and latency
-    #[command(after_help = ADVISE)]
+    /// Find settings that meet goals for recovery time and latency
+    ///
+    /// Of the settings that meet the goals, the cheapest are advised. The command fails if there
+    /// are none.
     Advise(AdviseArgs),
+    /// Compare settings, mechanisms or jobs under the same faults
+    ///
+    /// With each seed, all variants get the same faults: the same processes are struck at the same
+    /// times. The command fails unless each variant keeps the strongest guarantee that its recovery
+    /// mechanism can keep.
+    ///
+    /// All numbers are medians over the seeds. Of two variants, the differences are taken seed by
+    /// seed. A difference is beyond chance if the 95 % confidence interval of its median, by the
+    /// sign test, does not contain 0.
+    Compare(CompareArgs),
+    /// Run a job over a grid of settings, and plot the results
+    Sweep(SweepArgs),
     /// Fit a scenario to measured failures of a real cluster
-    #[command(after_help = CALIBRATE)]
+    ///
+    /// Each line of the table is a failure: `ckpt_age_ms` is the age of the newest complete
+    /// checkpoint, and `caught_up_ms` the time until outputs were on time again. Other columns
+    /// change the scenario for their line: `interval_ms`, `rate`, `svc_per_subtask` (records that a
+    /// task can process per second), `spare`, and any key, such as `state.bytes-per-key`.
     Calibrate(CalibrateArgs),
-    /// Query the state of a running topology with SQL
-    #[command(after_help = SQL)]
-    Sql(SqlArgs),
-    /// Show what Flink does with a savepoint when the SQL script of its job changes
-    Upgrade(UpgradeArgs),
-    /// Check that every planted bug is caught by the expected checker
-    Bugs(BugsArgs),
-    /// Create a crate with a topology of your own, a scenario and a test
-    New(NewArgs),
-    /// Show which faults must be tolerated and which are out of scope
-    Budget,
-    /// List the shipped scenarios, the planted bugs or the faults
+    /// List the shipped scenarios, the faults or the planted bugs
     List(ListArgs),
+    /// Query the state and the sinks of a simulated job with SELECT
+    ///
+    /// Each component with keys is a table: the columns are its key and its states, as the last
+    /// completed checkpoint has them. Each sink is a table of the rows that it has made visible,
+    /// under any recovery mechanism; `publish` is the result of `topology.sql`.
+    ///
+    /// The whole run is judged, also with `--at`. If the job fails, standard error says why, and
+    /// the exit code is that of `run`.
+    #[command(alias = "sql")]
+    QueryState(QueryStateArgs),
+    /// Show the faults that a seed would inject, without running
+    #[command(alias = "plan")]
+    FaultPlan(FaultPlanArgs),
+    /// Show which faults a cluster must tolerate
+    #[command(alias = "budget")]
+    FaultBudget,
+    /// Merge the results of a campaign or sweep that ran in shards
+    Merge(MergeArgs),
     /// Print the JSON schema of scenario files, for editors
     Schema {
         /// Print the schema of the observations that `--export jsonl=FILE` writes
-        #[arg(long)]
+        #[arg(long, help_heading = heading::OUTPUT)]
         observations: bool,
     },
     /// Print completions for a shell
@@ -188,6 +171,29 @@ pub enum CliCommand {
         /// The shell
         shell: clap_complete::Shell,
     },
+    /// Print the manual page, for `man`
+    Manual(ManualArgs),
+    /// Check that Stormglass catches the bugs planted in its engine
+    #[command(alias = "bugs")]
+    SelfTest(BugsArgs),
+}
+
+/// Returns the whole command line of a program with this name, to generate documents from it.
+pub fn definition(name: &str) -> Command {
+    let root = Cli::command().bin_name(name).display_name(name).disable_help_subcommand(true);
+    let mut root = HELP.apply(root, name).term_width(page::WIDTH);
+    root.build();
+    root
+}
+
+/// Returns the reference of all commands, in Markdown.
+pub fn reference() -> String {
+    reference::page(&definition("stormglass"))
+}
+
+fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    let root = HELP.apply(Cli::command(), &shell::program());
+    Cli::from_arg_matches(&root.try_get_matches_from(arguments)?)
 }
 
 /// Runs the program with the arguments of the process.
@@ -215,7 +221,7 @@ fn report_internal_error() -> ExitStatus {
 }
 
 fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
-    let cli = match Cli::try_parse_from(arguments) {
+    let cli = match parse(arguments) {
         Ok(cli) => cli,
         Err(error) => {
             // A request for help is not an error, and neither is a closed pipe.
@@ -223,6 +229,9 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
             return if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Holds };
         }
     };
+    if cli.verbose {
+        page::set_verbose();
+    }
     if cli.quiet {
         command::progress::set_quiet();
     }
@@ -252,9 +261,9 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
     match command {
         CliCommand::Run(RunArgs { script, scenario, settings, .. })
         | CliCommand::Explain(ExplainArgs { script, scenario, settings, .. })
-        | CliCommand::Plan(PlanArgs { script, scenario, settings, .. })
+        | CliCommand::FaultPlan(FaultPlanArgs { script, scenario, settings, .. })
         | CliCommand::Calibrate(CalibrateArgs { script, scenario, settings, .. })
-        | CliCommand::Sql(SqlArgs { script, scenario, settings, .. }) => {
+        | CliCommand::QueryState(QueryStateArgs { script, scenario, settings, .. }) => {
             Some((script, std::slice::from_ref(scenario), settings))
         }
         CliCommand::Campaign(CampaignArgs { script, scenarios, settings, .. })
@@ -294,8 +303,8 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
     match command {
         CliCommand::Run(args) => command::run::run(args, registry),
         CliCommand::Check(args) => command::flink::check::check(args, registry),
-        CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
-        CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),
+        CliCommand::FaultPlan(args) => Ok(command::fault_plan::fault_plan(args, registry)?),
+        CliCommand::QueryState(args) => Ok(command::query_state::query_state(args, registry)?),
         CliCommand::Upgrade(args) => Ok(command::flink::upgrade::upgrade(args, registry)?),
         CliCommand::Replay(args) => command::replay::replay(args, registry),
         CliCommand::Shrink(args) => command::shrink::shrink(args, registry),
@@ -310,12 +319,13 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         }
         CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
-        CliCommand::Bugs(args) => command::bugs::bugs(args),
+        CliCommand::SelfTest(args) => command::bugs::bugs(args),
         CliCommand::New(args) => command::new::new(args),
-        CliCommand::Budget => Ok(command::budget::budget()),
+        CliCommand::FaultBudget => Ok(command::budget::budget()),
         CliCommand::List(args) => Ok(command::list::list(args)),
         CliCommand::Schema { observations: false } => Ok(command::list::schema(registry)),
         CliCommand::Schema { observations: true } => Ok(command::list::observation_schema()),
         CliCommand::Completions { shell } => Ok(command::list::completions(*shell)),
+        CliCommand::Manual(args) => manual::manual(args, &definition(&shell::program_name())),
     }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{Export, Format, parse_export, shiviz};
+use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
@@ -31,28 +32,37 @@ pub mod prometheus;
 /// Files that a run writes besides its summary.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct OutputArgs {
-    /// Write the run as a page for a browser: a single file that needs no network
-    #[arg(long, value_name = "FILE")]
+    /// Write the run as a page for a browser
+    ///
+    /// The page is a single file that needs no network.
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub html: Option<PathBuf>,
     /// Write the run for another program: FORMAT is jsonl, perfetto, prometheus or shiviz; the file
     /// `-` is standard output; may be repeated
     #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = parse_export)]
+    #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub exports: Vec<Export>,
-    /// Write the rows that sinks made visible as JSON lines: sink, time, kind of change and fields;
-    /// the file `-` is standard output
-    #[arg(long, value_name = "FILE")]
+    /// Write the rows of the sinks as JSON lines; `-` is standard output
+    ///
+    /// Each line has the sink, the time at which the row became visible, the kind of change, and
+    /// the fields.
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub rows: Option<PathBuf>,
     /// With --rows: write the sorted final table instead of the changes
     #[arg(long = "final", requires = "rows", conflicts_with = "from")]
+    #[arg(help_heading = heading::OUTPUT)]
     pub final_table: bool,
     /// With --rows: write the key and value of each record in the formats of a script's sinks
     #[arg(long, requires = "rows", conflicts_with = "final_table")]
+    #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub encoded: bool,
     /// Write only what happened from this virtual time on, e.g. 20s
     #[arg(long, value_name = "TIME", value_parser = values::instant)]
+    #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub from: Option<Instant>,
     /// Write only what happened before this virtual time
     #[arg(long, value_name = "TIME", value_parser = values::instant)]
+    #[arg(help_heading = heading::OUTPUT, hide_short_help = true)]
     pub until: Option<Instant>,
 }
 

@@ -116,7 +116,7 @@ impl Simulation {
         Simulation { registry, ..self }
     }
 
-    /// Plants a bug in the engine, to check that the test fails. See `stormglass bugs` for all
+    /// Plants a bug in the engine, to check that the test fails. See `list --bugs` for all
     /// bugs.
     #[must_use]
     pub fn planted(mut self, bug: &str) -> Simulation {

@@ -120,3 +120,19 @@ fn a_case_from_before_the_common_header_is_read() {
     assert!(!old.contains("differs"), "{old}");
     assert_eq!(run(folder, 1, "replay new.json"), old);
 }
+
+#[test]
+fn each_command_has_examples_that_run() {
+    let folder = &tempdir().unwrap();
+    run(folder, 1, "run --bug no-sync --case failure.case.json");
+    for command in ["run", "campaign", "merge", "explain", "replay", "shrink", "pin"] {
+        let help = run(folder, 0, &format!("{command} -h"));
+        assert!(!help.contains("Options:"), "an option has no heading:\n{help}");
+        let examples = Vec::from_iter(help.lines().filter_map(|line| line.split_once(" -- ")));
+        assert!(!examples.is_empty(), "{help}");
+        let shows_the_failure = ["explain", "replay", "shrink"].contains(&command);
+        for (_cargo_run, arguments) in examples {
+            run(folder, shows_the_failure.into(), arguments);
+        }
+    }
+}

@@ -7,27 +7,63 @@ use std::io::{ErrorKind, Write};
 use crate::output::Unwritable;
 use crate::text::page::Style;
 
+/// The ways in which a command ends. Help, manual and guide print [`ExitStatus::meaning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitStatus {
-    /// All invariants hold, or the command checks none.
     Holds,
-    /// An invariant is broken, or a threshold is missed.
     Broken,
-    /// There is no verdict on at least one run.
     CouldNotJudge,
-    /// Invalid arguments or input files.
     Usage,
-    /// A bug in this program. Never a verdict on the run.
     Internal,
-    /// A file or standard output could not be written.
     Unwritable,
-    /// Stopped by Ctrl-C.
     Interrupted,
-    /// Stopped by SIGTERM.
     Terminated,
 }
 
 impl ExitStatus {
+    pub const ALL: [ExitStatus; 8] = [
+        ExitStatus::Holds,
+        ExitStatus::Broken,
+        ExitStatus::CouldNotJudge,
+        ExitStatus::Usage,
+        ExitStatus::Internal,
+        ExitStatus::Unwritable,
+        ExitStatus::Interrupted,
+        ExitStatus::Terminated,
+    ];
+
+    pub const fn label(self) -> &'static str {
+        match self {
+            ExitStatus::Holds => "holds",
+            ExitStatus::Broken => "broken",
+            ExitStatus::CouldNotJudge => "not judged",
+            ExitStatus::Usage => "usage",
+            ExitStatus::Internal => "internal error",
+            ExitStatus::Unwritable => "not written",
+            ExitStatus::Interrupted => "interrupted",
+            ExitStatus::Terminated => "terminated",
+        }
+    }
+
+    pub const fn meaning(self) -> &'static str {
+        match self {
+            ExitStatus::Holds => "All checks hold, or the command checks nothing.",
+            ExitStatus::Broken => {
+                "Broken: a wrong result, a hazard, or a missed threshold or goal."
+            }
+            ExitStatus::CouldNotJudge => {
+                "Not judged: a run, or too many of several runs, have no verdict."
+            }
+            ExitStatus::Usage => "The command line or a file that it reads is invalid.",
+            ExitStatus::Internal => {
+                "Stormglass has an internal error. This is no verdict on your code."
+            }
+            ExitStatus::Unwritable => "A file or standard output could not be written.",
+            ExitStatus::Interrupted => "Ctrl-C stopped the command.",
+            ExitStatus::Terminated => "SIGTERM stopped the command.",
+        }
+    }
+
     /// Returns the word for a verdict, and its style.
     pub(crate) const fn word(self) -> (&'static str, Style) {
         match self {

@@ -9,7 +9,7 @@
 //! - Commands: [`campaign`] and `shrink`, which save a failure in a [`case_file`].
 //! - Files: atomic [`output`], `html` pages, and `export` formats.
 //! - Programs: the `values` of arguments, [`text`] for a terminal, [`shell`] commands, [`stderr`],
-//!   `progress`, `signals`, [`exit`].
+//!   `help`, `progress`, `signals`, [`exit`].
 
 pub use {stormglass_runner as runner, stormglass_sim as sim};
 
@@ -18,6 +18,8 @@ pub mod case_file;
 pub mod exit;
 #[cfg(feature = "cli")]
 pub mod export;
+#[cfg(feature = "cli")]
+pub mod help;
 #[cfg(feature = "cli")]
 pub mod html;
 pub mod output;

@@ -32,6 +32,8 @@ mod case;
 #[cfg(feature = "cli")]
 mod cli;
 pub(crate) mod coverage;
+#[cfg(feature = "cli")]
+mod help;
 pub mod report;
 #[cfg(feature = "cli")]
 mod subject;

@@ -2,24 +2,42 @@
 //!
 //! `shlex` cannot leave `=`, `%` and `,` unquoted, so it would quote every `--set key=value`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 #[cfg(test)]
 mod tests;
 
 /// Returns the command prefix that invokes this program, e.g. `stormglass` or `cargo run --`.
 pub fn program() -> String {
-    // `cargo run` sets this variable.
-    if std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
+    let path = invoked_path();
+    // `cargo run` gives a path and sets this variable. Programs that its child starts inherit it.
+    if path.components().count() > 1 && std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
         // Suggest the profile in use, to avoid a rebuild.
         let release = if cfg!(debug_assertions) { "" } else { " --release" };
         return format!("cargo run{release} --");
     }
-    let argv0 = std::env::args().next().unwrap_or_default();
-    match argv0.is_empty() {
-        true => "stormglass".to_string(),
-        false => quote(&argv0),
+    match find_by_name(&path).is_some_and(|found| found == path) {
+        true => quote(&program_name()),
+        false => quote(&path.to_string_lossy()),
     }
+}
+
+/// Returns the name of this program: `stormglass`, or that of a user's crate.
+pub fn program_name() -> String {
+    let path = invoked_path();
+    let file = path.file_name().unwrap_or_default().to_string_lossy();
+    file.strip_suffix(std::env::consts::EXE_SUFFIX).unwrap_or(&file).to_string()
+}
+
+fn invoked_path() -> PathBuf {
+    std::env::args_os().next().filter(|path| !path.is_empty()).unwrap_or("stormglass".into()).into()
+}
+
+/// Returns the first file in `PATH` that has the name of `program`.
+fn find_by_name(program: &Path) -> Option<PathBuf> {
+    let name = program.file_name()?;
+    let folders = std::env::var_os("PATH")?;
+    std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.is_file())
 }
 
 /// Returns the command that invokes this program with the given arguments.

@@ -9,6 +9,7 @@ use stormglass_runner::shrink::{ShrinkBudget, ShrinkProgress};
 
 use crate::campaign::job_count;
 use crate::exit::{CommandError, CommandResult, ExitStatus};
+use crate::help::heading;
 use crate::progress::StatusLine;
 use crate::signals::Signals;
 use crate::text::page::Terminal;
@@ -59,16 +60,17 @@ pub struct ShrinkArgs {
     pub case: PathBuf,
     /// Maximum number of smaller runs to try
     #[arg(long, value_name = "N", default_value = "1000")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
     pub runs: u64,
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION)]
     pub jobs: Option<usize>,
     /// Write the shrunk case to this file [default: CASE with .min before its extension]
-    #[arg(long = "case", value_name = "FILE", alias = "out")]
+    #[arg(long = "case", value_name = "FILE", alias = "out", help_heading = heading::OUTPUT)]
     pub small: Option<PathBuf>,
     /// Print the shrunk case as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 

@@ -8,6 +8,7 @@ use clap::Args;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version};
+use stormglass_harness::help::heading;
 use stormglass_multilang::{ChildProgram, Programs, PythonFile};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
 use stormglass_sim::time::Span;
@@ -18,32 +19,39 @@ use crate::files;
 /// Arguments of all commands that take a script.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ScriptArgs {
-    /// Read a table of the script, or a Kafka spout, from a file of JSON lines, or a .csv file with
-    /// a header, in place of generated rows; may be repeated
+    /// Read a table from a .jsonl or .csv file; may be repeated
+    ///
+    /// A .csv file needs a header. Tables without a file get generated rows. In a Flux file, TABLE
+    /// is a Kafka spout.
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
+    #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
     /// Refuse the scripts that this release of Flink refuses: 1.20 or 2.3
     #[arg(long, value_name = "RELEASE", value_parser = release)]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub flink_version: Option<String>,
     /// Take checkpoints, restarts, heartbeats and state from Flink's config.yaml or
     /// flink-conf.yaml, or from the folder that has it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub flink_config: Option<PathBuf>,
-    /// Accept a hazard such as ttl, an input that is not simulated, or unaudited:SINK; may be
-    /// repeated
+    /// Accept a hazard, e.g. ttl; may be repeated
+    ///
+    /// NAME can also be an input that is not simulated, or unaudited:SINK.
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
+    #[arg(help_heading = heading::VERDICT)]
     pub allowed: Vec<String>,
     /// Audit the operators for all keys, also above 100,000 records
     #[arg(long, value_name = "KEYS", value_parser = ["auto", "all"])]
+    #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub audit: Option<String>,
-    /// Run the user-defined functions of the script from this Python file; may be repeated
-    #[arg(long, value_name = "FILE")]
+    /// Take user-defined functions from a Python file; may be repeated
+    #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub functions: Vec<PathBuf>,
     /// Fill the placeholders of a Flux file from this file of properties
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::FLUX, hide_short_help = true)]
     pub filter: Option<PathBuf>,
     /// Fill the placeholders ${ENV-NAME} of a Flux file from the environment
-    #[arg(long)]
+    #[arg(long, help_heading = heading::FLUX, hide_short_help = true)]
     pub env_filter: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `budget`: which faults a cluster must tolerate, as a table.
+//! `fault-budget`: which faults a cluster must tolerate, as a table.
 
 use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Service, cell};
 use stormglass_format::scenario::{ActionKind, Harm};

@@ -1,4 +1,4 @@
-//! `planted_bugs`: checks that the checkers catch every planted bug.
+//! `self-test`: checks that the checkers catch every planted bug.
 //!
 //! `general` searches the general catalog, which is not tailored to any bug. `folder` saves the
 //! results, `prove` turns each detection into a case, and `page` formats the results. `directed`

@@ -14,6 +14,7 @@ use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::campaign::subject::Subject;
 use stormglass_harness::campaign::tally::Coverage;
 use stormglass_harness::exit::CommandError;
+use stormglass_harness::help::heading;
 use stormglass_harness::shrink::FailedRun;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
@@ -41,22 +42,26 @@ const MAX_SHRINK_RUNS: u64 = 200;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CampaignArgs {
-    /// Shipped scenarios (see `list`), .toml files or .sql scripts [default: the general catalog]
+    /// Scripts, scenarios or Flux files, as for `run` [default: the general catalog]
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// Seeds of each scenario: N, A..B, A..=B, or commit:HASH+N and day:2026-12-31+N for N seeds
-    /// derived from a commit or a date [default: 100, or 10 for the general catalog]
+    /// Seeds of each scenario: N or A..B [default: 100; general catalog: 10]
+    ///
+    /// A..=B includes B. commit:HASH+N and day:2026-12-31+N are N seeds derived from a commit or a
+    /// date.
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    #[arg(help_heading = heading::FAULTS)]
     pub seeds: Option<Range<u64>>,
     #[command(flatten)]
     pub options: CampaignOptions,
     /// Change a key of each scenario, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
 }
 

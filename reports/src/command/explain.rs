@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
+use stormglass_harness::help::heading;
 use stormglass_harness::text::forks;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
@@ -40,46 +41,57 @@ const MAX_LINES: usize = 80;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
-    /// A case file, or anything that `run` takes: a shipped scenario, a .toml file, a .sql script
+    /// A case file, or anything that `run` takes
     pub scenario: String,
-    /// Show the life of a record instead, in any run; e.g. orders:0:17; may be repeated
+    /// Follow a record, e.g. orders:0:17; may be repeated
     #[arg(long = "record", value_name = "TOPIC:PARTITION:OFFSET", conflicts_with = "state")]
+    #[arg(help_heading = "Instead of a failure")]
     pub records: Vec<String>,
-    /// Show the lives of the records of a key instead, in any run; e.g. berlin or berlin,7
+    /// Follow the records of a key, e.g. berlin or berlin,7
     #[arg(long, value_name = "VALUES", conflicts_with_all = ["state", "records"])]
-    #[arg(allow_hyphen_values = true)]
+    #[arg(allow_hyphen_values = true, help_heading = "Instead of a failure")]
     pub key: Option<String>,
     /// Seed of the scenario [default: 0]
     #[arg(short, long, value_name = "N", value_parser = values::seed)]
+    #[arg(help_heading = heading::FAULTS)]
     pub seed: Option<u64>,
     /// Change a key of the scenario; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug in the scenario; may be repeated
     #[arg(long = "bug", value_name = "NAME")]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
     /// Continuations to try from each instant
     #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
+    #[arg(help_heading = "Search for the cause", hide_short_help = true)]
     pub forks: u64,
     /// Number of instants, besides those before and after each fault
     #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=200))]
+    #[arg(help_heading = "Search for the cause", hide_short_help = true)]
     pub points: u64,
     /// Show all lines of long lives, the state of SQL operators, and the control plane
-    #[arg(long, alias = "all-causes")]
+    #[arg(long, alias = "all-causes", help_heading = heading::OUTPUT)]
     pub all: bool,
     /// Show the engine's own data of a process instead, e.g. of worker-2
-    #[arg(long, value_name = "NODE")]
+    #[arg(
+        long,
+        value_name = "NODE",
+        help_heading = "Instead of a failure",
+        hide_short_help = true
+    )]
     pub state: Option<String>,
     /// Virtual time of --state, e.g. 12.5s [default: the time of the failure]
     #[arg(long, value_name = "TIME", requires = "state", alias = "until")]
     #[arg(value_parser = values::instant)]
+    #[arg(help_heading = "Instead of a failure", hide_short_help = true)]
     pub at: Option<Instant>,
     /// Print the explanation as JSON
-    #[arg(long, conflicts_with = "state")]
+    #[arg(long, conflicts_with = "state", help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 

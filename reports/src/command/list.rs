@@ -5,6 +5,7 @@ use clap::{Args, Command, CommandFactory};
 use serde::Serialize;
 use stormglass_format::scenario::{ActionEntry, ActionKind};
 use stormglass_format::schema;
+use stormglass_harness::help::heading;
 use stormglass_scenarios::catalog::{self, CatalogEntry};
 use stormglass_studies::planted_bugs::{ALL, Bug, BugSite};
 use stormglass_studies::sweep::facts::Measure;
@@ -19,13 +20,13 @@ use crate::{figure, shell};
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
     /// List the planted bugs
-    #[arg(long)]
+    #[arg(long, help_heading = "Instead of scenarios")]
     pub bugs: bool,
     /// List the faults that a scenario can inject
-    #[arg(long, conflicts_with = "bugs")]
+    #[arg(long, conflicts_with = "bugs", help_heading = "Instead of scenarios")]
     pub faults: bool,
     /// Print the list as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 
@@ -40,7 +41,7 @@ struct Item {
 
 pub fn list(args: &ListArgs) -> CommandResult {
     let (sections, help) = if args.bugs {
-        let help = "See one caught: PROGRAM bugs --directed NAME\n\
+        let help = "See one caught: PROGRAM self-test --directed NAME\n\
             Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
         (vec![("Planted bugs", bug_items())], help)
     } else if args.faults {
@@ -121,7 +122,7 @@ pub fn observation_schema() -> CommandResult {
 pub fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut text = Vec::new();
     let mut cli = with_possible_values(Cli::command());
-    clap_complete::generate(shell, &mut cli, "stormglass", &mut text);
+    clap_complete::generate(shell, &mut cli, shell::program_name(), &mut text);
     CommandResult::new(String::from_utf8_lossy(&text).into_owned(), ExitStatus::Holds)
 }
 

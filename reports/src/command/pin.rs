@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::help::heading;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_topologies::Registry;
@@ -20,13 +21,13 @@ pub struct PinArgs {
     /// The case file of a failure, preferably shrunk
     pub case: PathBuf,
     /// The folder of pinned cases [default: tests/regressions if it exists, else regressions]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub into: Option<PathBuf>,
     /// Name of the pinned case [default: the name of the case file]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = heading::OUTPUT)]
     pub name: Option<String>,
     /// Description of the bug and its fix, shown when the test fails
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", help_heading = heading::OUTPUT)]
     pub story: Option<String>,
 }
 

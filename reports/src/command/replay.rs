@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::case::Case;
@@ -25,10 +26,10 @@ pub struct ReplayArgs {
     /// A case file
     pub case: PathBuf,
     /// Print the result as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
     /// Print what the control plane did, event by event
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT)]
     pub timeline: bool,
     #[command(flatten)]
     pub outputs: OutputArgs,

@@ -8,6 +8,7 @@ use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::DrawScenario;
+use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
@@ -27,40 +28,46 @@ use crate::{files, shell};
 
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
-    /// A shipped scenario (see `list`), a .toml file, a .sql script, or a Flux .yaml file
+    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
     pub scenario: String,
-    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    /// Seed of all random choices
+    ///
+    /// It is decimal, or hexadecimal after 0x. The same seed gives the same run on any machine.
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
-    #[arg(allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true, help_heading = heading::FAULTS)]
     pub seed: u64,
-    /// Change a key of the scenario, e.g. input.rate=5k/s; entries of lists have numbers, e.g.
-    /// fault.1.at=20s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
+    ///
+    /// Entries of lists have numbers, e.g. fault.1.at=20s.
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug (see `list --bugs`); may be repeated
     #[arg(long = "bug", value_name = "NAME")]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
-    /// Take the seed and the faults from a plan file (see `plan --json`)
-    #[arg(long, value_name = "FILE", conflicts_with = "seed")]
+    /// Take the seed and the faults from a file that `fault-plan --json` wrote
+    #[arg(long = "fault-plan", alias = "plan", value_name = "FILE", conflicts_with = "seed")]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub plan: Option<PathBuf>,
     /// Write the run as a case file for `replay`
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub case: Option<PathBuf>,
     /// Stop with a savepoint halfway through the input and resume with a different parallelism;
     /// may be repeated
     #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with_all = ["plan", "case", "json"])]
     #[arg(conflicts_with_all = ["exports", "html"])]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub rescale: Vec<super::rescale::ComponentTasks>,
     /// Print the result as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
     /// Print what the control plane did, event by event
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub timeline: bool,
     /// Write the logs of child processes to standard error
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT, hide_short_help = true)]
     pub logs: bool,
     #[command(flatten)]
     pub outputs: OutputArgs,
@@ -163,7 +170,7 @@ pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
 
 pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
     let mut words = vec!["run".to_string(), args.scenario.clone()];
-    words.extend(shell::options("plan", args.plan.iter().map(|plan| plan.display())));
+    words.extend(shell::options("fault-plan", args.plan.iter().map(|plan| plan.display())));
     words.extend(shell::options("seed", args.plan.is_none().then_some(args.seed)));
     let inputs = &args.script.inputs;
     let files = inputs.iter().map(|(table, file)| format!("{table}={}", file.display()));

@@ -125,7 +125,7 @@ fn a_plan_or_a_case_of_another_version_is_refused() {
 
     let plan = r#"{ "version": 99, "scenario": "word-count", "seed": "7", "faults": [] }"#;
     folder.write("plan.json", plan);
-    let with = |plan| [&small[..], &["--plan", plan]].concat();
+    let with = |plan| [&small[..], &["--fault-plan", plan]].concat();
     assert_contains(&usage_error(&folder, &with("plan.json")), &["plan.json", "version 99"]);
     folder.write("other.json", &plan.replace("99", "1").replace("word-count", "flight-delays"));
     assert_contains(&usage_error(&folder, &with("other.json")), &["flight-delays", "word-count"]);

@@ -6,6 +6,7 @@ mod campaigns;
 mod explain;
 mod exports;
 mod flink;
+mod help;
 mod pages;
 mod panics;
 mod program;

@@ -56,7 +56,7 @@ fn the_matrix_of_planted_bugs() {
         "raft-self-ack",
         "raft-read-retry",
     ];
-    let directed = ["bugs", "--directed", "--seeds", "0..3"];
+    let directed = ["self-test", "--directed", "--seeds", "0..3"];
     let output = Folder::new("matrix").run(&[&directed[..], &bugs[..]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert_plain_layout(&output.out);
@@ -67,12 +67,12 @@ fn the_matrix_of_planted_bugs() {
 /// show that.
 #[test]
 fn a_bug_that_nobody_catches() {
-    let arguments = ["bugs", "raft-commit-by-counting", "--directed", "--seeds", "0..3"];
+    let arguments = ["self-test", "raft-commit-by-counting", "--directed", "--seeds", "0..3"];
     let output = Folder::new("uncaught").run(&arguments);
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     assert_plain_layout(&output.out);
     insta::assert_snapshot!(output.out);
-    let output = Folder::new("mistyped").run(&["bugs", "raft-vote-keep"]);
+    let output = Folder::new("mistyped").run(&["self-test", "raft-vote-keep"]);
     insta::assert_snapshot!(output.err, @r#"
     there is no planted bug `raft-vote-keep`
     help: did you mean `raft-vote-kept`?
@@ -122,8 +122,14 @@ fn what_is_gone_for_good() {
             let head = r#""version": 1, "scenario": "word-count", "seed": "3""#;
             folder
                 .write("plan.json", &format!("{{ {head}, \"faults\": [{}] }}", faults.join(", ")));
-            let run =
-                ["run", "word-count", "--plan", "plan.json", "--set", "cluster.coordinators=3"];
+            let run = [
+                "run",
+                "word-count",
+                "--fault-plan",
+                "plan.json",
+                "--set",
+                "cluster.coordinators=3",
+            ];
             let output =
                 folder.run(&[&run[..], &["--set", "input.words.count=5000", "-v"]].concat());
             assert_eq!((output.code, output.err.as_str()), (Some(2), ""), "{}", output.out);

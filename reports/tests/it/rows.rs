@@ -1,4 +1,4 @@
-//! Tests of the commands that show a job's published rows: `--rows`, expected rows and `sql`.
+//! Tests of a job's published rows: `--rows`, expected rows and `query-state`.
 
 use serde_json::{Value, json};
 
@@ -66,7 +66,7 @@ fn json_lines_are_an_input_like_csv() {
     assert!(changed.contains("`sales.jsonl` has changed"), "{changed}");
 
     folder.write("sales.jsonl", &sales.replace("1e0", "true"));
-    let refused = folder.run(&["sql", "shop.toml"]).err;
+    let refused = folder.run(&["query-state", "shop.toml"]).err;
     for part in ["sales.jsonl:6:1", "`price` is DECIMAL(6, 2), not `true`"] {
         assert!(refused.contains(part), "{refused}");
     }
@@ -151,12 +151,17 @@ fn sql_reads_published_rows_in_their_types_under_any_mechanism() {
     let folder = shop("rows_sql");
     let query = "SELECT shop, revenue * 2 AS twice FROM publish WHERE revenue > 4";
     for recovery in ["recovery=checkpoints", "recovery=changelog", "recovery=active-replication"] {
-        let output = folder.run(&["sql", "shop.toml", query, "--json", "--set", recovery]);
+        let output = folder.run(&["query-state", "shop.toml", query, "--json", "--set", recovery]);
         assert_eq!(output.out, "{\"shop\":\"metz\",\"twice\":21.00}\n", "{}", output.err);
         assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     }
-    let state =
-        folder.run(&["sql", "shop.toml", "SELECT * FROM `group`", "--set", "recovery=changelog"]);
+    let state = folder.run(&[
+        "query-state",
+        "shop.toml",
+        "SELECT * FROM `group`",
+        "--set",
+        "recovery=changelog",
+    ]);
     assert_eq!(state.code, Some(64));
     assert!(state.err.contains("only sinks are tables"), "{}", state.err);
 }
@@ -166,7 +171,8 @@ fn sql_fails_if_the_job_fails() {
     let folder = shop("rows_sql_fails");
     let fails = ["--set", "topology.query=SELECT SUM(6 / (price - 1)) FROM sales"];
     let run = folder.run(&[&["run", "shop.toml"][..], &fails].concat());
-    let sql = folder.run(&[&["sql", "shop.toml", "SELECT * FROM publish"][..], &fails].concat());
+    let sql =
+        folder.run(&[&["query-state", "shop.toml", "SELECT * FROM publish"][..], &fails].concat());
     assert_eq!((run.code, sql.code), (Some(2), Some(2)));
     assert!(
         sql.err.starts_with("not judged: ") && sql.err.contains("division by zero"),

@@ -253,8 +253,8 @@ pub struct Scenario {
     #[setting(default = Share(0))]
     pub rare_events: Share,
     /// Share of seeds in which a setting that the scenario leaves at its default has an unusual
-    /// value, such as batches of one tuple or an aggressive failure detector. `plan` shows the
-    /// values.
+    /// value, such as batches of one tuple or an aggressive failure detector. `fault-plan` shows
+    /// the values.
     #[setting(default = Share(0))]
     pub unusual_settings: Share,
     /// Faults: each has `at` or `on`, and one action.

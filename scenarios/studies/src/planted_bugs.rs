@@ -99,7 +99,8 @@ pub fn find_engine_bug(name: &str) -> Result<PlantedBug, Diagnostic> {
     engine_bugs().find(|bug| bug.name() == name).ok_or_else(|| {
         if ALL.iter().any(|bug| bug.name == name) {
             let message = format!("`{name}` is a bug of a topology, not of the engine");
-            return Diagnostic::new("--bug", message).help("check it with `stormglass bugs NAME`");
+            return Diagnostic::new("--bug", message)
+                .help("check it with `stormglass self-test NAME`");
         }
         let help = suggest(name, engine_bugs().map(PlantedBug::name), "planted bugs");
         Diagnostic::new("--bug", format!("`{name}` is not a planted bug")).help(help)

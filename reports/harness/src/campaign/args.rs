@@ -7,29 +7,33 @@ use clap::Args;
 use stormglass_runner::parallel::Shard;
 use stormglass_sim::units::Share;
 
+use crate::help::heading;
 use crate::values;
 
 #[derive(Clone, Debug, Args)]
 pub struct CampaignOptions {
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION)]
     pub jobs: Option<usize>,
     /// Write each verdict into a new run folder
     #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
+    #[arg(help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Resume the campaign in this run folder, or start it there
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = heading::EXECUTION, hide_short_help = true)]
     pub resume: Option<PathBuf>,
     /// Run shard K of N, to spread a campaign over machines (see `merge`)
     #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
-    #[arg(value_parser = values::shard)]
+    #[arg(value_parser = values::shard, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub shard: Shard,
     /// Start no new runs after this long, e.g. 10m
     #[arg(long, value_name = "TIME", alias = "until", value_parser = values::wall)]
+    #[arg(help_heading = heading::EXECUTION)]
     pub time_limit: Option<Duration>,
     /// Stop after this many broken runs
     #[arg(long, value_name = "N", visible_alias = "fail-fast")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
     pub max_fail: Option<u64>,
     #[command(flatten)]
     pub report: ReportArgs,
@@ -41,7 +45,7 @@ pub struct MergeArgs {
     #[arg(required = true, value_name = "DIR")]
     pub folders: Vec<PathBuf>,
     /// Write the merged results into a new run folder
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: PathBuf,
     #[command(flatten)]
     pub report: ReportArgs,
@@ -51,17 +55,18 @@ pub struct MergeArgs {
 pub struct ReportArgs {
     /// Maximum share of unjudged runs that still gives exit code 0
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub max_unjudged: Share,
     /// Do not shrink failures
-    #[arg(long)]
+    #[arg(long, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub no_shrink: bool,
     /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
     /// Show how often each fault hit each protocol phase, and which rare events occurred
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub coverage: bool,
     /// Print the results as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }

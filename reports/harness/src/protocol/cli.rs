@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::outcome::ProtocolOutcome;
 
+use super::help::HELP;
 use super::{Harness, case, describe};
 use crate::campaign::args::{CampaignOptions, MergeArgs};
 use crate::campaign::command::CampaignCommand;
@@ -15,22 +16,23 @@ use crate::campaign::merge::merge;
 use crate::case_file::{self, SUFFIX};
 use crate::exit::{CommandError, ExitStatus};
 use crate::export::{Export, parse_export};
+use crate::help::heading;
 use crate::output::{self, STDOUT};
 use crate::shrink::ShrinkArgs;
 use crate::stderr::{self, note};
-use crate::text::page::Terminal;
+use crate::text::page::{self, Terminal};
 use crate::{progress, shell, values};
 
-/// Runs a protocol under faults, in a deterministic simulation
+/// Test a protocol under faults, in a deterministic simulation
 #[derive(clap::Parser)]
-#[command(
-    after_help = "Exit codes: 0 holds, 1 broken, 2 not judged, 64 usage, 74 output not written"
-)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// Print the full report
+    #[arg(short, long, global = true, help_heading = heading::GENERAL)]
+    verbose: bool,
     /// Show no progress
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, help_heading = heading::GENERAL)]
     quiet: bool,
 }
 
@@ -40,6 +42,7 @@ enum Command {
     Run {
         /// The seed from which faults, settings and latencies are drawn
         #[arg(long, default_value = "0", value_parser = values::seed)]
+        #[arg(help_heading = heading::FAULTS)]
         seed: u64,
         #[command(flatten)]
         inputs: Inputs,
@@ -51,6 +54,7 @@ enum Command {
     Campaign {
         /// A number, a range such as 500..900, commit:HASH+100 or day:2026-12-31+100
         #[arg(long, default_value = "1000", value_parser = values::seeds)]
+        #[arg(help_heading = heading::FAULTS)]
         seeds: Range<u64>,
         #[command(flatten)]
         options: CampaignOptions,
@@ -65,20 +69,26 @@ enum Command {
     Shrink(ShrinkArgs),
     /// Run a case file again
     Replay {
+        /// A case file
         file: PathBuf,
         #[command(flatten)]
         outputs: Outputs,
     },
     /// Show what led to the failure of a case, and its point of no return
-    Explain { file: PathBuf },
+    Explain {
+        /// The case file of a failure
+        file: PathBuf,
+    },
     /// Keep a case as a regression test
     Pin {
+        /// A case file
         file: PathBuf,
         /// Name of the new file, without its ending
-        #[arg(long)]
+        #[arg(long, help_heading = heading::OUTPUT)]
         name: String,
         /// The folder that a test passes to `assert_pinned`
         #[arg(long, value_name = "FOLDER", default_value = "tests/cases")]
+        #[arg(help_heading = heading::OUTPUT)]
         dir: PathBuf,
     },
 }
@@ -86,32 +96,33 @@ enum Command {
 #[derive(clap::Args)]
 struct Inputs {
     /// Fix a setting; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting, help_heading = "Protocol")]
     set: Vec<(String, String)>,
     /// Switch a planted bug on; may be repeated
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Protocol")]
     bug: Vec<String>,
     /// Inject only this fault, e.g. "crash server-1 at 2s for 500ms"; may be repeated
-    #[arg(long, value_parser = ProtocolFault::parse)]
+    #[arg(long, value_parser = ProtocolFault::parse, help_heading = heading::FAULTS)]
     fault: Vec<ProtocolFault>,
     /// Inject no fault
-    #[arg(long, conflicts_with = "fault")]
+    #[arg(long, conflicts_with = "fault", help_heading = heading::FAULTS)]
     no_faults: bool,
 }
 
 #[derive(clap::Args)]
 struct Outputs {
     /// Print all events
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     timeline: bool,
     /// Save the run as a case file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     case: Option<PathBuf>,
     /// Write the run as a page for a browser
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     html: Option<PathBuf>,
     /// FORMAT is jsonl, perfetto, prometheus or shiviz; the file `-` is standard output
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
+    #[arg(help_heading = heading::OUTPUT)]
     export: Vec<Export>,
 }
 
@@ -137,8 +148,10 @@ fn print(text: &str) -> Result<(), CommandError> {
 impl Harness {
     /// Runs the command that the arguments of the program name.
     pub fn main(mut self) -> ExitCode {
-        let status = match Arguments::try_parse() {
-            Ok(Arguments { command, quiet }) => {
+        let matches = HELP.apply(Arguments::command(), &shell::program()).try_get_matches();
+        let status = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
+            Ok(Arguments { command, verbose, quiet }) => {
+                verbose.then(page::set_verbose);
                 self.terminal = Terminal::of_stdout();
                 quiet.then(progress::set_quiet);
                 self.execute(command).unwrap_or_else(|error| {

@@ -1,10 +1,11 @@
-//! Arguments of `bugs`.
+//! Arguments of `self-test`.
 
 use std::ops::Range;
 use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::help::heading;
 use stormglass_studies::planted_bugs::{self, ALL, Bug};
 
 use crate::cli::values;
@@ -16,31 +17,33 @@ pub struct BugsArgs {
     pub bugs: Vec<String>,
     /// Run the scenario that targets each bug, instead of the general catalog
     #[arg(long, conflicts_with_all = ["random", "aimed", "blocks", "resume"])]
+    #[arg(help_heading = "Search")]
     pub directed: bool,
     /// Seeds of --directed: N, A..B, A..=B or commit:HASH+N
     #[arg(short, long, value_name = "SEEDS", default_value = "0..300")]
-    #[arg(value_parser = values::seeds, requires = "directed")]
+    #[arg(value_parser = values::seeds, requires = "directed", help_heading = "Search")]
     pub seeds: Range<u64>,
     /// Maximum number of random seeds from each starting point
-    #[arg(long, value_name = "N", default_value = "1000")]
+    #[arg(long, value_name = "N", default_value = "1000", help_heading = "Search")]
     pub random: u64,
     /// Number of starting points
-    #[arg(long, value_name = "N", default_value = "5")]
+    #[arg(long, value_name = "N", default_value = "5", help_heading = "Search")]
     pub blocks: u64,
     /// Maximum number of enumerated plans
-    #[arg(long, value_name = "N", default_value = "10000")]
+    #[arg(long, value_name = "N", default_value = "10000", help_heading = "Search")]
     pub aimed: u64,
     /// Save the results in this folder, and resume from those already saved
-    #[arg(long, value_name = "DIR", alias = "out")]
+    #[arg(long, value_name = "DIR", alias = "out", help_heading = heading::EXECUTION)]
     pub resume: Option<PathBuf>,
     /// Shrink the run that catches each bug, and replay the result
-    #[arg(long, conflicts_with = "directed")]
+    #[arg(long, conflicts_with = "directed", help_heading = "Search")]
     pub prove: bool,
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION)]
     pub jobs: Option<usize>,
     /// Print the results as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `bugs --directed`: searches for each bug in the scenario that is designed to reach it.
+//! `self-test --directed`: searches for each bug in the scenario that is designed to reach it.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};

@@ -1,5 +1,5 @@
-//! Results folder of `bugs`: a manifest, and one line per run or exploration. CPU times are in a
-//! separate file, because they are the only machine-dependent data.
+//! Results folder of `self-test`: a manifest, and one line per run or exploration. CPU times are
+//! in a separate file, because they are the only machine-dependent data.
 //!
 //! A killed process leaves at most one incomplete line in each file. On resume, lines without a
 //! counterpart in the other file are removed.

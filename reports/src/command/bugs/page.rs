@@ -1,4 +1,4 @@
-//! The results of `bugs` as text and as JSON.
+//! The results of `self-test` as text and as JSON.
 
 use serde::Serialize;
 use stormglass_studies::planted_bugs::blind_search::{BugCatch, BugProgress};
@@ -131,7 +131,7 @@ pub(super) fn source_name(source: CorpusKind) -> &'static str {
     }
 }
 
-/// JSON output of `bugs`. Contains nothing that depends on the machine.
+/// JSON output of `self-test`. Contains nothing that depends on the machine.
 #[derive(Serialize)]
 pub(super) struct BugsJson {
     bugs: Vec<BugJson>,

@@ -1,4 +1,4 @@
-//! `bugs --prove`: the run that catches a bug is shrunk, saved as a case, read back and replayed.
+//! `self-test --prove`: the run that catches a bug is shrunk, saved, read back and replayed.
 
 use std::path::{Path, PathBuf};
 

@@ -10,6 +10,7 @@ use clap::Args;
 use stormglass_flink::hazard_search::{search_hazards, state_sizes};
 use stormglass_flink_rules::{HazardKind, script_hazards};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
 use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
@@ -33,33 +34,39 @@ pub(super) mod saved;
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("inputs", |inputs| inputs.hide(true)))]
+#[command(mut_arg("filter", |filter| filter.hide(true)))]
+#[command(mut_arg("env_filter", |filter| filter.hide(true)))]
 pub struct CheckArgs {
     /// A .sql script, or a scenario that names one
     pub file: String,
     /// Seeds of each trial: N, A..B or A..=B
     #[arg(short, long, value_name = "SEEDS", default_value = "300", value_parser = values::seeds)]
+    #[arg(help_heading = "Search")]
     pub seeds: Range<u64>,
     /// Also try an assumption that nearly every job needs, such as duplicates or late-rows, or
     /// `all`; may be repeated
     #[arg(long = "try", value_name = "HAZARD", value_parser = asked, value_delimiter = ',')]
+    #[arg(help_heading = "Search")]
     pub asked: Vec<String>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Rows per time that each operator gets, for the size of its state
     #[arg(long, value_name = "RATE", default_value = "1k/s", value_parser = values::unit::<Rate>)]
+    #[arg(help_heading = "Size of the state", hide_short_help = true)]
     pub rate: Rate,
     /// Number of different keys or distinct values in an operator [default: one for each row]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = "Size of the state", hide_short_help = true)]
     pub keys: Option<u64>,
     /// Write the smallest cases, the scripts with remedies and a figure into a new folder
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Print the results as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
     /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
 }
 

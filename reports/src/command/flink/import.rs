@@ -10,6 +10,7 @@ use stormglass_flink::import::{
     FlinkJob, JobComparison, Recording, Twin, failure_history, failure_table, record,
 };
 use stormglass_format::scenario::Scenario;
+use stormglass_harness::help::heading;
 use stormglass_sim::time::Span;
 use stormglass_studies::failover::{FailoverStudy, WorkerLoss};
 use stormglass_topologies::Registry;
@@ -38,29 +39,32 @@ pub struct ImportArgs {
     /// Address of the job manager, e.g. `http://localhost:8081`, or the answers.json of an import
     pub from: String,
     /// New folder for scenario.toml, answers.json and failures.csv
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: PathBuf,
     /// Name or id of the job, if several are running
-    #[arg(long, value_name = "JOB")]
+    #[arg(long, value_name = "JOB", help_heading = "Cluster")]
     pub job: Option<String>,
     /// Header of each request, e.g. 'Authorization: Bearer TOKEN', or @FILE with such lines; may be
     /// repeated
-    #[arg(short = 'H', long = "header", value_name = "HEADER")]
+    #[arg(short = 'H', long = "header", value_name = "HEADER", help_heading = "Cluster")]
     pub headers: Vec<String>,
     /// Trust the certificates in this PEM file, in place of the public authorities
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Cluster", hide_short_help = true)]
     pub ca_cert: Option<PathBuf>,
     /// Maximum time for one request
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = values::wall)]
+    #[arg(help_heading = "Cluster", hide_short_help = true)]
     pub timeout: Duration,
     /// Time between two readings of the metrics, which show whether a backlog grows
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = values::wall)]
+    #[arg(help_heading = "Cluster", hide_short_help = true)]
     pub window: Duration,
     /// Simulations that run in parallel [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub jobs: Option<usize>,
     /// Print the comparison as JSON; times are in seconds
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 

@@ -9,6 +9,7 @@ use stormglass_api::component::Record;
 use stormglass_flink::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
+use stormglass_harness::help::heading;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
@@ -34,40 +35,45 @@ pub struct UpgradeArgs {
     /// The .sql script that is to start from its savepoint
     pub new: String,
     /// Judge the start with execution.state-recovery.ignore-unclaimed-state
-    #[arg(long)]
+    #[arg(long, help_heading = "Savepoint", hide_short_help = true)]
     pub ignore_unclaimed_state: bool,
     /// Accept an effect, such as replayed; may be repeated
     #[arg(long = "allow", value_name = "EFFECT", value_parser = effect, value_delimiter = ',')]
+    #[arg(help_heading = heading::VERDICT)]
     pub allowed: Vec<StateEffect>,
     /// Time between the stop and the start, in which state can expire, e.g. 2h
-    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Savepoint")]
     pub pause: Option<Span>,
     /// Fire all windows before the savepoint, as `flink stop --drain` does
-    #[arg(long)]
+    #[arg(long, help_heading = "Savepoint")]
     pub drain: bool,
     /// Take the savepoint in the native format of the state backend
-    #[arg(long)]
+    #[arg(long, help_heading = "Savepoint", hide_short_help = true)]
     pub native: bool,
-    /// Read a table from a file of JSON lines, or a .csv file with a header, in place of generated
-    /// rows; may be repeated
+    /// Read a table from a .jsonl or .csv file; may be repeated
+    ///
+    /// A .csv file needs a header. Tables without a file get generated rows.
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = script::input)]
+    #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
     /// Number of generated records per table
     #[arg(long, value_name = "N", default_value = "200")]
     #[arg(value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub records: u32,
     /// Seed of the generated records: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub seed: u64,
     /// Write the upgrade as a case for `replay` and `explain` [default: in stormglass-runs, if it
     /// fails]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub case: Option<PathBuf>,
     /// Print the report as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
     /// Write the report to a file as JUnit XML
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
 }
 

@@ -10,6 +10,7 @@ use clap::Args;
 use serde_json::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ActionKind, Override, RecoveryMechanism, Scenario};
+use stormglass_harness::help::heading;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Adviser, Goals, measure_vertices};
@@ -39,37 +40,42 @@ pub struct AdviseArgs {
     /// A scenario, such as the one that `import flink` writes, or a .sql script
     pub scenario: Option<String>,
     /// Mean time between failures of the whole cluster, e.g. 2d
-    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Failures")]
     pub mtbf: Span,
-    /// Goal: longest time from a failure until outputs are on time again
-    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    /// Longest time from a failure until outputs are on time again
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_recovery: Option<Span>,
-    /// Goal: longest time from a record to its visible output, without failures
-    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    /// Longest time from a record to its visible output, without failures
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_latency: Option<Span>,
     /// The failure: a killed `process` or a silent `machine` [default: process if the scenario's
     /// first fault is `crash`, else machine]
     #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
+    #[arg(help_heading = "Failures", hide_short_help = true)]
     pub failure: Option<WorkerLoss>,
     /// Longest pause of a live worker, e.g. by garbage collection
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::span)]
+    #[arg(help_heading = "Failures", hide_short_help = true)]
     pub pause: Span,
     /// Timeout of the transactions of sinks [default: the scenario's, or Kafka's maximum of 15min]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub transaction_timeout: Option<Span>,
     /// Change a key of the scenario, e.g. input.rate=80k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Simulations that run in parallel [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub jobs: Option<usize>,
     /// Write the advised scenario, today's, a figure and the numbers into a new folder
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Print the results as JSON; times are in seconds
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
     #[command(flatten)]
     pub numbers: JobNumbers,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_format::scenario::Override;
+use stormglass_harness::help::heading;
 use stormglass_sim::time::Span;
 use stormglass_studies::calibrate::{
     CalibratedCosts, Calibration, MeasuredFailures, ReplayedFailure,
@@ -28,21 +29,22 @@ pub struct CalibrateArgs {
     pub scenario: String,
     /// Measured failures: a CSV file with the columns ckpt_age_ms and caught_up_ms, or the
     /// failures.csv of `import flink`
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Measurements")]
     pub measured: PathBuf,
     /// Number of failures to fit the costs to; the remaining failures validate the fit
-    #[arg(long, value_name = "N", default_value = "5")]
+    #[arg(long, value_name = "N", default_value = "5", help_heading = "Measurements")]
     pub fit: usize,
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Write the costs into a new file, which other commands read with `--set FILE`
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Simulations that run in parallel [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub jobs: Option<usize>,
 }
 

@@ -10,6 +10,7 @@ use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_harness::exit::CommandError;
+use stormglass_harness::help::heading;
 use stormglass_harness::signals::Signals;
 use stormglass_studies::campaign::{Next, Shard};
 use stormglass_studies::sweep::facts::Measure;
@@ -40,47 +41,52 @@ const DEFAULT_SEEDS: u64 = 20;
 
 #[derive(Clone, Debug, Args)]
 pub struct SweepArgs {
-    /// A shipped scenario (see `list`), a .toml file, or a .sql script
+    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
     #[arg(required_unless_present_any = ["figure", "figures"], conflicts_with = "figure")]
     pub scenario: Option<String>,
     /// A shipped figure, with its own scenario, grid and plot (see --figures)
-    #[arg(long, value_name = "NAME", conflicts_with = "measure")]
+    #[arg(long, value_name = "NAME", conflicts_with = "measure", help_heading = "Grid")]
     pub figure: Option<String>,
     /// List the shipped figures
-    #[arg(long, exclusive = true)]
+    #[arg(long, exclusive = true, help_heading = "Grid")]
     pub figures: bool,
-    /// Settings to vary, e.g. checkpoint.interval=500ms..60s:log12 or state.backend=file,log; the
-    /// first is the x axis, the second gives the lines, others give panels; keys joined by + get
-    /// the same value; with --figure, these values replace those of its axis
-    #[arg(long, value_name = "KEYS=VALUES")]
+    /// Setting to vary, e.g. state.backend=file,log; may be repeated
+    ///
+    /// A range is written as checkpoint.interval=500ms..60s:log12. The first setting is the x axis,
+    /// the second gives the lines, others give panels. Keys joined by + get the same value. With
+    /// --figure, these values replace those of its axis.
+    #[arg(long, value_name = "KEYS=VALUES", help_heading = "Grid")]
     pub vary: Vec<String>,
     /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]
-    #[arg(long, value_name = "NAME", value_parser = parse_measure)]
+    #[arg(long, value_name = "NAME", value_parser = parse_measure, help_heading = "Grid")]
     pub measure: Vec<Measure>,
     /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    #[arg(help_heading = heading::FAULTS)]
     pub seeds: Option<Range<u64>>,
     /// Parallel runs [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub jobs: Option<usize>,
     /// Write the results into a new run folder
     #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
+    #[arg(help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Resume the sweep in this run folder, or start it there [default: a folder in
     /// stormglass-runs with the name of the figure or scenario]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = heading::EXECUTION, hide_short_help = true)]
     pub resume: Option<PathBuf>,
     /// Run shard K of N, to spread a sweep over machines (see `merge`)
     #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
-    #[arg(value_parser = values::shard)]
+    #[arg(value_parser = values::shard, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub shard: Shard,
     /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Print the results as JSON
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 

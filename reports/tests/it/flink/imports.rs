@@ -62,6 +62,11 @@ fn cluster() -> String {
     })
 }
 
+/// Serves the killed job, and returns the arguments with which `import flink` reads it.
+pub(crate) fn cluster_arguments() -> String {
+    format!("{} -H 'Authorization: Bearer {SECRET}' --job killed --window 30ms", cluster())
+}
+
 #[test]
 fn a_job_is_imported_without_its_secrets() {
     let folder = Folder::new("import");

@@ -60,10 +60,11 @@ fn line_ends_of_windows_give_the_same_run() {
 #[test]
 fn other_commands_take_a_script() {
     let folder = job("commands", COUNT);
-    assert_shows(&folder.run(&["plan", "job.sql"]), 0, &["crash"]);
+    assert_shows(&folder.run(&["fault-plan", "job.sql"]), 0, &["crash"]);
     assert_shows(&folder.run(&["campaign", "job.sql", "--seeds", "3"]), 0, &["3 runs of job"]);
     let query = "SELECT n FROM counts WHERE page = 'a'";
-    let found = folder.run(&["sql", "job.sql", query, "--input", "clicks=clicks.jsonl", "--json"]);
+    let found =
+        folder.run(&["query-state", "job.sql", query, "--input", "clicks=clicks.jsonl", "--json"]);
     assert_shows(&found, 0, &["3"]);
 }
 

@@ -48,12 +48,6 @@ fn a_default_has_its_name_and_any_number_of_seeds_is_accepted() {
     assert!(output.out.contains("(default)") && !output.out.contains("none"), "{}", output.out);
 }
 
-#[test]
-fn the_help_of_compare() {
-    let output = Folder::new("compare-help").run(&["compare", "--help"]);
-    insta::assert_snapshot!(output.out);
-}
-
 /// The planted bug affects only checkpoints, so the variant with stateful bolts holds.
 #[test]
 fn a_broken_variant_decides_the_exit_code() {

@@ -448,7 +448,7 @@ impl ParsedFile {
     fn read(text: &str, source: &str) -> Result<ParsedFile, Diagnostic> {
         if text.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
-            return Err(problem.help("use `replay` for a case, `run --plan` for a plan"));
+            return Err(problem.help("use `replay` for a case, `run --fault-plan` for a plan"));
         }
         let file = ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
         let tree = parse(text, 0).map_err(|mistake| file.diagnostic(mistake))?;

@@ -31,25 +31,32 @@ pub struct JobNumbers {
     /// Number of links to the checkpoint store; for S3, as many as workers
     #[arg(long, value_name = "N", default_value = "1")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(hide_short_help = true)]
     pub store_links: u16,
     /// Rate at which the state changes, e.g. 20MB/s [default: 100B per record]
     #[arg(long, value_name = "BANDWIDTH", value_parser = values::unit::<Bandwidth>)]
+    #[arg(hide_short_help = true)]
     pub changes: Option<Bandwidth>,
     /// Today's checkpoint interval
     #[arg(long, value_name = "TIME", default_value = "5min", value_parser = values::span)]
+    #[arg(hide_short_help = true)]
     pub interval: Span,
     /// Time for which a checkpoint stops processing [default: a copy of a worker's state at 5GB/s]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(hide_short_help = true)]
     pub standstill: Option<Span>,
     /// Number of worker machines
     #[arg(long, value_name = "N", default_value = "4")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(hide_short_help = true)]
     pub workers: u16,
     /// Utilisation of the workers
     #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = values::share)]
+    #[arg(hide_short_help = true)]
     pub load: Share,
     /// Time until a new machine replaces a lost one
     #[arg(long, value_name = "TIME", default_value = "1min", value_parser = values::span)]
+    #[arg(hide_short_help = true)]
     pub replacement: Span,
 }
 

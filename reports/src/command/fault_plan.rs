@@ -1,4 +1,4 @@
-//! `plan`: the faults that a seed injects.
+//! `fault-plan`: the faults that a seed injects.
 
 use std::sync::Arc;
 
@@ -7,6 +7,7 @@ use stormglass_api::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_harness::help::heading;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Text;
@@ -20,26 +21,28 @@ use crate::page::{Table, Terminal};
 use crate::text::words::plural;
 
 #[derive(Clone, Debug, Args)]
-pub struct PlanArgs {
-    /// A shipped scenario (see `list`), a .toml file, or a .sql script
+pub struct FaultPlanArgs {
+    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
     pub scenario: String,
-    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    /// Seed of all random choices
+    ///
+    /// It is decimal, or hexadecimal after 0x. The same seed gives the same run on any machine.
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
-    #[arg(allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true, help_heading = heading::FAULTS)]
     pub seed: u64,
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
-    /// Print the plan as JSON, to edit it and give it to `run --plan`
-    #[arg(long)]
+    /// Print the plan as JSON, to edit it and give it to `run --fault-plan`
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
 }
 
 /// # Errors
 /// If the arguments, or a file that they name, are invalid.
-pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+pub fn fault_plan(args: &FaultPlanArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
     let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
     let scenario = Arc::new(scenario);
     let setup = Setup::new(&scenario, registry, &|name: &str| files.load(name), args.seed)?;

@@ -1,4 +1,4 @@
-//! `sql`: a query over the state of a running topology, and over what its sinks have published.
+//! `query-state`: a query over the state of a running topology, and over the rows of its sinks.
 
 use std::sync::Arc;
 
@@ -7,6 +7,7 @@ use serde_json::json;
 use stormglass_api::value::Value;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::Override;
+use stormglass_harness::help::heading;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
@@ -24,23 +25,25 @@ use crate::summary::Report;
 use crate::text::rows;
 
 #[derive(Clone, Debug, Args)]
-pub struct SqlArgs {
-    /// A shipped scenario (see `list`), a .toml file, or a .sql script
+pub struct QueryStateArgs {
+    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
     pub scenario: String,
-    /// The query: SELECT ... FROM ...
+    /// The query: SELECT ... FROM ... [default: list the tables]
     pub query: Option<String>,
     /// Virtual time at which the state is read, e.g. 10s [default: the end]
-    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Query")]
     pub at: Option<Span>,
     /// Print each row as a JSON object on a line of its own
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
-    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    /// Seed of all random choices
+    ///
+    /// It is decimal, or hexadecimal after 0x. The same seed gives the same run on any machine.
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
-    #[arg(allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true, help_heading = heading::FAULTS)]
     pub seed: u64,
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -50,7 +53,10 @@ pub struct SqlArgs {
 ///
 /// # Errors
 /// If the arguments, a file that they name, or the query are invalid.
-pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+pub fn query_state(
+    args: &QueryStateArgs,
+    registry: &Registry,
+) -> Result<CommandResult, Diagnostic> {
     let setup = super::load_setup(&args.scenario, &args.settings, args.seed, registry)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let at = args.at.map_or(Instant::FAR, |at| Instant::ZERO + at);

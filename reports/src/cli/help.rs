@@ -1,0 +1,280 @@
+//! The groups of commands, and their examples.
+//!
+//! Examples use the shipped scripts and scenarios, so that they work in an empty folder.
+
+use clap::Command;
+use stormglass_harness::help::{CommandExample, CommandGroup, CommandHelp, ProgramHelp};
+
+pub const HELP: ProgramHelp = ProgramHelp {
+    everyday: &[TEST, UNDERSTAND],
+    occasional: &[SETTINGS, INSPECT, SET_UP, DEVELOP],
+    examples: &[
+        CommandExample {
+            purpose: "Run a script that comes with the program",
+            arguments: "run example.sql",
+        },
+        CommandExample {
+            purpose: "Show the options and examples of a command",
+            arguments: "run -h",
+        },
+    ],
+};
+
+/// Returns the form of a command, e.g. `stormglass run [OPTIONS] <SCENARIO>`.
+pub(super) fn usage(command: &Command) -> String {
+    command.clone().help_template("{usage}").render_help().to_string().trim().to_string()
+}
+
+const TEST: CommandGroup = CommandGroup {
+    purpose: "Test a job",
+    commands: &[
+        CommandHelp {
+            name: "run",
+            examples: &[
+                CommandExample {
+                    purpose: "Run a script on generated rows, with crashes",
+                    arguments: "run example.sql",
+                },
+                CommandExample {
+                    purpose: "Run it on rows from a file, and print the result",
+                    arguments: "run example.sql --input orders=example-orders.jsonl \
+                                --rows - --final",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "check",
+            examples: &[
+                CommandExample {
+                    purpose: "Find the rows that a time to live makes wrong",
+                    arguments: "check example-ttl.sql",
+                },
+                CommandExample {
+                    purpose: "In CI: accept that hazard, and fail on any other",
+                    arguments: "check example-ttl.sql --allow ttl --junit check.xml",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "upgrade",
+            examples: &[CommandExample {
+                purpose: "Check a changed script against the one that is deployed",
+                arguments: "upgrade sales.sql sales-filtered.sql",
+            }],
+        },
+        CommandHelp {
+            name: "campaign",
+            examples: &[CommandExample {
+                purpose: "Run a script under 20 different sets of faults",
+                arguments: "campaign example.sql --seeds 20",
+            }],
+        },
+        CommandHelp {
+            name: "new",
+            examples: &[
+                CommandExample {
+                    purpose: "Start a SQL script with tests for pytest",
+                    arguments: "new shop --sql",
+                },
+                CommandExample {
+                    purpose: "Start a topology in Python",
+                    arguments: "new words --python",
+                },
+            ],
+        },
+    ],
+};
+
+const UNDERSTAND: CommandGroup = CommandGroup {
+    purpose: "Understand a failure",
+    commands: &[
+        CommandHelp {
+            name: "explain",
+            examples: &[
+                CommandExample {
+                    purpose: "Show the causes of a failure that `run` or `campaign` has saved",
+                    arguments: "explain failure.case.json",
+                },
+                CommandExample {
+                    purpose: "Follow the third record of the table orders",
+                    arguments: "explain example.sql --record orders:0:2",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "replay",
+            examples: &[CommandExample {
+                purpose: "Write a saved failure as a page for a browser",
+                arguments: "replay failure.case.json --html run.html",
+            }],
+        },
+        CommandHelp {
+            name: "shrink",
+            examples: &[CommandExample {
+                purpose: "Write the smallest failing run to failure.min.case.json",
+                arguments: "shrink failure.case.json",
+            }],
+        },
+        CommandHelp {
+            name: "pin",
+            examples: &[CommandExample {
+                purpose: "Keep a shrunk failure under a name",
+                arguments: "pin failure.min.case.json --name lost-order",
+            }],
+        },
+    ],
+};
+
+const SETTINGS: CommandGroup = CommandGroup {
+    purpose: "Choose settings",
+    commands: &[
+        CommandHelp {
+            name: "import",
+            examples: &[CommandExample {
+                purpose: "Write orders/scenario.toml for the job on a cluster",
+                arguments: "import flink http://localhost:8081 --out orders",
+            }],
+        },
+        CommandHelp {
+            name: "advise",
+            examples: &[
+                CommandExample {
+                    purpose: "Get settings for a job of a known size",
+                    arguments: "advise --state 20GB --rate 50k/s --bandwidth 10Gbit/s --mtbf 2d",
+                },
+                CommandExample {
+                    purpose: "Limit the recovery time of an imported job",
+                    arguments: "advise orders/scenario.toml --mtbf 2d --max-recovery 5min",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "compare",
+            examples: &[
+                CommandExample {
+                    purpose: "Measure the effect of one setting",
+                    arguments: "compare example.sql --against checkpoint.interval=10s --seeds 10",
+                },
+                CommandExample {
+                    purpose: "Compare all recovery mechanisms",
+                    arguments: "compare word-count --recovery all --seeds 3",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "sweep",
+            examples: &[CommandExample {
+                purpose: "Plot the recovery time by checkpoint interval",
+                arguments: "sweep recovery --vary checkpoint.interval=1s,4s,8s --seeds 3",
+            }],
+        },
+        CommandHelp {
+            name: "calibrate",
+            examples: &[CommandExample {
+                purpose: "Fit costs, which other commands then read with --set costs.toml",
+                arguments: "calibrate flink --measured failures.csv --out costs.toml",
+            }],
+        },
+    ],
+};
+
+const INSPECT: CommandGroup = CommandGroup {
+    purpose: "Inspect scenarios",
+    commands: &[
+        CommandHelp {
+            name: "list",
+            examples: &[
+                CommandExample {
+                    purpose: "List the scenarios that come with the program",
+                    arguments: "list",
+                },
+                CommandExample {
+                    purpose: "List the faults that a scenario can inject",
+                    arguments: "list --faults",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "query-state",
+            examples: &[
+                CommandExample {
+                    purpose: "List the tables that can be queried",
+                    arguments: "query-state example.sql",
+                },
+                CommandExample {
+                    purpose: "Query the state after ten seconds",
+                    arguments: "query-state word-count \"SELECT * FROM count LIMIT 5\" --at 10s",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "fault-plan",
+            examples: &[CommandExample {
+                purpose: "Show the faults that `run` injects with this seed",
+                arguments: "fault-plan example.sql --seed 7",
+            }],
+        },
+        CommandHelp {
+            name: "fault-budget",
+            examples: &[CommandExample {
+                purpose: "Show the limits for each service",
+                arguments: "fault-budget",
+            }],
+        },
+    ],
+};
+
+const SET_UP: CommandGroup = CommandGroup {
+    purpose: "Set up CI and tools",
+    commands: &[
+        CommandHelp {
+            name: "merge",
+            examples: &[
+                CommandExample {
+                    purpose: "On one machine",
+                    arguments: "campaign example.sql --seeds 10 --shard 1/2 --out shard-1",
+                },
+                CommandExample {
+                    purpose: "On another",
+                    arguments: "campaign example.sql --seeds 10 --shard 2/2 --out shard-2",
+                },
+                CommandExample {
+                    purpose: "Get one verdict",
+                    arguments: "merge shard-1 shard-2 --out all --junit junit.xml",
+                },
+            ],
+        },
+        CommandHelp {
+            name: "schema",
+            examples: &[CommandExample {
+                purpose: "Save the schema for an editor",
+                arguments: "schema > scenario.schema.json",
+            }],
+        },
+        CommandHelp {
+            name: "completions",
+            examples: &[CommandExample {
+                purpose: "Save completions, to load them with `source`",
+                arguments: "completions bash > completions.bash",
+            }],
+        },
+        CommandHelp {
+            name: "manual",
+            examples: &[CommandExample {
+                purpose: "Write all pages, to read them with `man -M ./man`",
+                arguments: "manual --out man/man1",
+            }],
+        },
+    ],
+};
+
+const DEVELOP: CommandGroup = CommandGroup {
+    purpose: "Work on Stormglass",
+    commands: &[CommandHelp {
+        name: "self-test",
+        examples: &[CommandExample {
+            purpose: "Catch one planted bug in the scenario that targets it",
+            arguments: "self-test --directed stale-tasks-kept",
+        }],
+    }],
+};
