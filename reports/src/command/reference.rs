@@ -1,0 +1,104 @@
+//! `update-reference`: fills the reference pages of the guide from the declarations in the code.
+//!
+//! A page marks each generated part with `<!-- generated: NAME -->` and `<!-- end -->`. The text
+//! around these parts is written by hand.
+
+mod markdown;
+mod scenario_keys;
+mod sql;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use stormglass_flink_rules::HazardKind;
+use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
+use stormglass_format::schema::scenario_schema;
+use stormglass_topologies::Registry;
+
+use self::markdown::{code, escaped, table};
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::{cli, files};
+
+const START: &str = "<!-- generated: ";
+const END: &str = "<!-- end -->";
+
+#[derive(Clone, Debug, Args)]
+pub struct UpdateReferenceArgs {
+    /// Pages in Markdown, which are changed in place
+    #[arg(required = true, value_name = "PAGE")]
+    pub pages: Vec<PathBuf>,
+}
+
+pub fn update(args: &UpdateReferenceArgs) -> Result<CommandResult, Error> {
+    let mut report = String::new();
+    for path in &args.pages {
+        let (name, old) = (path.display().to_string(), files::read(path)?);
+        let new = updated(&old).map_err(|message| Diagnostic::new(&name, message))?;
+        if new != old {
+            files::write(path, new.as_bytes()).map_err(Error::unwritable)?;
+            report += &format!("updated {name}\n");
+        }
+    }
+    if report.is_empty() {
+        report += "all pages are up to date\n";
+    }
+    Ok(CommandResult::new(report, ExitStatus::Holds))
+}
+
+/// Returns the page with the current text of each generated part.
+pub fn updated(page: &str) -> Result<String, String> {
+    let mut pieces = page.split(START);
+    let mut out = pieces.next().unwrap_or_default().to_string();
+    for piece in pieces {
+        let (name, rest) = piece.split_once(" -->").ok_or("a comment lacks its ` -->`")?;
+        let (old, after) =
+            rest.split_once(END).ok_or_else(|| format!("the part `{name}` lacks its `{END}`"))?;
+        let new = part(name, old, page)?;
+        out += &format!("{START}{name} -->\n\n{}\n\n{END}{after}", new.trim());
+    }
+    Ok(out)
+}
+
+/// Generates one part. Those with examples in SQL keep the examples of their `old` text.
+fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
+    let schema = || scenario_schema(&Registry::default());
+    Ok(match name {
+        "commands" => cli::reference(),
+        "exit-codes" => exit_codes(),
+        "hazards" => glossary("hazard", HazardKind::NAMES, HazardKind::DOCS)?,
+        "metrics" => glossary("metric", Metric::NAMES, Metric::DOCS)?,
+        "roles" => glossary("role", Role::NAMES, Role::DOCS)?,
+        "actors" => glossary("target", Actor::NAMES, Actor::DOCS)?,
+        "events" => glossary("event", EventKind::NAMES, EventKind::DOCS)?,
+        "phases" => glossary("phase", Phase::NAMES, Phase::DOCS)?,
+        "scenario-keys" => scenario_keys::without_faults(schema()),
+        "faults" => scenario_keys::faults(&schema()),
+        "sql-accepted" => sql::accepted(old)?,
+        "sql-refused" => sql::refused(old)?,
+        "sql-types" => sql::types(old),
+        "sql-functions" => sql::functions(page),
+        "sql-connectors" => sql::connectors(),
+        "sql-connector-options" => sql::options_of_connectors(),
+        "sql-formats" => sql::formats(),
+        "flink-options" => sql::flink_options(),
+        "unsimulated-settings" => sql::unsimulated(SETTINGS),
+        "unsimulated-table-options" => sql::unsimulated(TABLE_OPTIONS),
+        _ => return Err(format!("no generated part is called `{name}`: see {}", file!())),
+    })
+}
+
+fn glossary(noun: &str, names: &[&str], docs: &[&str]) -> Result<String, String> {
+    let entries = names.iter().zip(docs);
+    match entries.clone().find(|(_, doc)| doc.is_empty()) {
+        Some((name, _)) => Err(format!("the {noun} `{name}` needs a documentation comment")),
+        None => Ok(table([noun, "meaning"], entries.map(|(name, doc)| [code(name), escaped(doc)]))),
+    }
+}
+
+fn exit_codes() -> String {
+    let row =
+        |exit: &ExitStatus| [exit.code().to_string(), exit.label().into(), escaped(exit.meaning())];
+    table(["code", "name", "meaning"], ExitStatus::ALL.iter().map(row))
+}
