@@ -26,7 +26,8 @@ pub use crate::command::new::NewArgs;
 use crate::command::panics;
 pub use crate::command::pin::PinArgs;
 pub use crate::command::query_state::QueryStateArgs;
-pub use crate::command::replay::ReplayArgs;
+pub use crate::command::reference::UpdateReferenceArgs;
+use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
@@ -176,6 +177,8 @@ pub enum CliCommand {
     /// Check that Stormglass catches the bugs planted in its engine
     #[command(alias = "bugs")]
     SelfTest(BugsArgs),
+    /// Refresh the generated parts of the guide
+    UpdateReference(UpdateReferenceArgs),
 }
 
 /// Returns the whole command line of a program with this name, to generate documents from it.
@@ -320,6 +323,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
         CliCommand::SelfTest(args) => command::bugs::bugs(args),
+        CliCommand::UpdateReference(args) => command::reference::update(args),
         CliCommand::New(args) => command::new::new(args),
         CliCommand::FaultBudget => Ok(command::budget::budget()),
         CliCommand::List(args) => Ok(command::list::list(args)),

@@ -270,11 +270,20 @@ const SET_UP: CommandGroup = CommandGroup {
 
 const DEVELOP: CommandGroup = CommandGroup {
     purpose: "Work on Stormglass",
-    commands: &[CommandHelp {
-        name: "self-test",
-        examples: &[CommandExample {
-            purpose: "Catch one planted bug in the scenario that targets it",
-            arguments: "self-test --directed stale-tasks-kept",
-        }],
-    }],
+    commands: &[
+        CommandHelp {
+            name: "self-test",
+            examples: &[CommandExample {
+                purpose: "Catch one planted bug in the scenario that targets it",
+                arguments: "self-test --directed stale-tasks-kept",
+            }],
+        },
+        CommandHelp {
+            name: "update-reference",
+            examples: &[CommandExample {
+                purpose: "Refresh the reference after a change of the code",
+                arguments: "update-reference reports/guide/reference/*.md",
+            }],
+        },
+    ],
 };
