@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 pub use stormglass_harness::campaign::args::MergeArgs;
@@ -41,6 +41,7 @@ use crate::{command, page, shell};
 mod help;
 mod manual;
 mod reference;
+mod rerun;
 pub(crate) mod script;
 #[cfg(test)]
 mod tests;
@@ -194,9 +195,10 @@ pub fn reference() -> String {
     reference::page(&definition("stormglass"))
 }
 
-fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, clap::Error> {
+fn parse(arguments: impl Iterator<Item = OsString>) -> Result<(Cli, ArgMatches), clap::Error> {
     let root = HELP.apply(Cli::command(), &shell::program());
-    Cli::from_arg_matches(&root.try_get_matches_from(arguments)?)
+    let matches = root.try_get_matches_from(arguments)?;
+    Ok((Cli::from_arg_matches(&matches)?, matches))
 }
 
 /// Runs the program with the arguments of the process.
@@ -224,8 +226,8 @@ fn report_internal_error() -> ExitStatus {
 }
 
 fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
-    let cli = match parse(arguments) {
-        Ok(cli) => cli,
+    let (cli, matches) = match parse(arguments) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // A request for help is not an error, and neither is a closed pipe.
             let _ = error.print();
@@ -240,12 +242,33 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
     }
     let allowing = cli.allow_programs.then(|| registry.clone().with_programs(Programs::Allowed));
     match execute(&cli.command, allowing.as_ref().unwrap_or(registry)) {
-        Ok(result) => result.print(),
+        Ok(mut result) => {
+            result.text.extend(footer(&cli.command, &matches, result.exit));
+            result.print()
+        }
         Err(Error { problem, exit }) => {
             note!("{}", format_error(&problem));
             exit
         }
     }
+}
+
+/// Returns the end of a report that names no command to replay it by itself.
+fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Option<String> {
+    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, SelfTest, Upgrade};
+    let gap = match command {
+        Check(_) | Upgrade(_) => "",
+        Advise(_) | Calibrate(_) | Compare(_) | SelfTest(_) => "\n",
+        Campaign(_) if exit != ExitStatus::Broken => "\n",
+        _ => return None,
+    };
+    let rerun = rerun::command(Cli::command(), matches)?;
+    let terminal = page::Terminal::of_stdout();
+    let lead = match terminal.is_verbose() {
+        true => "\n".to_string(),
+        false => gap.to_string() + &terminal.line("details", "with --verbose"),
+    };
+    Some(lead + &terminal.rerun("rerun", &rerun))
 }
 
 /// Formats an error with long lines wrapped. Quoted source lines are not wrapped.

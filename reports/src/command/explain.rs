@@ -36,8 +36,9 @@ use crate::text::words::{self, Names, join_with_and};
 
 mod query;
 
-/// Maximum number of lines of lives without `--all`.
-const MAX_LINES: usize = 80;
+/// Maximum number of lines of lives without `--all`, in a short and in a verbose report.
+const SHORT_LINES: usize = 24;
+const VERBOSE_LINES: usize = 80;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
@@ -64,7 +65,7 @@ pub struct ExplainArgs {
     #[arg(long = "bug", value_name = "NAME")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
-    /// Continuations to try from each instant
+    /// Continuations to try from each instant, with --verbose or --json
     #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
     #[arg(help_heading = "Search for the cause", hide_short_help = true)]
@@ -150,7 +151,10 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         progress.show(&format!("without each fault: run {runs}"));
     });
     let without_any = critical::run_without_faults(&setup, violation.invariant());
-    let points = likelihood::points(&outcome, violation.at, args.points);
+    let points = match args.json || Terminal::of_stdout().is_verbose() {
+        true => likelihood::points(&outcome, violation.at, args.points),
+        false => Vec::new(),
+    };
     let total_runs = points.len() as u64 * args.forks;
     let mut runs = 0;
     let curve =
@@ -209,11 +213,12 @@ fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Ter
         return String::new();
     }
     let render = |lines| crate::text::lives::render(lines, terminal);
-    let omitted = lines.len().saturating_sub(MAX_LINES);
+    let max_lines = if terminal.is_verbose() { VERBOSE_LINES } else { SHORT_LINES };
+    let omitted = lines.len().saturating_sub(max_lines);
     let body = if shows_all || omitted <= 1 {
         render(lines)
     } else {
-        let (first, rest) = lines.split_at(MAX_LINES / 4);
+        let (first, rest) = lines.split_at(max_lines / 4);
         let note = format!("  ({} omitted; see --all)\n", words::plural(omitted as u64, "line"));
         render(first) + &note + &render(&rest[omitted..])
     };
@@ -297,18 +302,15 @@ impl Explanation<'_> {
             && self.violation.invariant() != Invariant::Progress;
         let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
         let parts = [
+            failure::page(&self.report) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
-            failure::page(&self.report) + &self.job_line(),
             lives_section(title, lines, self.shows_all, terminal),
             if records_suffice && !self.shows_all { String::new() } else { self.chain_section() },
             self.faults_section(),
-            self.curve_section(),
+            terminal.details(|| self.curve_section()),
+            self.report.footer(),
         ];
-        let footer = format!(
-            "digest  {}\nseed    {}\nreplay  {}\n",
-            self.report.outcome.digest, self.report.outcome.seed, self.report.rerun_command
-        );
-        let parts = parts.into_iter().chain([footer]).filter(|part| !part.is_empty());
+        let parts = parts.into_iter().filter(|part| !part.is_empty());
         parts.collect::<Vec<_>>().join("\n")
     }
 
@@ -389,6 +391,9 @@ impl Explanation<'_> {
         if self.faults.is_empty() {
             return String::new();
         }
+        if !self.report.terminal.is_verbose() {
+            return self.required_faults();
+        }
         let shift = words::span(TIME_SHIFT);
         let (sooner, later) = (format!("{shift} earlier"), format!("{shift} later"));
         let columns = ["action", "target", "without it", &sooner, &later];
@@ -407,6 +412,18 @@ impl Explanation<'_> {
         }
         let conclusion = self.report.terminal.paragraph(&self.faults_conclusion());
         self.report.table_section("Required faults", &table) + &conclusion
+    }
+
+    /// Renders the conclusion, and only the faults that it names.
+    fn required_faults(&self) -> String {
+        let terminal = self.report.terminal;
+        let mut out = terminal.wrapped(Style::Bold, &self.faults_conclusion());
+        for needed in self.faults.iter().filter(|fault| fault.is_needed()) {
+            let fault = &self.report.outcome.faults[needed.fault - 1];
+            let (target, action) = (&fault.target.0, fault.planned.action.words());
+            out += &terminal.paragraph(&format!("fault {} on {target}: {action}", needed.fault));
+        }
+        out
     }
 
     fn faults_conclusion(&self) -> String {

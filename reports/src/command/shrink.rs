@@ -109,7 +109,7 @@ impl FailedRun for FailedJob {
                 terminal.styled(Style::Green, "shrunk:"),
                 failure::describe_shrinkage(shrinkage)
             ),
-            format!("{}{scenario_text}", report.heading("Smallest scenario that fails")),
+            terminal.details(|| report.heading("Smallest scenario that fails") + &scenario_text),
             report.faults_section(),
             report.operations_section(),
             failure::page(&report),

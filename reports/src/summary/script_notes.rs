@@ -11,6 +11,8 @@ use crate::text::words::{join_with_and, plural};
 
 /// Width of the text behind a label, in columns.
 const ROOM: usize = WIDTH - LABEL_WIDTH;
+pub(crate) const STAND_INS_AND_CUTS: &[ScriptNoteKind] =
+    &[ScriptNoteKind::StandIn, ScriptNoteKind::Cut];
 
 /// Returns labelled lines on the script of a scenario; none if it has no script.
 pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
@@ -83,12 +85,14 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the labelled notes of a short report. Notes of one kind are merged, except for warnings.
-/// Of several scripts, the last one is to be deployed: only its warnings count.
-pub(crate) fn brief(scripts: &[&ScenarioScript]) -> Vec<(&'static str, String)> {
-    let Some(last) = scripts.last() else { return Vec::new() };
-    let mut lines = Vec::from_iter(warnings(last).into_iter().map(|text| ("warning", text)));
-    lines.extend(stand_ins(scripts).map(|text| ("stand-in", text)));
-    lines.extend(passed_over(last).map(|text| ("ignored", text)));
+/// `replaced` has the kinds of notes that count as stand-ins.
+pub(crate) fn brief(
+    parsed: &ScenarioScript,
+    replaced: &[ScriptNoteKind],
+) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::from_iter(warnings(parsed).into_iter().map(|text| ("warning", text)));
+    lines.extend(stand_ins(parsed, replaced).map(|text| ("stand-in", text)));
+    lines.extend(passed_over(parsed).map(|text| ("ignored", text)));
     lines
 }
 
@@ -106,10 +110,8 @@ fn warnings(parsed: &ScenarioScript) -> Vec<String> {
     with_lines(found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
 }
 
-fn stand_ins(scripts: &[&ScenarioScript]) -> Option<String> {
-    let notes = scripts.iter().flat_map(|parsed| parsed.script().notes());
-    let replaced =
-        notes.filter(|note| matches!(note.kind, ScriptNoteKind::StandIn | ScriptNoteKind::Cut));
+fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {
+    let replaced = parsed.script().notes().iter().filter(|note| kinds.contains(&note.kind));
     let texts = replaced.map(|note| match &note.topic {
         NoteTopic::TablePart(text) => text.clone(),
         _ => note.text.clone(),

@@ -112,7 +112,7 @@ impl Report<'_> {
     }
 
     fn script_facts(&self, parsed: &ScenarioScript) -> String {
-        let notes = script_notes::brief(&[parsed]);
+        let notes = script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS);
         let notes = notes.iter().map(|(label, text)| self.terminal.line(label, text));
         let risks = script_notes::risks(parsed).filter(|_| !self.outcome.verdict.is_hazard());
         self.entries("risk", risks)

@@ -16,10 +16,17 @@ const SHORT: [&str; 6] = ["explain", "it.json", "--forks", "2", "--points", "3"]
 
 #[test]
 fn a_failure_is_explained() {
-    let output = saved_case("explained", true).run(&SHORT);
+    let output = saved_case("explained", true).run(&[&SHORT[..], &["-v"]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
 
     insta::assert_snapshot!(&output.out[..output.out.find("\ndigest").expect("its tail")]);
+}
+
+#[test]
+fn a_short_explanation_has_the_records_and_the_conclusion_on_faults() {
+    let page = saved_case("explained_briefly", true).run(&["explain", "it.json"]).out;
+    assert!(page.contains("p0@99 arrives") && page.contains("No single fault"), "{page}");
+    assert!(!page.contains("without it") && page.contains("replay it.json"), "{page}");
 }
 
 #[test]
@@ -105,7 +112,7 @@ fn records_and_keys_that_do_not_exist_are_refused() {
 fn a_wrong_row_leads_to_the_first_wrong_operator() {
     let query = "SELECT MAX(cities) AS most FROM (SELECT n, COUNT(*) AS cities
         FROM (SELECT city, COUNT(*) AS n FROM orders GROUP BY city) GROUP BY n)";
-    let output = explain_query(&Folder::new("first_wrong"), query, "--bug retraction-ignored");
+    let output = explain_query(&Folder::new("first_wrong"), query, "--bug retraction-ignored -v");
     assert!(
         output.out.contains("group-2 is the first component whose output differs."),
         "{}",

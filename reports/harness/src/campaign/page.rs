@@ -25,9 +25,10 @@ pub(super) fn report(
         let coverage = if has_coverage { summary.coverage(terminal) } else { String::new() };
         summary.text(terminal) + &coverage + &failures(all, terminal)
     };
+    let terminal = Terminal::of_stdout();
     let text = match args.json {
         true => output::to_json(&Vec::from_iter(all.iter().map(SubjectResults::json))),
-        false => page(args.coverage, Terminal::of_stdout()),
+        false => page(args.coverage || terminal.is_verbose(), terminal),
     };
     let mut result = CommandResult::new(text, summary.verdict().0);
     let mut write =

@@ -119,14 +119,7 @@ impl CampaignSummary<'_> {
             };
             out.push_str(&format!("planted {name}: {seen}\n"));
         }
-        for tally in tallies.iter().filter(|_| tallies.len() <= MAX_LISTED_SCENARIOS) {
-            for WarningCount { seeds, first_seed, sentence } in tally.warnings.values() {
-                let runs = plural(*seeds, "run");
-                let text =
-                    format!("{runs} of {}, first seed {first_seed}: {sentence}", tally.scenario);
-                out.push_str(&labelled("warning", &text, 0, LABEL_WIDTH, terminal));
-            }
-        }
+        out += &self.warnings(terminal);
         let reasons = || {
             tallies.iter().flat_map(|tally| tally.unjudged.iter().map(move |group| (tally, group)))
         };
@@ -139,6 +132,28 @@ impl CampaignSummary<'_> {
         }
         if let more @ 1.. = reasons().skip(MAX_REASONS).count() {
             out.push_str(&format!("{more} more reasons: --coverage\n"));
+        }
+        out
+    }
+
+    /// Renders each kind of warning once, with its first run.
+    fn warnings(&self, terminal: Terminal) -> String {
+        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
+        for tally in &self.tallies {
+            for (kind, warning) in &tally.warnings {
+                by_kind.entry(kind).or_default().push((&tally.scenario, warning));
+            }
+        }
+        let mut out = String::new();
+        for warnings in by_kind.values() {
+            let runs = plural(warnings.iter().map(|(_, warning)| warning.seeds).sum(), "run");
+            let (scenario, WarningCount { first_seed, sentence, .. }) = warnings[0];
+            let scope = match warnings.len() {
+                1 => format!("{scenario}, first seed {first_seed}"),
+                many => format!("{many} scenarios, first seed {first_seed} of {scenario}"),
+            };
+            let text = format!("{runs} of {scope}: {sentence}");
+            out += &labelled("warning", &text, 0, LABEL_WIDTH, terminal);
         }
         out
     }

@@ -56,8 +56,10 @@ fn render_report(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
             (clean.to_string(), style),
         ]);
     }
-    let mut out = table.render(0, terminal) + "\n" + &summary_line(hunts);
-    for (bug, hunt) in hunts {
+    let mut out = summary_line(hunts) + "\n" + &table.render(0, terminal);
+    for (bug, hunt) in
+        hunts.iter().filter(|(bug, hunt)| terminal.is_verbose() || !is_success(bug, hunt))
+    {
         out += &(introduction(bug, terminal) + &detail(bug, hunt, terminal));
     }
     out

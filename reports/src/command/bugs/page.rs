@@ -83,23 +83,24 @@ impl SearchResults {
         })
     }
 
-    /// Whether every bug was caught or is harmless, all proofs and canaries succeeded, and the
-    /// unmodified engine broke no invariant.
-    pub(super) fn is_success(&self) -> bool {
-        let as_expected = |bug: &&Bug| {
-            let ends: Vec<SearchVerdict> = [CorpusKind::Random, CorpusKind::Aimed]
-                .iter()
-                .filter_map(|source| Some(self.source_result(*source, bug)?.end))
-                .collect();
-            match bug.harmless {
-                Some(_) => ends
-                    .iter()
-                    .all(|end| matches!(end, SearchVerdict::Missed | SearchVerdict::NotReached)),
-                None => ends.contains(&SearchVerdict::Caught),
+    /// Whether a bug was caught or is harmless, and no proof of it failed.
+    fn is_as_expected(&self, bug: &Bug) -> bool {
+        let mut ends = [CorpusKind::Random, CorpusKind::Aimed]
+            .into_iter()
+            .filter_map(|source| Some(self.source_result(source, bug)?.end));
+        let ends_as_expected = match bug.harmless {
+            Some(_) => {
+                ends.all(|end| matches!(end, SearchVerdict::Missed | SearchVerdict::NotReached))
             }
+            None => ends.any(|end| end == SearchVerdict::Caught),
         };
-        self.bugs.iter().all(as_expected)
-            && self.proofs.iter().flatten().all(Proof::is_success)
+        let mut proofs = self.proofs.iter().flatten().filter(|proof| proof.bug == bug.name);
+        ends_as_expected && proofs.all(Proof::is_success)
+    }
+
+    /// Whether all bugs and canaries are as expected, and the unmodified engine broke no invariant.
+    pub(super) fn is_success(&self) -> bool {
+        self.bugs.iter().all(|bug| self.is_as_expected(bug))
             && self.blocks.iter().all(|block| block.broken.is_empty())
             && canaries::ALL.iter().all(|canary| self.canary_passed(canary))
     }
@@ -183,8 +184,10 @@ pub(super) fn page(results: &SearchResults, terminal: Terminal) -> String {
         cells.extend(numbers.map(|text| (text, Style::Plain)));
         table.styled_row(cells);
     }
-    let mut out = table.render(0, terminal) + "\n" + &summary(results, terminal);
-    out.extend(results.bugs.iter().map(|bug| detail(results, bug, terminal)));
+    let mut out = summary(results, terminal) + "\n" + &table.render(0, terminal);
+    let shown =
+        results.bugs.iter().filter(|bug| terminal.is_verbose() || !results.is_as_expected(bug));
+    out.extend(shown.map(|bug| detail(results, bug, terminal)));
     out
 }
 

@@ -116,10 +116,10 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));
-    report.notes.extend(
-        untried
-            .map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
-    );
+    for text in untried.map(|name| format!("--try {name}: the job cannot have this hazard")) {
+        report.brief.push(("warning", text.clone()));
+        report.notes.push(("passed over", text));
+    }
     report.account_for_inputs(&scenario);
     let text =
         if args.json { to_json(&report) } else { page::page(&report, Terminal::of_stdout()) };

@@ -116,13 +116,14 @@ fn page(
     );
     let mut out = terminal.wrapped(Style::Bold, &title);
     let (training, validation) = (costs.training_set().count(), costs.validation_set().count());
+    let mark = if terminal.is_verbose() { " (*)" } else { "" };
     let fit_note = match (training, is_fitted) {
         (0, _) => "Nothing was fitted.".to_string(),
         (_, false) => format!(
-            "The differences of {training} of them (*) can be chance, so the costs of the scenario \
-             are kept."
+            "The differences of {training} of them{mark} can be chance, so the costs of the \
+             scenario are kept."
         ),
-        _ => format!("Costs were fitted to {training} of them (*)."),
+        _ => format!("Costs were fitted to {training} of them{mark}."),
     };
     let others = match validation == costs.failures.len() {
         true => String::new(),
@@ -130,7 +131,10 @@ fn page(
     };
     let total = plural(costs.failures.len() as u64, "failure");
     out += &(lines(format!("{total}. {fit_note}{others}")) + "\n");
-    out += &table(costs, is_fitted, terminal);
+    out += &match terminal.is_verbose() {
+        true => table(costs, is_fitted, terminal),
+        false => means(costs, is_fitted).render(2, terminal),
+    };
     if !measured.skipped_lines.is_empty() {
         let numbers: Vec<String> = measured.skipped_lines.iter().map(usize::to_string).collect();
         out += &lines(format!("Lines without a time: {}.", numbers.join(", ")));
@@ -142,12 +146,22 @@ fn page(
     out
 }
 
+fn empty_table(first_column: &str, is_fitted: bool) -> Table {
+    let columns = [first_column, "checkpoint age", "real", "simulated", "ratio"];
+    let table = Table::default().numbers(&columns);
+    if is_fitted { table.numbers(&["fitted", "ratio"]) } else { table }
+}
+
+/// Returns the means of the failures that validate the costs.
+fn means(costs: &CalibratedCosts, is_fitted: bool) -> Table {
+    let failures = Vec::from_iter(costs.validation_set());
+    let mut table = empty_table("mean of", is_fitted);
+    table.row(mean_row(plural(failures.len() as u64, "failure"), &failures, is_fitted));
+    table
+}
+
 /// Renders one row per failure, grouped by settings, with the means below each group.
 fn table(costs: &CalibratedCosts, is_fitted: bool, terminal: Terminal) -> String {
-    let mut columns = vec!["line", "checkpoint age", "real", "simulated", "ratio"];
-    if is_fitted {
-        columns.extend(["fitted", "ratio"]);
-    }
     // Groups keep the order of their first appearance in the CSV file.
     let mut groups: Vec<(&[Override], Vec<&ReplayedFailure>)> = Vec::new();
     for failure in &costs.failures {
@@ -158,7 +172,7 @@ fn table(costs: &CalibratedCosts, is_fitted: bool, terminal: Terminal) -> String
     }
     let mut out = String::new();
     for (settings, failures) in groups {
-        let mut table = Table::default().numbers(&columns);
+        let mut table = empty_table("line", is_fitted);
         for failure in &failures {
             let mark = if failure.is_training { "*" } else { "" };
             table.row(mean_row(format!("{}{mark}", failure.measured.line), &[failure], is_fitted));

@@ -30,7 +30,7 @@ fn a_remedy_is_written_and_is_clear() {
 #[test]
 fn a_finding_is_replayed_and_explained() {
     let folder = Folder::new("check-replay");
-    assert_prints(&folder, "check example-ttl.sql --seeds 60 --out o", 1, "(operator: ");
+    assert_prints(&folder, "check example-ttl.sql --seeds 60 --out o -v", 1, "(operator: ");
     assert_prints(&folder, "replay o/receipts-ttl.json", 1, "reproduced: same rows");
     assert_prints(&folder, "explain o/receipts-ttl.json", 1, "finds its state expired");
     assert_prints(&folder, "replay o/receipts-ttl.json --timeline", 64, "without a cluster");
@@ -159,7 +159,7 @@ fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
         (&format!("/*+ STATE_TTL('a' = '1 h', 'b' = '3 h') */ {join}"), "expires after 3 h"),
     ] {
         folder.write("job.sql", &format!("{table} SELECT {query}"));
-        assert_prints(&folder, "check job.sql --seeds 20 --allow ttl", 0, growth);
+        assert_prints(&folder, "check job.sql --seeds 20 --allow ttl -v", 0, growth);
     }
 }
 
@@ -198,10 +198,39 @@ fn each_trial_compares_a_case_or_the_script_is_not_judged() {
         SELECT COUNT(*) FROM t GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)";
     for script in ["SELECT * FROM (VALUES (1), (2))", scan] {
         folder.write("job.sql", script);
-        let page = folder.shell("stormglass check job.sql --seeds 1..3").out;
+        let page = folder.shell("stormglass check job.sql --seeds 1..3 -v").out;
         assert!(page.starts_with("clear") && !page.contains("(0)"), "{page}");
     }
     let late = "check job.sql --seeds 9 --try late-rows";
     assert_prints(&folder, late, 2, "no case with late-rows");
     assert_prints(&folder, &format!("{late} --allow late-rows"), 0, "clear");
+}
+
+#[test]
+fn a_large_job_that_holds_has_short_reports_that_their_last_lines_repeat() {
+    let folder = Folder::new("check-short");
+    folder.write("job.sql", include_str!("cases/marketplace.sql"));
+    for command in ["check job.sql --seeds 40 --out o", "upgrade job.sql job.sql --native"] {
+        let output = folder.shell(&format!("stormglass {command}"));
+        let page = &output.out;
+        assert!(output.code == Some(0) && page.lines().count() <= 15, "{output:?}");
+        assert!(page.lines().all(|line| line.chars().count() <= 100), "{page}");
+        assert!(!page.contains("ChangelogNormalize"), "{page}");
+        let rerun = page.lines().last().unwrap().strip_prefix("rerun").unwrap();
+        assert_eq!(&folder.shell(rerun).out, page);
+        let verbose = folder.shell(&rerun.replacen("job.sql", "-v job.sql", 1)).out;
+        assert!(verbose.contains("ChangelogNormalize"), "{verbose}");
+    }
+}
+
+#[test]
+fn a_finding_names_its_view_and_its_line() {
+    let folder = Folder::new("check-view");
+    let script = "SET 'table.exec.state.ttl' = '1 h'; CREATE TABLE t (k INT, a INT, b INT);
+        CREATE VIEW sums AS SELECT k, SUM(a) AS total FROM t GROUP BY k;
+        SELECT * FROM sums";
+    folder.write("job.sql", script);
+    folder.write("new.sql", &script.replace("SUM(a)", "SUM(b)"));
+    assert_prints(&folder, "check job.sql --seeds 40", 1, "job.sql:2, in the view sums: ");
+    assert_prints(&folder, "upgrade job.sql new.sql", 1, "aggregation in sums (job.sql:2)");
 }

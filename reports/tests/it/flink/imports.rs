@@ -83,7 +83,8 @@ fn a_job_is_imported_without_its_secrets() {
     assert!(!shown.contains(SECRET) && !answers.contains(SECRET));
     insta::assert_snapshot!(shown);
 
-    folder.shell("stormglass import flink twin/answers.json --out again");
+    let verbose = folder.shell("stormglass import flink twin/answers.json --out again -v").out;
+    assert!(verbose.contains("web.tmpdir") && !verbose.contains(SECRET), "{verbose}");
     assert_eq!(folder.read("again/scenario.toml"), scenario);
     let costs =
         folder.shell("stormglass calibrate twin/scenario.toml --measured twin/failures.csv");

@@ -37,8 +37,8 @@ fn the_exit_code_follows_the_effects() {
     upgrade(folder, [JOB, "SUM(b)", "COUNT(DISTINCT b)"], &[], 1, "at task start");
     let having = [JOB, "BY k", "BY k HAVING SUM(a) > 4"];
     upgrade(folder, having, &[], 1, "at submission");
-    upgrade(folder, having, &[IGNORE], 1, "outdated  Table o");
-    upgrade(folder, having, &[IGNORE, "--allow", "outdated"], 0, "dropped   Writer o");
+    upgrade(folder, having, &[IGNORE], 1, "outdated sink o");
+    upgrade(folder, having, &[IGNORE, "--allow", "outdated", "-v"], 0, "dropped   Writer o");
     let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
     upgrade(folder, [&filtered, "a > 0", "a > 5"], &[], 0, "built with (t.a > 0), not (t.a > 5)");
     upgrade(folder, [&filtered, "WHERE a > 0", ""], &[IGNORE], 1, "state is replayed");
@@ -107,10 +107,10 @@ fn each_kind_of_change_has_its_verdict() {
     folder.write("t.csv", "k,a,b\nx,2,0\nx,3,0\n");
     upgrade(folder, [&having, "> 1", "> 9"], &["--input", "t=t.csv"], 1, "o in the end");
     for (change, (code, part)) in [
-        ([&*retracting, "a > 0", "a > 5"], (1, "mixed     GroupAggregate")),
+        ([&*retracting, "a > 0", "a > 5"], (1, "mixed    aggregation")),
         ([&sums, "a * b", "b * a"], (0, "the rows equal those")),
         ([&sums, "SUM(b)", "SUM(CAST(CAST(b AS TINYINT) AS BIGINT))"], (1, "state is mixed")),
-        ([JOB, "'topic' = 'o'", "'topic' = 'p'"], (1, "lost      Table o")),
+        ([JOB, "'topic' = 'o'", "'topic' = 'p'"], (1, "lost     sink o")),
         ([JOB, "'key.format' = 'json'", "'key.format' = 'csv'"], (1, "state is outdated")),
         ([&plain, "a FROM t", "SUM(a) FROM t GROUP BY k"], (1, "state is lost")),
         ([&silent.replace("GROUP", "WHERE b > 1 GROUP"), "b > 1", "b > 2"], (2, "no rows")),

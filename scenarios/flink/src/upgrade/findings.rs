@@ -113,6 +113,8 @@ pub enum UpgradeCause {
 pub struct StateFinding {
     /// Flink's name of the operator.
     pub operator: &'static str,
+    /// The operator in the words of SQL. The name of `table` can follow it.
+    pub sql_name: &'static str,
     pub table: Option<String>,
     /// Flink's names of its main states.
     pub states: Vec<&'static str>,

@@ -40,6 +40,35 @@ operator_kinds! {
 }
 
 impl OperatorKind {
+    /// Returns the part of a script that the operator serves.
+    pub(super) fn sql_name(self) -> &'static str {
+        use OperatorKind::*;
+        match self {
+            Source | WatermarkAssigner | MiniBatchAssigner | DropUpdateBefore => "source",
+            ChangelogNormalize => "latest rows of",
+            Values | Calc | Correlate => "SELECT",
+            LocalGroupAggregate | GlobalGroupAggregate | GroupAggregate => "aggregation",
+            OverAggregate => "OVER",
+            WindowTableFunction => "window",
+            LocalWindowAggregate
+            | GlobalWindowAggregate
+            | WindowAggregate
+            | GroupWindowAggregate => "window aggregation",
+            Join | IntervalJoin | WindowJoin | TemporalJoin | LookupJoin => "join",
+            Deduplicate | Rank | WindowRank => "ranking",
+            TemporalSort => "ORDER BY",
+            Match => "MATCH_RECOGNIZE",
+            WatermarkTimestampAssigner | SinkMaterializer => "upserts into",
+            ConstraintEnforcer
+            | StreamRecordTimestampInserter
+            | Sink
+            | Writer
+            | Committer
+            | StreamingFileWriter
+            | PartitionCommitter => "sink",
+        }
+    }
+
     /// Whether the watermark removes all state, so that a drained job leaves none.
     pub(super) fn has_windows(self) -> bool {
         use OperatorKind::*;

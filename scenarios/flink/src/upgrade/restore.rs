@@ -102,6 +102,7 @@ fn places_before(version: &JobVersion, at: usize) -> BTreeSet<String> {
 fn finding(version: &JobVersion, operator: &FlinkOperator, effects: Effects) -> StateFinding {
     StateFinding {
         operator: operator.kind.name(),
+        sql_name: operator.kind.sql_name(),
         table: operator.table.map(|at| version.job.tables[at].description.declared_name.clone()),
         states: operator.states.iter().map(|state| state.name).collect(),
         is_new: false,

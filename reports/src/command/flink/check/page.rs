@@ -1,7 +1,10 @@
 //! A check as text, and as JUnit XML.
 
+use std::collections::BTreeSet;
+
 use quick_junit::{Report, TestCase, TestCaseStatus, TestSuite};
 use stormglass_flink::hazard_search::STATE_SAMPLE;
+use stormglass_flink_rules::HazardKind;
 use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{CheckReport, ReportedHazard};
@@ -9,8 +12,8 @@ use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
 
-/// Maximum number of expected and of actual rows on the page.
-const SHOWN_ROWS: usize = 5;
+/// Maximum number of expected and of actual rows in a short report.
+const SHOWN_ROWS: usize = 3;
 
 pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     let style = match report.exit {
@@ -18,16 +21,53 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
         ExitStatus::Holds if report.is_clear => Style::Green,
         _ => Style::Yellow,
     };
-    let heading = |text: &str| format!("\n{}\n", terminal.styled(Style::Bold, text));
     let summary = wrap(&report.summary, terminal.width() - report.verdict.len() - 2).join("\n  ");
     let mut out = format!("{}: {summary}\n", terminal.styled(style, report.verdict));
-    for finding in report.findings.iter().filter(|finding| !finding.allowed) {
-        out += &heading(&format!("Hazard {} in {}", finding.hazard, finding.sink));
+    let open = Vec::from_iter(report.findings.iter().filter(|finding| !finding.allowed));
+    for finding in &open {
+        out.push('\n');
+        if open.len() > 1 || report.exit != ExitStatus::Broken {
+            out += &terminal.heading(&format!("Hazard {} in {}", finding.hazard, finding.sink));
+        }
         out += &hazard(&report.script, finding, terminal);
     }
-    for warning in &report.warnings {
-        out += &(heading("Warning") + &terminal.paragraph(warning));
+    if !open.is_empty() {
+        out.push('\n');
     }
+    let is_open = |name: &&str| open.iter().any(|finding| finding.hazard == *name);
+    let names = Vec::from_iter(HazardKind::ALL.iter().map(|kind| kind.name()).filter(is_open));
+    if !names.is_empty() {
+        let text = format!("with --allow {}, if this cannot happen to your job", names.join(","));
+        out += &terminal.line("accept", &text);
+    }
+    out.extend(report.warnings.iter().map(|warning| terminal.line("warning", warning)));
+    if terminal.is_verbose() {
+        return out + &details(report, terminal);
+    }
+    out.extend(state_sentence(report).map(|text| terminal.line("state", &text)));
+    out.extend(report.brief.iter().map(|(label, text)| terminal.line(label, &printable(text))));
+    out
+}
+
+/// Says where state has no bound, and estimates its total size if all parts are known.
+fn state_sentence(report: &CheckReport) -> Option<String> {
+    let unbounded = report.state.iter().filter(|state| !state.bounded);
+    let lines = BTreeSet::from_iter(unbounded.map(|state| state.line));
+    let growth = match &Vec::from_iter(lines.iter().map(usize::to_string))[..] {
+        [] if report.state.is_empty() => return None,
+        [] => "is bounded".to_string(),
+        [line] => format!("has no bound in line {line}"),
+        lines => format!("has no bound in lines {}", lines.join(", ")),
+    };
+    let bytes: Option<f64> = report.state.iter().map(|state| Some(state.month_bytes? as f64)).sum();
+    let size = bytes
+        .map(|bytes| format!("; {} in 30 days of {}", quantity(bytes, Unit::Bytes), report.load));
+    Some(growth + &size.unwrap_or_default())
+}
+
+fn details(report: &CheckReport, terminal: Terminal) -> String {
+    let heading = |text: &str| format!("\n{}", terminal.heading(text));
+    let mut out = String::new();
     if !report.state.is_empty() {
         out +=
             &(heading(&format!("State, estimated for {}", report.load)) + &state(report, terminal));
@@ -44,7 +84,11 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
 
 pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String {
     let line = finding.line.map_or(String::new(), |line| format!(":{line}"));
-    let mut out = terminal.paragraph(&format!("{script}{line}: {}.", finding.cause)) + "\n";
+    let view = finding.view.as_ref().map_or(String::new(), |view| format!(", in the view {view}"));
+    let operator = finding.operator.filter(|_| terminal.is_verbose());
+    let operator = operator.map_or(String::new(), |name| format!(" (operator: {name})"));
+    let cause = format!("{script}{line}{view}: {}{operator}.", finding.cause);
+    let mut out = terminal.paragraph(&cause) + "\n";
     let width = finding.input.iter().map(|(table, _)| columns(table)).max().unwrap_or(0);
     // Records are not wrapped, so that they can be copied.
     for (table, text) in &finding.input {
@@ -60,6 +104,7 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
         let cells = cells.iter().map(|cell| (printable(cell), Style::Plain));
         table.styled_row([(label.to_string(), style)].into_iter().chain(cells));
     };
+    let limit = if terminal.is_verbose() { usize::MAX } else { SHOWN_ROWS };
     let nothing = if finding.correct.is_empty() { "(no row)" } else { "(no more)" };
     for (label, style, rows, is_always_shown) in [
         ("correct", Style::Dim, &finding.correct, false),
@@ -67,11 +112,11 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
         ("actual", Style::Red, &finding.actual, true),
         ("retracted", Style::Red, &finding.unmatched, false),
     ] {
-        rows.iter().take(SHOWN_ROWS).for_each(|row| add(label, style, row.clone()));
+        rows.iter().take(limit).for_each(|row| add(label, style, row.clone()));
         match rows.len() {
             0 if is_always_shown => add(label, style, vec![nothing.into()]),
-            ..=SHOWN_ROWS => {}
-            total => add(label, style, vec![format!("({} more)", total - SHOWN_ROWS)]),
+            total if total <= limit => {}
+            total => add(label, style, vec![format!("({} more)", total - limit)]),
         }
     }
     let remedy = terminal.paragraph(&finding.remedy_sentence);

@@ -1,6 +1,6 @@
 //! The results of a check in words. This is also the form of `--json`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::Value as Json;
@@ -17,6 +17,8 @@ use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use crate::command::result::ExitStatus;
+use crate::summary::script_notes;
+use crate::text::script::binary;
 use crate::text::words::{count, plural};
 
 pub(super) const DAY: f64 = 86_400.0;
@@ -57,6 +59,9 @@ pub(super) struct CheckReport {
     pub(super) warnings: Vec<String>,
     /// Labelled lines on the trials and the assumptions.
     pub(super) notes: Vec<(&'static str, String)>,
+    /// Labelled lines that replace the notes in a short report.
+    #[serde(skip)]
+    pub(super) brief: Vec<(&'static str, String)>,
     pub(super) load: String,
     pub(super) state: Vec<ReportedState>,
 }
@@ -67,6 +72,9 @@ pub(super) struct ReportedHazard {
     pub(super) sink: String,
     pub(super) allowed: bool,
     pub(super) line: Option<usize>,
+    /// The view that contains the line.
+    pub(super) view: Option<String>,
+    pub(super) operator: Option<&'static str>,
     pub(super) cause: String,
     /// The smallest case: pairs of a table and a record, or of nothing and an event.
     pub(super) input: Vec<(String, String)>,
@@ -139,6 +147,10 @@ fn cell_text(value: &Value) -> String {
     }
 }
 
+fn readable(bytes: Option<&[u8]>) -> Option<String> {
+    bytes.and_then(binary).or_else(|| text_of(bytes))
+}
+
 fn effect_lines(sink: &str, effects: &StepEffects) -> Vec<String> {
     let rules = effects.rules.iter().map(|(operator, rule)| {
         let effect = match rule {
@@ -168,8 +180,8 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
             lines.push(event(&format!("{pause} later")));
         }
         for StepRecord { table, record, .. } in &step.records {
-            let value = text_of(record.value()).unwrap_or("tombstone".into());
-            let key = text_of(record.key()).map_or(String::new(), |key| format!("{key}: "));
+            let value = readable(record.value()).unwrap_or("tombstone".into());
+            let key = readable(record.key()).map_or(String::new(), |key| format!("{key}: "));
             lines.push((table.clone(), key + &value));
         }
         if number == 0 && !step.records.is_empty() {
@@ -202,10 +214,9 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
 }
 
 fn cause_text(finding: &CheckFinding) -> String {
-    match (&finding.violation, &finding.cause, &finding.operator) {
+    match (&finding.violation, &finding.cause) {
         (Some(violation), ..) => format!("a defect of Stormglass in {violation}"),
-        (_, Some(cause), Some(at)) => format!("{} (operator: {})", cause.message, at.operator),
-        (_, Some(cause), None) => cause.message.clone(),
+        (_, Some(cause)) => cause.message.clone(),
         _ => "no known hazard fits, so this may be a defect of Stormglass".into(),
     }
 }
@@ -256,6 +267,10 @@ impl ReportedHazard {
             sink: finding.case.sink.clone(),
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             line: cause.map(|cause| parsed.line(&cause.location)),
+            view: cause
+                .and_then(|cause| parsed.script().view_at(cause.location.start))
+                .map(String::from),
+            operator: finding.operator.as_ref().map(|state| state.operator),
             cause: cause_text(finding),
             input: story(finding, &[]),
             correct: finding.correct.iter().map(cells).collect(),
@@ -297,6 +312,53 @@ impl ReportedState {
     }
 }
 
+fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
+    let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
+    let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
+    let mut assumed = Vec::new();
+    if !untried.is_empty() {
+        assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
+    }
+    if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
+        assumed.push("the cluster enables checkpoints".into());
+    }
+    (!assumed.is_empty()).then(|| assumed.join("; "))
+}
+
+/// Returns each limit of the verdict once, with the sinks that have it.
+fn limits(sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
+    let mut limits = BTreeMap::<_, BTreeSet<&str>>::new();
+    for SinkCheck { sink, undetermined, failures, open, .. } in sinks {
+        let mut add = |label, text: String| {
+            limits.entry((label, text)).or_default().insert(sink);
+        };
+        for (_, why, _) in failures {
+            add("warning", format!("the job can fail: {why}"));
+        }
+        for why in undetermined.keys() {
+            add("limit", format!("cases are not compared if {why}"));
+        }
+        for cause in open.keys() {
+            add("limit", format!("values are left open: {cause}"));
+        }
+    }
+    let warnings_first = limits.into_iter().rev();
+    warnings_first
+        .map(|((label, text), sinks)| {
+            (label, format!("{text} ({})", Vec::from_iter(sinks).join(", ")))
+        })
+        .collect()
+}
+
+fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
+    let assumed = assumptions(parsed, sinks).map(|text| ("assumed", text));
+    limits(sinks)
+        .into_iter()
+        .chain(assumed)
+        .chain(script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS))
+        .collect()
+}
+
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
     for SinkCheck { sink, tried, undetermined, failures, open, .. } in sinks {
@@ -316,16 +378,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         }
     }
     notes.sort_by_key(|(label, _)| *label);
-    let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
-    let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
-    let mut assumed = Vec::new();
-    if !untried.is_empty() {
-        assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
-    }
-    if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
-        assumed.push("the cluster enables checkpoints".into());
-    }
-    notes.extend((!assumed.is_empty()).then(|| ("assumed", assumed.join("; "))));
+    notes.extend(assumptions(parsed, sinks).map(|text| ("assumed", text)));
     for note in parsed.script().notes() {
         let label = match note.kind {
             ScriptNoteKind::StandIn | ScriptNoteKind::Cut => "stand-in",
@@ -435,6 +488,7 @@ impl CheckReport {
             findings: findings.map(|found| ReportedHazard::new(parsed, found, allowed)).collect(),
             warnings,
             notes: notes(parsed, sinks),
+            brief: brief(parsed, sinks),
             load: load.words(),
             state: sizes.iter().map(|size| ReportedState::new(parsed, size, load)).collect(),
         }

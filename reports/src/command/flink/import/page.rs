@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use stormglass_flink::config::UnusedKey;
 use stormglass_flink::import::{
     Compared, FlinkJob, ImportWarning, JobComparison, PastFailure, Twin,
 };
@@ -68,6 +69,27 @@ impl ImportPage<'_> {
         })
     }
 
+    /// Returns labelled lines on the assumed values, and on the options without effect.
+    fn setting_notes(&self, terminal: Terminal) -> Vec<(&'static str, String)> {
+        let mut unused = self.twin.unused_keys(self.job);
+        let mut notes = Vec::new();
+        if terminal.is_verbose() {
+            for (number, (setting, why)) in self.assumptions().enumerate() {
+                notes.push((if number == 0 { "assumed" } else { "" }, format!("{setting}: {why}")));
+            }
+        } else {
+            let values = plural(self.assumptions().count() as u64, "value");
+            notes.push(("assumed", format!("{values}: check them in scenario.toml")));
+            let is_left_out = |(_, why): &mut (&str, UnusedKey)| *why == UnusedKey::NotSimulated;
+            if let left_out @ 1.. = unused.extract_if(.., is_left_out).count() {
+                let options = plural(left_out as u64, "option");
+                notes.push(("not simulated", format!("{options}, which -v lists")));
+            }
+        }
+        notes.extend(unused_notes(&self.job.config, unused));
+        notes
+    }
+
     pub(super) fn json(&self) -> Value {
         let assumed = self.assumptions().map(|(key, why)| json!({ "setting": key, "why": why }));
         json!({
@@ -121,10 +143,7 @@ impl ImportPage<'_> {
             entries.push(("history", text));
         }
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
-        for (number, (setting, why)) in self.assumptions().enumerate() {
-            entries.push((if number == 0 { "assumed" } else { "" }, format!("{setting}: {why}")));
-        }
-        entries.extend(unused_notes(&self.job.config, self.twin.unused_keys(self.job)));
+        entries.extend(self.setting_notes(terminal));
         let title = terminal
             .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));
         let entries: String =

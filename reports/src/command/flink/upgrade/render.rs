@@ -1,12 +1,17 @@
 //! The report on an upgrade as a page, and as JUnit XML.
 
+use std::collections::BTreeSet;
+
 use quick_junit::{Report, TestCase, TestSuite};
 use stormglass_flink::upgrade::{SinkDifference, StateEffect};
 
-use super::report::{StartReport, StateReport, UpgradeReport};
+use super::report::{EffectReport, StartReport, StateReport, UpgradeReport};
 use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
-use crate::text::words::plural;
+use crate::text::words::{plural, unless_empty};
+
+/// Maximum number of effects in the short report of an upgrade that restores.
+const SHOWN_EFFECTS: usize = 3;
 
 fn states(reports: &[StateReport], terminal: Terminal) -> String {
     let name = |state: &StateReport| format!("{}, line {}", printable(&state.operator), state.line);
@@ -44,7 +49,7 @@ fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
     table.render(2, terminal)
 }
 
-fn start(start: &StartReport, terminal: Terminal) -> String {
+fn verdict(start: &StartReport, terminal: Terminal) -> String {
     let style = match start.exit {
         ExitStatus::Holds => Style::Green,
         ExitStatus::Broken => Style::Red,
@@ -52,15 +57,111 @@ fn start(start: &StartReport, terminal: Terminal) -> String {
     };
     let sentence =
         wrap(&printable(&start.sentence), terminal.width().saturating_sub(12)).join("\n  ");
-    let mut out = format!("{}: {sentence}\n", terminal.styled(style, start.verdict));
-    out += &states(&start.states, terminal);
+    format!("{}: {sentence}\n", terminal.styled(style, start.verdict))
+}
+
+fn start(start: &StartReport, terminal: Terminal) -> String {
+    let mut out = verdict(start, terminal) + &states(&start.states, terminal);
     out.extend(start.sinks.iter().map(|sink| format!("\n{}", rows(sink, terminal))));
     out
 }
 
+/// An effect with one reason, and the parts of the scripts that it has reached.
+struct SharedEffect<'a> {
+    effect: &'a EffectReport,
+    places: Vec<String>,
+}
+
+/// Returns the effects that bear on results, the most severe first.
+fn shared_effects(start: &StartReport) -> Vec<SharedEffect<'_>> {
+    let mut shared: Vec<SharedEffect<'_>> = Vec::new();
+    for state in &start.states {
+        for effect in state.effects.iter().filter(|effect| effect.kind > StateEffect::Dropped) {
+            let place = format!("{} ({}:{})", state.part, state.file, state.line);
+            match shared.iter_mut().find(|known| known.effect == effect) {
+                Some(known) if known.places.contains(&place) => {}
+                Some(known) => known.places.push(place),
+                None => shared.push(SharedEffect { effect, places: vec![place] }),
+            }
+        }
+    }
+    shared.sort_by_key(|shared| std::cmp::Reverse(shared.effect.kind));
+    shared
+}
+
+fn effects(start: &StartReport, terminal: Terminal) -> String {
+    let shared = shared_effects(start);
+    let limit = if start.exit == ExitStatus::Holds { SHOWN_EFFECTS } else { usize::MAX };
+    let lines = shared.iter().take(limit).map(|SharedEffect { effect, places }| {
+        terminal.line(effect.effect, &printable(&format!("{}: {}", places.join(", "), effect.why)))
+    });
+    let more = (shared.len() > limit).then(|| format!("and {} more", shared.len() - limit));
+    lines.chain(more.map(|text| terminal.line("", &text))).collect()
+}
+
+/// Counts the operators whose state is kept, and names the sinks whose rows differ.
+fn restored(start: &StartReport, terminal: Terminal) -> String {
+    let is_kept = |state: &&StateReport| state.effects[0].kind == StateEffect::Kept;
+    let kept = start.states.iter().filter(is_kept).count();
+    let mut text = format!("{kept} of {}", plural(start.states.len() as u64, "state"));
+    let sinks = BTreeSet::from_iter(start.sinks.iter().map(|rows| rows.sink.as_str()));
+    if !sinks.is_empty() {
+        text += &format!("; a new job has other rows in {}", Vec::from_iter(sinks).join(", "));
+    }
+    terminal.line("kept", &printable(&text))
+}
+
+fn advice(start: &StartReport, terminal: Terminal) -> String {
+    let effects = || start.states.iter().flat_map(|state| &state.effects);
+    let advice = BTreeSet::from_iter(effects().filter_map(|effect| effect.advice));
+    let mut out = String::from_iter(advice.iter().map(|text| terminal.line("advice", text)));
+    let silent = effects().filter(|effect| StateEffect::SILENT.contains(&effect.kind));
+    let names = Vec::from_iter(BTreeSet::from_iter(silent.map(|effect| effect.effect)));
+    if start.phase.is_none() && !names.is_empty() {
+        out += &terminal.line("accept", &format!("with --allow {}", names.join(",")));
+    }
+    out
+}
+
+/// Renders one table for each sink that differs: its final rows if they do, or else its changes.
+fn wrong_rows(start: &StartReport, terminal: Terminal) -> String {
+    let has_final_table =
+        |sink: &str| start.sinks.iter().any(|other| other.is_final_table && other.sink == sink);
+    let shown = start.sinks.iter().filter(|one| one.is_final_table || !has_final_table(&one.sink));
+    shown.map(|difference| rows(difference, terminal) + "\n").collect()
+}
+
+fn short_page(report: &UpgradeReport, terminal: Terminal) -> String {
+    let start = &report.starts[0];
+    let mut out = verdict(start, terminal) + &effects(start, terminal);
+    if start.exit == ExitStatus::Holds {
+        out += &restored(start, terminal);
+    } else {
+        out += &unless_empty("\n", &wrong_rows(start, terminal), "");
+    }
+    let other = report.starts.get(1);
+    if let Some(StartReport { ignore_unclaimed_state, verdict, sentence, .. }) = other {
+        let label = if *ignore_unclaimed_state { "with" } else { "without" };
+        let text = format!("--ignore-unclaimed-state: {verdict}: {sentence}");
+        out += &terminal.line(label, &printable(&text));
+    }
+    if start.exit == ExitStatus::Broken && other.is_none_or(|other| other.exit != ExitStatus::Holds)
+    {
+        out += &advice(start, terminal);
+    }
+    out.extend(report.brief.iter().map(|(label, text)| terminal.line(label, &printable(text))));
+    out
+}
+
 pub(super) fn page(report: &UpgradeReport, terminal: Terminal) -> String {
+    if !terminal.is_verbose() {
+        return short_page(report, terminal);
+    }
     let heading = |text: &str| format!("\n{}\n", terminal.styled(Style::Bold, text));
     let mut out = start(&report.starts[0], terminal);
+    if report.starts[0].exit == ExitStatus::Broken {
+        out += &unless_empty("\n", &advice(&report.starts[0], terminal), "");
+    }
     if let Some(other) = report.starts.get(1) {
         let with = if other.ignore_unclaimed_state { "With" } else { "Without" };
         out += &heading(&format!("{with} ignore-unclaimed-state"));

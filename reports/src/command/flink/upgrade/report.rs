@@ -12,6 +12,7 @@ use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
+use crate::summary::script_notes;
 use crate::text::words::plural;
 
 const SAMPLE_ROWS: usize = 3;
@@ -27,6 +28,9 @@ pub(super) struct UpgradeReport {
     /// The chains of operators of the old and of the new job.
     pub(super) chains: [Vec<Vec<&'static str>>; 2],
     pub(super) notes: Vec<String>,
+    /// Labelled lines that replace the notes in a short report.
+    #[serde(skip)]
+    pub(super) brief: Vec<(&'static str, String)>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -44,19 +48,38 @@ pub(super) struct StartReport {
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct StateReport {
     pub(super) operator: String,
+    /// The operator in the words of SQL, with its table or view.
+    #[serde(skip)]
+    pub(super) part: String,
     pub(super) states: Vec<&'static str>,
     pub(super) file: String,
     pub(super) line: usize,
     pub(super) effects: Vec<EffectReport>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct EffectReport {
     #[serde(skip)]
     pub(super) kind: StateEffect,
     pub(super) effect: &'static str,
     pub(super) harmful: bool,
     pub(super) why: String,
+    #[serde(skip)]
+    pub(super) advice: Option<&'static str>,
+}
+
+/// Returns a way to avoid the harm of a cause.
+fn advice(cause: &UpgradeCause) -> &'static str {
+    use UpgradeCause::*;
+    match cause {
+        MaxParallelism(_) => "keep the old 'pipeline.max-parallelism'",
+        Parallelism(_) => "keep the parallelism within the saved maximum",
+        Backend => "take the savepoint in the canonical format",
+        Pause(_) => "keep the pause well below the time to live",
+        Drain => "stop the old job without --drain",
+        Variable(_) => "keep the names of the pattern's variables",
+        _ => "undo this change, or start without the savepoint and read all input into empty sinks",
+    }
 }
 
 fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
@@ -109,17 +132,21 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
 }
 
 fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateReport {
-    let report = |effect: StateEffect, why| EffectReport {
+    let report = |effect: StateEffect, cause: Option<&UpgradeCause>| EffectReport {
         kind: effect,
         effect: effect.name(),
         harmful: effect.is_harmful(),
-        why,
+        why: cause.map_or(String::new(), |cause| why(effect, cause)),
+        advice: cause.filter(|_| effect.is_harmful()).map(advice),
     };
     let mut effects: Vec<_> =
-        state.effects.iter().map(|(effect, cause)| report(*effect, why(*effect, cause))).collect();
-    effects.extend(effects.is_empty().then(|| report(StateEffect::Kept, String::new())));
+        state.effects.iter().map(|(effect, cause)| report(*effect, Some(cause))).collect();
+    effects.extend(effects.is_empty().then(|| report(StateEffect::Kept, None)));
     let (side, table) = (usize::from(state.is_new), state.table.as_deref().unwrap_or_default());
+    let view = scripts[side].script().view_at(state.location.start);
+    let owner = view.map_or(table.to_string(), |view| format!("in {view}"));
     StateReport {
+        part: format!("{} {owner}", state.sql_name).trim().into(),
         operator: format!("{} {table}", state.operator).trim().into(),
         states: state.states.clone(),
         file: scripts[side].file.clone(),
@@ -215,31 +242,57 @@ impl StartReport {
     }
 }
 
-fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
+fn warnings(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
     let mut notes = Vec::new();
     for (script, error) in scripts.iter().zip(&findings.input_errors) {
         let Some(error) = error else { continue };
         let remedy = "Give records for both jobs with --input.";
         notes.push(format!("{} fails on the input: {error}. {remedy}", script.file));
     }
-    for (table, keys) in &findings.changed_options {
-        let keys = Vec::from_iter(keys.iter().cloned()).join(", ");
-        notes.push(format!("Changed options of {table}, which Flink does not check: {keys}."));
-    }
-    if !findings.unrecorded.is_empty() {
-        let names = findings.unrecorded.join(", ");
-        notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
+    if !findings.changed_options.is_empty() {
+        let tables = findings.changed_options.iter().map(|(table, keys)| {
+            format!("{table} ({})", Vec::from_iter(keys.iter().cloned()).join(", "))
+        });
+        let tables = Vec::from_iter(tables).join(", ");
+        notes.push(format!("Changed options of {tables}, which Flink does not check."));
     }
     if findings.attempts.iter().any(|attempt| attempt.has_inexact_rows) {
         notes.push("Flink's wrong rows can differ from these: it stores other values.".into());
     }
-    let scripts = scripts.map(ScenarioScript::script);
-    if scripts.iter().any(|script| {
-        script.outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
-    }) {
+    notes
+}
+
+fn has_several_jobs(parsed: &ScenarioScript) -> bool {
+    parsed.script().outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
+}
+
+fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(&'static str, String)> {
+    let mut assumed = "the rules of Flink 2.3".to_string();
+    if !findings.unrecorded.is_empty() {
+        let features = plural(findings.unrecorded.len() as u64, "feature");
+        assumed += &format!(", also for {features} never recorded there");
+    }
+    if scripts.into_iter().any(has_several_jobs) {
+        assumed += "; all INSERTs are one job";
+    }
+    let [_, new] = scripts;
+    let warnings = warnings(findings, scripts).into_iter().map(|text| ("warning", text));
+    warnings
+        .chain([("assumed", assumed)])
+        .chain(script_notes::brief(new, &[ScriptNoteKind::StandIn]))
+        .collect()
+}
+
+fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
+    let mut notes = warnings(findings, scripts);
+    if !findings.unrecorded.is_empty() {
+        let names = findings.unrecorded.join(", ");
+        notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
+    }
+    if scripts.into_iter().any(has_several_jobs) {
         notes.push("All INSERTs of a script count as one job, as in a statement set.".into());
     }
-    let script_notes = scripts.iter().flat_map(|script| script.notes());
+    let script_notes = scripts.iter().flat_map(|parsed| parsed.script().notes());
     let shown = script_notes.filter(|note| note.kind != ScriptNoteKind::PassedOver);
     // The limits of simulated clusters do not apply to Flink's graph.
     let shown = shown.filter(|note| note.kind != ScriptNoteKind::Cut);
@@ -288,6 +341,7 @@ impl UpgradeReport {
             records_after: input.records.len() - input.stop,
             starts,
             chains: findings.as_ref().map(|findings| findings.chains.clone()).unwrap_or_default(),
+            brief: findings.as_ref().map_or(Vec::new(), |findings| brief(findings, scripts)),
             notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, scripts)),
         }
     }

@@ -109,9 +109,12 @@ impl SavedUpgrade {
         let sampled = whole.clone().with_samples();
         let start = &sampled.starts[0];
         let is_same = start.verdict == self.verdict && json!(start.sinks) == self.sinks;
-        let shown = if detail == Detail::AllSteps { &whole } else { &sampled };
+        let (shown, terminal) = match detail {
+            Detail::AllSteps => (&whole, Terminal::of_stdout().verbose()),
+            Detail::Finding => (&sampled, Terminal::of_stdout()),
+        };
         Ok(Rerun {
-            page: render::page(shown, Terminal::of_stdout()),
+            page: render::page(shown, terminal),
             json: json!(shown),
             exit: start.exit,
             difference: (!is_same)

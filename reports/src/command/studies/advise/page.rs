@@ -33,26 +33,20 @@ impl AdvicePage<'_> {
     pub(super) fn render(&self, terminal: Terminal) -> String {
         let mut out = terminal.wrapped(Style::Bold, &self.title());
         out += &(terminal.wrapped(Style::Plain, &self.job()) + "\n");
-        out.extend([self.comparison(), self.tried()].map(|table| table.render(0, terminal) + "\n"));
+        out += &(self.comparison().render(0, terminal) + "\n");
+        out += &terminal.details(|| self.tried().render(0, terminal) + "\n");
         let mut entries = Vec::from_iter(self.remedies().map(|text| ("to change", text)));
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
-        entries.push(("simulated", self.method()));
-        entries.push(match self.out.map(Path::display) {
-            Some(folder) => (
-                "files",
-                format!(
-                    "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
-                     and figure.svg, figure.png, config.yaml and advice.json"
-                ),
-            ),
-            None => (
-                "more",
-                "--out DIR draws a figure, and writes scenarios for `run`, `sweep` and `compare`"
-                    .into(),
-            ),
-        });
-        out.extend(entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal)));
-        out + "\n" + &self.config_lines()
+        entries.extend(terminal.is_verbose().then(|| ("simulated", self.method())));
+        entries.extend(self.out.map(Path::display).map(|folder| {
+            let text = format!(
+                "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
+                 and figure.svg, figure.png, config.yaml and advice.json"
+            );
+            ("files", text)
+        }));
+        let entries = entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal));
+        out + &words::unless_empty("", &String::from_iter(entries), "\n") + &self.config_lines()
     }
 
     pub(super) fn advised_label(&self) -> &'static str {

@@ -27,7 +27,7 @@ pub(super) fn page(results: &Results, terminal: Terminal) -> String {
         }
         out.push('\n');
     }
-    out += &table(results, &headings).render(0, terminal);
+    out += &table(results, &headings, terminal).render(0, terminal);
     let notes = notes(results);
     if !notes.is_empty() {
         out.push('\n');
@@ -57,7 +57,11 @@ pub(super) fn html(results: &Results, plot: &Plot) -> String {
         command: results.command.clone(),
         sections: vec![
             Section::figure(crate::plot::svg(plot)),
-            Section::new("numbers", "Numbers", "medians").with_table(&table(results, &labels)),
+            Section::new("numbers", "Numbers", "medians").with_table(&table(
+                results,
+                &labels,
+                Terminal::NONE,
+            )),
             Section::new("notes", "Notes", "").with_labelled(&notes),
         ],
         verdict: None,
@@ -98,9 +102,13 @@ fn column_headings(results: &Results) -> Option<Vec<String>> {
 }
 
 /// Renders one column per variant. With exactly two variants, adds columns for their difference.
-fn table(results: &Results, headings: &[String]) -> Table {
+fn table(results: &Results, headings: &[String], terminal: Terminal) -> Table {
     let is_pair = results.verdicts.len() == 2;
-    let extra_columns: &[&str] = if is_pair { &["difference", "95 % interval"] } else { &[] };
+    let extra_columns: &[&str] = match is_pair {
+        true if terminal.is_verbose() => &["difference", "95 % interval"],
+        true => &["difference"],
+        false => &[],
+    };
     let varied_key = results.runs.grid.axes[0].name.as_str();
     let headings = Vec::from_iter(headings.iter().map(String::as_str));
     let mut table = Table::default().texts(&[varied_key]).numbers(&headings).numbers(extra_columns);
@@ -140,6 +148,7 @@ fn table(results: &Results, headings: &[String]) -> Table {
                 None => "-".to_string(),
             });
         }
+        cells.truncate(table.columns.len());
         table.row(cells);
     }
     table

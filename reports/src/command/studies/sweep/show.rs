@@ -62,7 +62,7 @@ pub(super) fn write_results(
     let written = files.iter().try_for_each(|(name, bytes)| disk::write(&path.join(name), bytes));
     let text = match json {
         true => figure_json(manifest, swept, &plot, work),
-        false => terminal_summary(manifest, swept, &plot, work, path),
+        false => terminal_summary(manifest, &input, &plot, work, path),
     };
     let mut result = CommandResult::new(text, exit);
     result.record_write_error(written);
@@ -209,11 +209,12 @@ fn figure_json(
 
 fn terminal_summary(
     manifest: &Manifest,
-    swept: &SweepResults,
+    input: &FigureInput<'_>,
     plot: &Plot,
     work: Option<&work::MeasuredWork>,
     path: &Path,
 ) -> String {
+    let swept = input.swept;
     let terminal = Terminal::of_stdout();
     let mut out = terminal.styled(Style::Bold, &plot.title) + "\n\n";
     match work {
@@ -224,7 +225,11 @@ fn terminal_summary(
     if failed > 0 {
         out += &format!("\n{}\n", words::plural(failed as u64, "run") + " did not hold");
     }
-    out.extend(unknown_recovery_note(swept).map(|sentence| format!("\n{sentence}\n")));
+    let notes = match terminal.is_verbose() {
+        true => input.notes.to_vec(),
+        false => Vec::from_iter(unknown_recovery_note(swept)),
+    };
+    out.extend(notes.iter().map(|sentence| format!("\n{sentence}\n")));
     out += &format!(
         "\n{} runs; figure.svg, figure.png, index.html, points.csv, runs.csv and figure.json are \
          in {}\n",
@@ -235,7 +240,7 @@ fn terminal_summary(
         true => text_page::wrap(line, terminal.width()),
         false => vec![line.to_string()],
     });
-    lines.collect::<Vec<_>>().join("\n") + "\n"
+    lines.collect::<Vec<_>>().join("\n") + "\n" + &terminal.rerun("rerun", &manifest.command)
 }
 
 /// Renders the median of each measure, one row per cell.
