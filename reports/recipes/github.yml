@@ -1,5 +1,5 @@
-# A campaign on every push and every night: four machines run seeds derived from the commit or from
-# the date, for ten minutes each.
+# Tests and a campaign on every push and every night: four machines run seeds derived from the
+# commit or from the date, for ten minutes each.
 # The last job merges their results, shows the summary on the page of the workflow, and fails if an
 # invariant is broken.
 name: campaign
@@ -8,10 +8,19 @@ on:
   schedule:
     - cron: "0 2 * * *"
 env:
-  # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
-  PROGRAM: target/release/parcels
-  SCENARIOS: scenarios/*.toml
+  # Set this variable of the repository to the path or address of the wheel.
+  STORMGLASS_WHEEL: ${{ vars.STORMGLASS_WHEEL }}
+  # Scripts, Flux files or scenarios.
+  SCENARIOS: job.sql
 jobs:
+  tests:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.12" }
+      - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
+      - run: pytest
   seeds:
     runs-on: ubuntu-latest
     outputs:
@@ -31,11 +40,12 @@ jobs:
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo build --release
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.12" }
+      - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
       # 1 (broken) and 2 (not judged) are results: the last job reports them.
       - run: >
-          $PROGRAM campaign $SCENARIOS
+          stormglass campaign ${{ env.SCENARIOS }}
           --seeds ${{ needs.seeds.outputs.first }}+100000 --shard ${{ matrix.shard }}/4
           --time-limit 10m --max-fail 20 --no-shrink --out shard-${{ matrix.shard }}
           || [ $? -le 2 ]
@@ -50,14 +60,15 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo build --release
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.12" }
+      - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
       - uses: actions/download-artifact@v4
         with:
           path: shards
       - run: |
           code=0
-          $PROGRAM merge shards/* --out whole --junit junit.xml > summary.txt || code=$?
+          stormglass merge shards/* --out whole --junit junit.xml > summary.txt || code=$?
           cat summary.txt
           { echo '```'; cat summary.txt; echo '```'; } >> "$GITHUB_STEP_SUMMARY"
           exit $code

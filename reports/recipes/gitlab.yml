@@ -3,18 +3,21 @@
 # pipeline. A scheduled pipeline, such as a nightly one, runs seeds derived from its date.
 stages: [campaign, report]
 
+# Set the CI/CD variable STORMGLASS_WHEEL to the path or address of the wheel.
 variables:
-  # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
-  PROGRAM: target/release/parcels
-  SCENARIOS: scenarios/*.toml
+  # Scripts, Flux files or scenarios.
+  SCENARIOS: job.sql
 
 .program:
-  image: rust:1.95
-  cache:
-    key: stormglass
-    paths: [target]
+  image: python:3.12-slim
   before_script:
-    - cargo build --release
+    - pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
+
+tests:
+  extends: .program
+  stage: campaign
+  script:
+    - pytest
 
 shard:
   extends: .program
@@ -25,7 +28,7 @@ shard:
     - if [ "$CI_PIPELINE_SOURCE" = schedule ]; then first=day:${CI_PIPELINE_CREATED_AT%T*}; fi
     # 1 (broken) and 2 (not judged) are results: the last job reports them.
     - >
-      $PROGRAM campaign $SCENARIOS
+      stormglass campaign $SCENARIOS
       --seeds $first+100000 --shard $CI_NODE_INDEX/$CI_NODE_TOTAL
       --time-limit 10m --max-fail 20 --no-shrink --out shard-$CI_NODE_INDEX
       || [ $? -le 2 ]
@@ -38,7 +41,7 @@ merge:
   stage: report
   when: always
   script:
-    - $PROGRAM merge shard-* --out whole --junit junit.xml
+    - stormglass merge shard-* --out whole --junit junit.xml
   artifacts:
     when: always
     paths: [whole]

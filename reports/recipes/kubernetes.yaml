@@ -1,6 +1,6 @@
 # A campaign as an Indexed Job: eight pods run a shard each into a shared volume. A pod that is
-# evicted resumes where it was stopped, because `--resume` also starts a new folder. The image has
-# your crate's program in its path as `stormglass`, built by `cargo build --release`.
+# evicted resumes where it was stopped, because `--resume` also starts a new folder. Copy your project
+# into the volume, and set STORMGLASS_WHEEL below.
 # Afterwards, where the volume is mounted:
 #
 #     stormglass merge /campaign/shard-* --out /campaign/whole --junit /campaign/junit.xml
@@ -26,13 +26,17 @@ spec:
       restartPolicy: Never
       containers:
         - name: stormglass
-          image: registry.example/stormglass:latest
+          image: python:3.12-slim
+          workingDir: /campaign
           env:
-            # Files in the image. For the engine itself: swarm reference.
-            - { name: SCENARIOS, value: "scenarios/*.toml" }
+            # The path of the wheel in the volume, or its address.
+            - { name: STORMGLASS_WHEEL, value: "" }
+            # Scripts, Flux files or scenarios.
+            - { name: SCENARIOS, value: job.sql }
           command: [sh, -c]
           args:
             - |
+              pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt || exit
               # The shell must not keep the signal of an eviction to itself.
               trap 'kill -TERM $child; wait $child; exit 143' TERM
               stormglass campaign $SCENARIOS --seeds 0..100000 \

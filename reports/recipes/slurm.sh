@@ -1,11 +1,14 @@
 #!/bin/sh
 # A campaign as an array of eight tasks, and a job that merges their run folders:
 #
-#     array=$(sbatch --parsable reports/recipes/slurm.sh)
+#     python3 -m venv .venv && . .venv/bin/activate
+#     pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
+#     array=$(sbatch --parsable slurm.sh)
 #     sbatch --dependency=afterany:$array --wrap \
 #         'stormglass merge campaign/shard-* --out campaign/whole'
 #
-# Set STORMGLASS to your crate's program, and SCENARIOS to its scenarios.
+# Run this in a folder that the nodes share. Export STORMGLASS_WHEEL as the path or address of the
+# wheel, and SCENARIOS as your scripts, Flux files or scenarios. STORMGLASS names another program.
 # A task that is preempted is queued again, and resumes where it was stopped.
 #SBATCH --job-name=stormglass
 #SBATCH --array=1-8
@@ -14,7 +17,7 @@
 #SBATCH --open-mode=append
 #SBATCH --output=stormglass-%a.log
 
-${STORMGLASS:-stormglass} campaign ${SCENARIOS:-scenarios/*.toml} --seeds "${SEEDS:-0..100000}" \
+${STORMGLASS:-stormglass} campaign ${SCENARIOS:-job.sql} --seeds "${SEEDS:-0..100000}" \
     --jobs "${SLURM_CPUS_PER_TASK:-1}" \
     --shard "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" \
     --resume "campaign/shard-$SLURM_ARRAY_TASK_ID"

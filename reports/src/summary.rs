@@ -19,6 +19,7 @@ use crate::text::{self, rows};
 
 mod claim;
 pub mod failure;
+mod json;
 mod recovery;
 pub(crate) mod report;
 mod script;
@@ -47,7 +48,11 @@ const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
 impl Report<'_> {
     pub fn page(&self) -> String {
-        if self.terminal.is_verbose() { self.full_page() } else { self.short_page() }
+        if self.terminal.is_verbose() {
+            self.full_page()
+        } else {
+            self.short_page() + &self.footer()
+        }
     }
 
     fn has_run(&self) -> bool {

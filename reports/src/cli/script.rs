@@ -26,6 +26,10 @@ pub struct ScriptArgs {
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
+    /// Expect the final rows of a sink, as JSON lines; may be repeated
+    #[arg(long = "expect", value_name = "SINK=FILE", value_parser = input)]
+    #[arg(help_heading = heading::VERDICT)]
+    pub expected: Vec<(String, PathBuf)>,
     /// Refuse the scripts that this release of Flink refuses: 1.20 or 2.3
     #[arg(long, value_name = "RELEASE", value_parser = release)]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
@@ -152,6 +156,10 @@ impl ScriptArgs {
             }
             let setting = input_setting(table, file, &relative(file));
             add(&format!("--input {table}={}", file.display()), setting);
+        }
+        for (sink, file) in &self.expected {
+            let setting = Override::at(&["expected-rows", sink], relative(file));
+            add(&format!("--expect {sink}={}", file.display()), setting);
         }
         if let Some(release) = self.flink_version.as_deref().filter(|_| sets_version) {
             add("--flink-version", Override::new("topology.flink-version", release));

@@ -103,7 +103,7 @@ fn a_verdict_decides_the_exit_code() {
 
 #[test]
 fn recipes_use_options_that_exist() {
-    const FOREIGN_OPTIONS: [&str; 4] = ["release", "parsable", "dependency", "wrap"];
+    const FOREIGN_OPTIONS: [&str; 3] = ["parsable", "dependency", "wrap"];
     let recipes = [
         include_str!("../../recipes/github.yml"),
         include_str!("../../recipes/gitlab.yml"),

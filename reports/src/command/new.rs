@@ -1,6 +1,6 @@
-//! `new`: creates a crate for a user's own topology or protocol.
+//! `new`: creates a project for a user's own script, topology or protocol.
 //!
-//! The crate is a copy of a folder of `reports/templates`, under another name and with a
+//! The project is a copy of a folder of `reports/templates`. A crate gets its own name and a
 //! `Cargo.toml`.
 
 use std::path::Path;
@@ -28,6 +28,9 @@ pub struct NewArgs {
     /// A project in Python, with a Flux file and a pytest test; it needs no Rust
     #[arg(long, conflicts_with_all = ["git", "protocol"])]
     pub python: bool,
+    /// A project with a Flink SQL script and pytest tests; it needs no Rust
+    #[arg(long, conflicts_with_all = ["git", "protocol", "python"])]
+    pub sql: bool,
 }
 
 /// An example crate.
@@ -93,9 +96,29 @@ package."*" = { opt-level = 0, debug = false }"#,
            cargo run -- campaign --bug no-sync    # finds a planted bug, and shrinks the failure",
 };
 
-const PYTHON: &[(&str, &str)] = files!("python": "README.md", "requirements.txt", "topology.yaml",
-    "in-memory.yaml", "test_topology.py", "resources/lines.py", "resources/lines.txt",
-    "resources/split.py", "resources/count.py");
+/// An example that needs only the wheel.
+struct PytestTemplate {
+    files: &'static [(&'static str, &'static str)],
+    contents: &'static str,
+    libraries: &'static str,
+    job: &'static str,
+}
+
+const SQL: PytestTemplate = PytestTemplate {
+    files: files!("sql": "README.md", "requirements.txt", "job.sql", "test_job.py"),
+    contents: "a Flink SQL script, and tests of its rows and its hazards",
+    libraries: "pytest",
+    job: "job.sql",
+};
+
+const PYTHON: PytestTemplate = PytestTemplate {
+    files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.yaml",
+        "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
+        "resources/count.py"),
+    contents: "a word count in Python, its Flux file, and a test",
+    libraries: "pystorm==3.1.4 pytest",
+    job: "topology.yaml",
+};
 
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
 const RESERVED: &str = "abstract alloc as async await become box break build const continue core \
@@ -111,8 +134,8 @@ const RESERVED: &str = "abstract alloc as async await become box break build con
 pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let folder = Path::new(&args.name);
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
-    if args.python {
-        return python_project(folder);
+    if args.sql || args.python {
+        return pytest_project(folder, if args.sql { &SQL } else { &PYTHON });
     }
     check_name(&name)?;
     check_folder(folder)?;
@@ -128,15 +151,16 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-fn python_project(folder: &Path) -> Result<CommandResult, Error> {
+fn pytest_project(folder: &Path, template: &PytestTemplate) -> Result<CommandResult, Error> {
+    let PytestTemplate { files, contents, libraries, job } = template;
     check_folder(folder)?;
-    for (path, text) in PYTHON.iter().chain(&[(".gitignore", "/stormglass-runs\n__pycache__\n")]) {
+    for (path, text) in files.iter().chain(&[(".gitignore", "stormglass-runs\n__pycache__\n")]) {
         write(&folder.join(path), text).map_err(Error::unwritable)?;
     }
     let folder = shell::quote(&folder.to_string_lossy());
     let text = format!(
-        "Created a word count in Python, its Flux file, and a test.\n\nNext:\n  cd {folder}\n  \
-         pip install -r requirements.txt\n  stormglass run topology.yaml --seed 7\n  pytest\n"
+        "Created {contents}.\n\nNext, in the Python environment that has the wheel:\n  \
+         cd {folder}\n  pip install {libraries}\n  pytest\n  stormglass run {job}\n"
     );
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
@@ -191,8 +215,9 @@ fn dependency(template: &Template, git: Option<&str>, source: &Path) -> Result<S
     let inner = template.package.strip_prefix("stormglass-").map(|folder| source.join(folder));
     let path = inner.as_deref().unwrap_or(source).display().to_string();
     if !source.join("Cargo.toml").exists() {
-        let message = "the source code that this program was built from no longer exists";
-        return Err(Diagnostic::new(&path, message).help("name a repository with --git URL"));
+        let message = "a crate needs the source code of Stormglass, which is not in this folder";
+        let help = "name its repository with --git URL; --sql and --python need no Rust";
+        return Err(Diagnostic::new(&path, message).help(help));
     }
     Ok(format!("path = {}", toml_string(&path)))
 }

@@ -23,7 +23,6 @@ use crate::export::OutputArgs;
 use crate::page::printable;
 use crate::stderr::note;
 use crate::summary::Report;
-use crate::text::json::OutcomeJson;
 use crate::{files, shell};
 
 #[derive(Clone, Debug, Args)]
@@ -159,12 +158,7 @@ pub(super) fn print_panic_location(outcome: &RunOutcome) {
 
 /// Renders a report as text or JSON, with the exit status of its verdict.
 pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
-    let text = match json {
-        true => super::to_json(
-            &OutcomeJson::new(report.outcome, &report.names()).with_script(report.scenario),
-        ),
-        false => report.page(),
-    };
+    let text = if json { report.json() } else { report.page() };
     CommandResult::new(text, exit_status(&report.outcome.verdict))
 }
 

@@ -96,7 +96,12 @@ pub(crate) fn brief(
     lines
 }
 
-fn warnings(parsed: &ScenarioScript) -> Vec<String> {
+/// Returns the warnings among labelled lines such as those of [`brief`].
+pub(crate) fn warnings_among(lines: &[(&str, String)]) -> Vec<String> {
+    lines.iter().filter(|(label, _)| *label == "warning").map(|(_, text)| text.clone()).collect()
+}
+
+pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
     let warning = |note: &ScriptNote| match (&note.topic, note.kind) {
         (NoteTopic::OnConflict, _) => {
             Some("Flink 2.3 needs ON CONFLICT here, such as DO DEDUPLICATE".to_string())

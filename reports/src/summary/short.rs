@@ -21,6 +21,7 @@ const TOPOLOGY_LINES: usize = 25;
 const MAX_LISTED_FAULTS: usize = 6;
 
 impl Report<'_> {
+    /// Renders all but the command.
     pub(super) fn short_page(&self) -> String {
         let (top, notes, budget) = match self.scenario.origin.script() {
             Some(parsed) => (self.headline(), self.script_facts(parsed), SCRIPT_LINES),
@@ -41,7 +42,7 @@ impl Report<'_> {
         if self.show_timeline {
             out += &unless_empty("\n", &timeline::page(self), "\n");
         }
-        out + &self.footer()
+        out
     }
 
     fn entries(&self, label: &str, texts: impl IntoIterator<Item = String>) -> String {

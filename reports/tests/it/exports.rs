@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::program::{Folder, ProgramOutput};
 
 pub(crate) mod html;
+mod json;
 pub(crate) mod traces;
 
 /// A short run with a crash and a slow store.

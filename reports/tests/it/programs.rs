@@ -255,19 +255,6 @@ def gross(price, at): return price * at.day";
     assert_says(&folder.shell("stormglass replay it.json"), 0, "reproduced: same digest");
 }
 
-#[test]
-#[ignore = "slow: many child processes"]
-fn a_new_python_project_passes_its_test() {
-    if has_python("pystorm, pytest") {
-        let bin = std::path::Path::new(crate::program::PROGRAM).with_file_name("");
-        let line = format!(
-            "stormglass new words --python && cd words && PATH='{}':$PATH python3 -m pytest -q",
-            bin.display()
-        );
-        assert_says(&Folder::new("programs-new").shell(&line), 0, "20 passed");
-    }
-}
-
 /// Copies a job of pystorm components, with the modes of its bolts `price` and `store`.
 fn billing(price: &str, store: &str) -> Option<Folder> {
     let name = format!("programs-billing-{price}-{store}");

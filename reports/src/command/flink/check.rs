@@ -21,7 +21,6 @@ use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error};
-use crate::command::to_json;
 use crate::files;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
@@ -36,6 +35,7 @@ pub(super) mod saved;
 #[command(mut_arg("inputs", |inputs| inputs.hide(true)))]
 #[command(mut_arg("filter", |filter| filter.hide(true)))]
 #[command(mut_arg("env_filter", |filter| filter.hide(true)))]
+#[command(mut_arg("expected", |expected| expected.hide(true)))]
 pub struct CheckArgs {
     /// A .sql script, or a scenario that names one
     pub file: String,
@@ -85,8 +85,9 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
 /// # Errors
 /// If the arguments or the script are invalid, or the output folder cannot be created.
 pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    if !args.script.inputs.is_empty() {
-        let problem = Diagnostic::new("--input", "`check` searches among generated rows");
+    let given = [("--input", &args.script.inputs), ("--expect", &args.script.expected)];
+    if let Some((option, _)) = given.iter().find(|(_, files)| !files.is_empty()) {
+        let problem = Diagnostic::new(option, "`check` searches among generated rows");
         let help = "`run` and `campaign` report the hazards that your rows meet";
         return Err(problem.help(help).into());
     }
@@ -122,7 +123,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     report.account_for_inputs(&scenario);
     let text =
-        if args.json { to_json(&report) } else { page::page(&report, Terminal::of_stdout()) };
+        if args.json { page::json(&report) } else { page::page(&report, Terminal::of_stdout()) };
     let mut result = CommandResult::new(text, report.exit);
     if let Some(path) = &args.junit {
         result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
@@ -137,7 +138,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         }
     }
     if let Some(folder) = &args.out {
-        let mut written = vec![("check.json".to_string(), to_json(&report).into_bytes())];
+        let mut written = vec![("check.json".to_string(), page::json(&report).into_bytes())];
         for finding in &report.findings {
             let name = format!("{}-{}", finding.sink, finding.hazard);
             if let Some(text) = &finding.cured_script {

@@ -155,7 +155,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     let case = UpgradeCase { jobs: scenarios, input, options, allowed: args.allowed.clone() };
     let report = case.run().with_samples();
     let text = match args.json {
-        true => crate::command::to_json(&report),
+        true => render::json(&report, args.seed),
         false => render::page(&report, Terminal::of_stdout()),
     };
     let mut result = CommandResult::new(text, report.starts[0].exit);

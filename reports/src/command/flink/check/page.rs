@@ -11,6 +11,8 @@ use super::report::{CheckReport, ReportedHazard};
 use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
+use crate::summary::script_notes::warnings_among;
+use crate::text::json::versioned::{HazardJson, ResultJson};
 
 /// Maximum number of expected and of actual rows in a short report.
 const SHOWN_ROWS: usize = 3;
@@ -161,4 +163,25 @@ pub(super) fn junit(report: &CheckReport) -> String {
         add(&format!("{} in {}", finding.hazard, finding.sink), status, &finding.cause, text);
     }
     Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+}
+
+pub(super) fn json(report: &CheckReport) -> String {
+    let hazards = report.findings.iter().map(|finding| HazardJson {
+        name: finding.hazard,
+        sink: &finding.sink,
+        line: finding.line,
+        cause: &finding.cause,
+        remedy: &finding.remedy,
+        allowed: finding.allowed,
+    });
+    let result = ResultJson {
+        verdict: report.verdict,
+        passed: report.exit == ExitStatus::Holds,
+        summary: report.summary.clone(),
+        report: page(report, Terminal::NONE.short()),
+        warnings: [report.warnings.clone(), warnings_among(&report.brief)].concat(),
+        hazards: hazards.collect(),
+        ..ResultJson::default()
+    };
+    result.document(report)
 }

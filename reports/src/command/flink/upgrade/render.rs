@@ -8,6 +8,8 @@ use stormglass_flink::upgrade::{SinkDifference, StateEffect};
 use super::report::{EffectReport, StartReport, StateReport, UpgradeReport};
 use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
+use crate::summary::script_notes::warnings_among;
+use crate::text::json::versioned::{EffectJson, ResultJson};
 use crate::text::words::{plural, unless_empty};
 
 /// Maximum number of effects in the short report of an upgrade that restores.
@@ -196,4 +198,29 @@ pub(super) fn junit(report: &UpgradeReport) -> String {
     let mut suite = TestSuite::new(&report.new);
     suite.add_test_case(case);
     Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+}
+
+pub(super) fn json(report: &UpgradeReport, seed: u64) -> String {
+    let start = &report.starts[0];
+    let effects = start.states.iter().flat_map(|state| {
+        state.effects.iter().map(move |effect| EffectJson {
+            name: effect.effect,
+            operator: &state.part,
+            file: &state.file,
+            line: state.line,
+            cause: &effect.why,
+            harmful: effect.harmful,
+        })
+    });
+    let result = ResultJson {
+        verdict: start.verdict,
+        passed: start.exit == ExitStatus::Holds,
+        summary: start.sentence.clone(),
+        report: page(report, Terminal::NONE.short()),
+        seed: Some(seed.to_string()),
+        warnings: warnings_among(&report.brief),
+        effects: effects.collect(),
+        ..ResultJson::default()
+    };
+    result.document(report)
 }

@@ -1,0 +1,175 @@
+"""The commands `run`, `check` and `upgrade`."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import warnings
+from base64 import b64encode
+from binascii import hexlify
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from hashlib import sha256
+from pathlib import Path
+from tempfile import NamedTemporaryFile, TemporaryDirectory
+from typing import Any, TypeVar
+
+from . import _program
+from ._results import Effect, Failure, Hazard, JobWarning, Result, Verdict
+from ._rows import File, Row, Rows, read_tables, to_json
+
+__tracebackhide__ = True
+
+_ROWS_FOLDER = "stormglass-runs/rows"
+_Finding = TypeVar("_Finding", Hazard, Effect)
+
+
+class Stormglass:
+    """Runs the program in a folder. All paths are relative to that folder.
+
+    Each method raises `Failure` unless the job passes, or has the given `verdict`. `allow` names
+    hazards or effects that are accepted. `options` are further words for the command line.
+    """
+
+    def __init__(self, folder: File = ".") -> None:
+        self.folder = Path(folder).resolve()
+
+    def __repr__(self) -> str:
+        return f"Stormglass({str(self.folder)!r})"
+
+    def run(
+        self,
+        job: File,
+        *,
+        inputs: Mapping[str, Rows] | None = None,
+        expected: Mapping[str, Rows] | None = None,
+        seed: int = 0,
+        faults: bool = True,
+        allow: Iterable[str] = (),
+        options: Sequence[str] = (),
+        verdict: Verdict | None = None,
+    ) -> Result:
+        """Runs a script, a Flux file or a scenario once, with the faults of the seed.
+
+        A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
+        sinks, in any order.
+        """
+        arguments = ["run", os.fspath(job), "--seed", str(seed)]
+        arguments += self._table_options("--input", inputs, b64encode)
+        arguments += self._table_options("--expect", expected, hexlify)
+        arguments += [] if faults else ["--set", "fault=[]", "--set", "chaos=[]"]
+        arguments += _common_options(allow, options)
+        with TemporaryDirectory() as temporary:
+            file = Path(temporary, "rows.jsonl")
+            answer = _program.call(self.folder, arguments, ["--rows", str(file), "--final"])
+            columns = {sink["name"]: sink["columns"] for sink in answer["sinks"]}
+            with file.open(encoding="utf-8") as lines:
+                rows = read_tables(lines, columns)
+        return self._conclude(arguments, answer, verdict, rows)
+
+    def check(
+        self,
+        script: File,
+        *,
+        allow: Iterable[str] = (),
+        options: Sequence[str] = (),
+        verdict: Verdict | None = None,
+    ) -> Result:
+        """Searches for small inputs with which a script gives wrong rows."""
+        arguments = ["check", os.fspath(script), *_common_options(allow, options)]
+        answer = _program.call(self.folder, arguments, outputs=[])
+        return self._conclude(arguments, answer, verdict, rows={})
+
+    def upgrade(
+        self,
+        old: File,
+        new: File,
+        *,
+        inputs: Mapping[str, Rows] | None = None,
+        seed: int = 0,
+        allow: Iterable[str] = (),
+        options: Sequence[str] = (),
+        verdict: Verdict | None = None,
+    ) -> Result:
+        """Starts the new script from a savepoint of the old one."""
+        arguments = ["upgrade", os.fspath(old), os.fspath(new), "--seed", str(seed)]
+        arguments += self._table_options("--input", inputs, b64encode)
+        arguments += _common_options(allow, options)
+        answer = _program.call(self.folder, arguments, outputs=[])
+        return self._conclude(arguments, answer, verdict, rows={})
+
+    def _table_options(
+        self, option: str, tables: Mapping[str, Rows] | None, encode_bytes: Callable[[bytes], bytes]
+    ) -> list[str]:
+        words = []
+        for table, rows in (tables or {}).items():
+            words += [option, f"{table}={self._file(table, rows, encode_bytes)}"]
+        return words
+
+    def _file(self, table: str, rows: Rows, encode_bytes: Callable[[bytes], bytes]) -> str:
+        if isinstance(rows, (str, os.PathLike)):
+            return os.fspath(rows)
+        # A dict or a data frame would yield the names of its columns.
+        if not hasattr(rows, "keys"):
+            items = list(rows)
+            if all(isinstance(item, Mapping) for item in items):
+                return self._save((to_json(item, encode_bytes) for item in items), ".rows.jsonl")
+            if all(isinstance(item, str) for item in items):
+                return self._save(map(str, items), ".jsonl")
+        raise TypeError(f"the rows of `{table}` must be a list of dicts or of strings, or a file")
+
+    def _save(self, lines: Iterable[str], ending: str) -> str:
+        """Writes a file that outlasts the test, so that the printed command can read it."""
+        content = "".join(f"{line}\n" for line in lines).encode()
+        name = f"{_ROWS_FOLDER}/{sha256(content).hexdigest()[:12]}{ending}"
+        path = self.folder / name
+        if not path.exists() or path.read_bytes() != content:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.with_name(".gitignore").write_text("*\n", encoding="utf-8")
+            # Parallel tests must not read half of the file.
+            with NamedTemporaryFile(dir=path.parent, delete=False) as file:
+                file.write(content)
+            os.replace(file.name, path)
+        return name
+
+    def _conclude(
+        self, arguments: list[str], answer: Any, wanted: Verdict | None, rows: dict[str, list[Row]]
+    ) -> Result:
+        result = Result(
+            verdict=answer["verdict"],
+            summary=answer["summary"],
+            seed=None if answer["seed"] is None else int(answer["seed"]),
+            command=_program.shell_line(self.folder, arguments),
+            report=answer["report"],
+            warnings=answer["warnings"],
+            hazards=[_from_json(Hazard, hazard) for hazard in answer["hazards"]],
+            effects=[_from_json(Effect, effect) for effect in answer["effects"]],
+            rows=rows,
+        )
+        if wanted is None and not answer["passed"]:
+            raise _failure(result)
+        if wanted not in (None, result.verdict):
+            raise _failure(result, f"the verdict is `{result.verdict}`, not `{wanted}`\n")
+        for sink in answer["sinks"]:
+            if answer["passed"] and sink["expected_rows_skipped"]:
+                reason = f"`{sink['name']}` was not compared: {sink['expected_rows_skipped']}\n"
+                raise _failure(result, reason)
+        for warning in result.warnings:
+            warnings.warn(warning, JobWarning, stacklevel=3)
+        return result
+
+
+def _common_options(allow: Iterable[str], options: Sequence[str]) -> list[str]:
+    if isinstance(options, str):
+        raise TypeError(f"`options` is a list of words: write {options.split()}")
+    names = allow if isinstance(allow, str) else ",".join(allow)
+    return ["--allow", names, *options] if names else list(options)
+
+
+def _from_json(kind: type[_Finding], fields: Mapping[str, Any]) -> _Finding:
+    return kind(**{field.name: fields[field.name] for field in dataclasses.fields(kind)})
+
+
+def _failure(result: Result, reason: str = "") -> Failure:
+    failure = Failure(f"{reason}{result}")
+    failure.result = result
+    return failure

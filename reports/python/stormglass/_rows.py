@@ -1,0 +1,113 @@
+"""Conversion between Python's values and the program's files of rows."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+from collections.abc import Callable, Iterable, Mapping
+from datetime import date, datetime, time, timezone
+from decimal import Decimal
+from numbers import Integral
+from typing import Any, TypedDict, Union
+from uuid import UUID
+
+File = Union[str, os.PathLike[str]]
+Row = dict[str, Any]
+Rows = Union[File, Iterable[Mapping[str, object]], Iterable[str]]
+"""A file, rows by the names of their columns, or records in the format of their table."""
+
+
+class Column(TypedDict):
+    name: str
+    type: str | None
+    parts: list[Column]
+
+
+def to_json(value: object, encode_bytes: Callable[[bytes], bytes]) -> str:
+    """Writes a value. `json.dumps` cannot write a `Decimal` as a number with all its digits."""
+    if isinstance(value, Mapping):
+        fields = (
+            f"{_quoted(to_json(key, encode_bytes))}:{to_json(item, encode_bytes)}"
+            for key, item in value.items()
+        )
+        return "{" + ",".join(fields) + "}"
+    if isinstance(value, (list, tuple)):
+        return "[" + ",".join(to_json(item, encode_bytes) for item in value) + "]"
+    if isinstance(value, (float, Decimal)) and not math.isfinite(value):
+        return _quoted(json.dumps(float(value)))
+    if isinstance(value, Decimal):
+        return f"{value:f}"
+    if isinstance(value, bytes):
+        return _quoted(encode_bytes(value).decode())
+    if isinstance(value, (date, time, UUID)):
+        return _quoted(str(value))
+    if value is None or isinstance(value, (bool, float, str)):
+        return json.dumps(value, ensure_ascii=False)
+    if isinstance(value, Integral):
+        return str(int(value))
+    raise TypeError(f"{value!r} has no SQL type: convert it to a string, a number or a datetime")
+
+
+def _quoted(text: str) -> str:
+    return text if text.startswith('"') else json.dumps(text)
+
+
+def read_tables(lines: Iterable[str], sinks: Mapping[str, list[Column]]) -> dict[str, list[Row]]:
+    """Reads the output of `--rows FILE --final`."""
+    tables: dict[str, list[Row]] = {sink: [] for sink in sinks}
+    for line in lines:
+        entry = json.loads(line, parse_float=Decimal)
+        row, columns = entry["row"], sinks[entry["sink"]]
+        present = (column for column in columns if column["name"] in row)
+        tables[entry["sink"]].append(
+            {column["name"]: _typed(row[column["name"]], column) for column in present}
+        )
+    return tables
+
+
+def _typed(value: Any, column: Column) -> Any:
+    kind, parts = column["type"], column["parts"]
+    if value is None or kind is None:
+        return _untyped(value)
+    if kind == "ARRAY":
+        return [_typed(item, parts[0]) for item in value]
+    if kind == "ROW":
+        return {part["name"]: _typed(item, part) for item, part in zip(value, parts)}
+    if kind == "MAP":
+        keys, values = parts
+        entries = [(_typed(key, keys), _typed(item, values)) for key, item in value]
+        # A list or a dict cannot be the key of a dict.
+        return entries if keys["parts"] else dict(entries)
+    parse = _PARSERS.get(kind.partition("(")[0])
+    return parse(value) if parse else _untyped(value)
+
+
+def _untyped(value: Any) -> Any:
+    if isinstance(value, list):
+        return [_untyped(item) for item in value]
+    if isinstance(value, dict):
+        return {key: _untyped(item) for key, item in value.items()}
+    return float(value) if isinstance(value, Decimal) else value
+
+
+def _with_microseconds(text: str) -> str:
+    """Before Python 3.11, `fromisoformat` takes no `Z`, and only 3 or 6 digits of a fraction."""
+    seconds, _, fraction = text.removesuffix("Z").partition(".")
+    return f"{seconds}.{fraction:0<6.6}"
+
+
+def _timestamp(text: str) -> datetime:
+    return datetime.fromisoformat(_with_microseconds(text))
+
+
+_PARSERS: dict[str, Callable[[Any], object]] = {
+    "DECIMAL": Decimal,
+    "FLOAT": float,
+    "DOUBLE": float,
+    "BYTES": bytes.fromhex,
+    "DATE": date.fromisoformat,
+    "TIME": lambda text: time.fromisoformat(_with_microseconds(text)),
+    "TIMESTAMP": _timestamp,
+    "TIMESTAMP_LTZ": lambda text: _timestamp(text).replace(tzinfo=timezone.utc),
+}

@@ -1,0 +1,192 @@
+"""Tests of the installed wheel."""
+
+import subprocess
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from stormglass import Failure, JobWarning, ProgramError, Stormglass
+
+TEMPLATES = Path(__file__).parents[2] / "templates"
+KAFKA = "'connector' = 'kafka', 'topic' = 't', "
+JSON = KAFKA + "'format' = 'json'"
+DEBEZIUM = KAFKA + "'format' = 'debezium-json'"
+UPSERTS = "'connector'='upsert-kafka', 'topic'='t', 'key.format'='json', 'value.format'='json'"
+KEYED = "id INT PRIMARY KEY NOT ENFORCED, n INT"
+
+
+@pytest.fixture
+def program(tmp_path):
+    folder = tmp_path / "my jobs"
+    folder.mkdir()
+    return Stormglass(folder)
+
+
+@pytest.fixture
+def script(program):
+    """Writes a script that reads the table `t` and writes `o`."""
+
+    def write(columns="id INT", source=JSON, query="SELECT * FROM t", settings=""):
+        (program.folder / "job.sql").write_text(
+            f"{settings}CREATE TABLE t ({columns}) WITH ({source});\n"
+            f"CREATE TABLE o WITH ('connector' = 'print') AS {query};"
+        )
+        return "job.sql"
+
+    return write
+
+
+@pytest.mark.parametrize("zone", ["UTC", "Asia/Tokyo"])
+def test_values_come_back_as_they_were_given(program, script, zone):
+    values = {
+        "BIGINT": 2**63 - 1,
+        "BOOLEAN": True,
+        "STRING": 'é"\n\u2028😀',
+        "DOUBLE": 0.1,
+        "FLOAT": float("inf"),
+        "DECIMAL(38, 10)": Decimal("1234567890123456789012345678.0123456789"),
+        "BYTES": b"\0\xff",
+        "DATE": date(2026, 2, 28),
+        "TIME(0)": time(8, 5),
+        "TIMESTAMP(9)": datetime(2026, 1, 1, 8, 5, 0, 120_000),
+        "TIMESTAMP_LTZ(3)": datetime(2026, 1, 1, 8, tzinfo=timezone(timedelta(hours=2))),
+        "ARRAY<DECIMAL(4, 2)>": [Decimal("0.10"), None],
+        "MAP<STRING, ROW<d DATE, n INT>>": {"b": {"d": date(2026, 1, 1), "n": None}, "a": None},
+    }
+    columns = ", ".join(f"c{index} {kind}" for index, kind in enumerate(values))
+    row = {f"c{index}": value for index, value in enumerate(values.values())}
+    rows = [dict.fromkeys(row), row]
+    job = script(columns, settings=f"SET 'table.local-time-zone' = '{zone}';")
+    result = program.run(job, inputs={"t": rows}, expected={"o": rows}, faults=False)
+    assert result.rows == {"o": rows}
+
+
+@pytest.mark.parametrize("wrong", [{"m": {1: 3}}, {"m": {2: 2}}, {"m": {1: 2}, "x": 1}, {}])
+def test_nested_values_are_compared(program, script, wrong):
+    job = script(query="SELECT CAST(ROW(MAP[id, 2]) AS ROW<m MAP<INT, INT>>) AS r FROM t")
+    inputs = {"t": [{"id": 1}]}
+    program.run(job, inputs=inputs, expected={"o": [{"r": {"m": {1: 2}}}]})
+    program.run(job, inputs=inputs, expected={"o": [{"r": wrong}]}, verdict="broken")
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        JSON + ", 'json.timestamp-format.standard' = 'ISO-8601'",
+        KAFKA + "'format' = 'csv', 'csv.field-delimiter' = ';'",
+        KAFKA + "'format' = 'avro'",
+        DEBEZIUM,
+        "'connector' = 'datagen'",
+    ],
+)
+def test_rows_do_not_depend_on_the_format(program, script, source):
+    rows = [{"name": "a;b", "ts": datetime(2026, 1, 1)}]
+    job = script("name STRING, ts TIMESTAMP(3)", source)
+    program.run(job, inputs={"t": rows}, expected={"o": rows})
+
+
+@pytest.mark.parametrize("source", [DEBEZIUM, KAFKA + "'format' = 'canal-json'", UPSERTS])
+def test_updates_and_deletes(program, script, source):
+    first, second, updated = {"id": 1, "n": 1}, {"id": 2, "n": 2}, {"id": 1, "n": 3}
+    changes = [first, second, {**updated, "row_before": first}, {**second, "row_kind": "-D"}]
+    program.run(script(KEYED, source), inputs={"t": changes}, expected={"o": [updated]})
+
+
+def test_files_and_records(program, script):
+    (program.folder / "t.csv").write_text("id\n1\n")
+    (program.folder / "o.jsonl").write_text('{"id": 1}\n')
+    for rows in ["t.csv", program.folder / "t.csv", ['{"id": 1, "other": 2}']]:
+        program.run(script(), inputs={"t": rows}, expected={"o": "o.jsonl"})
+
+
+def test_a_table_can_be_empty(program):
+    order, shop = {"id": 1, "shop": 1}, {"id": 1, "name": "a"}
+    for orders, shops, receipts in [([order], [], [{"id": 1, "name": None}]), ([], [shop], [])]:
+        inputs = {"orders": orders, "shops": shops}
+        program.run("example-ttl.sql", inputs=inputs, expected={"receipts": receipts})
+
+
+@pytest.mark.parametrize(
+    ("source", "row", "message"),
+    [
+        (JSON, {"idd": 1}, "has no column `idd`"),
+        (JSON, {"id": "one"}, "`id` is INT"),
+        (JSON, {"id": 1, "row_kind": "-D"}, "only inserts"),
+        (DEBEZIUM, {"id": 1, "row_kind": "+U"}, "row_before"),
+    ],
+)
+def test_a_row_that_does_not_fit_is_refused(program, script, source, row, message):
+    with pytest.raises(ProgramError) as error:
+        program.run(script(source=source), inputs={"t": [row]})
+    assert message in " ".join(str(error.value).split())
+
+
+def test_a_failure_shows_the_difference_and_a_command_that_repeats_it(program, script):
+    with pytest.raises(Failure) as failure:
+        program.run(script(), inputs={"t": [{"id": 4711}]}, expected={"o": [{"id": 4712}]}, seed=5)
+    result = failure.value.result
+    for part in ["4711", "4712", "seed     5", result.command]:
+        assert part in str(failure.value)
+    again = subprocess.run(result.command, shell=True, capture_output=True, text=True, check=False)
+    assert again.returncode == 1
+    assert again.stdout.startswith(result.report)
+
+
+def test_a_run_that_is_not_judged_fails(program, script):
+    job = script(query="SELECT * FROM t WHERE id > 1")
+    with pytest.raises(Failure, match="not judged"):
+        program.run(job, inputs={"t": [{"id": 1}]})
+    assert program.run(job, inputs={"t": [{"id": 1}]}, expected={"o": []}).rows == {"o": []}
+
+
+def test_expected_rows_that_were_not_compared_fail(program):
+    settings = ["recovery=acking", "guarantee=at-least-once", "input.csv.limit=2000"]
+    options = [f"--set={setting}" for setting in settings]
+    with pytest.raises(Failure, match="`publish` was not compared"):
+        program.run("flight-delays", expected={"publish": []}, options=options)
+
+
+def test_another_verdict_than_the_wanted_one_fails(program, script):
+    with pytest.raises(Failure, match="is `holds`, not `hazard`"):
+        program.run(script(), verdict="hazard")
+
+
+def test_the_hazard_of_the_guide(program):
+    job = (TEMPLATES / "sql/job.sql").read_text()
+    (program.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '10 min';\n" + job)
+    with pytest.raises(Failure, match="hazard: ttl in revenue") as failure:
+        program.check("job.sql")
+    [hazard] = failure.value.result.hazards
+    assert (hazard.name, hazard.sink, hazard.allowed) == ("ttl", "revenue", False)
+    (program.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '3 h';\n" + job)
+    program.check("job.sql")
+
+
+def test_a_run_lists_its_hazards(program, script):
+    query = "SELECT id, COUNT(*) AS n FROM t GROUP BY id"
+    job = script(query=query, settings="SET 'table.exec.state.ttl' = '1 s';")
+    [hazard] = program.run(job, inputs={"t": [{"id": 1}] * 3}, allow=["ttl"], faults=False).hazards
+    assert (hazard.name, hazard.line, hazard.allowed) == ("ttl", 2, True)
+
+
+def test_upgrade(program):
+    assert program.upgrade("sales.sql", "sales.sql").verdict == "restores"
+    result = program.upgrade("sales.sql", "sales-reordered.sql", verdict="wrong")
+    assert [effect.name for effect in result.effects if effect.harmful] == ["mixed"]
+
+
+def test_warnings_reach_the_test(program, script):
+    job = script(source=JSON + ", 'json.ignore-parse-errors' = 'true'")
+    with pytest.warns(JobWarning):
+        program.run(job, inputs={"t": ['{"id": 1}', "no JSON"]})
+
+
+def test_another_version_of_the_json_is_refused(program, monkeypatch):
+    monkeypatch.setattr("stormglass._program.JSON_VERSION", 0)
+    with pytest.raises(ProgramError, match="same wheel"):
+        program.run("example.sql")
+
+
+def test_the_fixture_works_in_the_folder_of_the_test(stormglass):
+    assert stormglass.folder == Path(__file__).resolve().parent

@@ -1,0 +1,49 @@
+//! The report of a run as JSON.
+
+use stormglass_scenarios::outcome::Verdict;
+use stormglass_scenarios::outcome::results::DeviationCause;
+
+use super::report::Report;
+use super::script_notes;
+use crate::page::Terminal;
+use crate::text::json::OutcomeJson;
+use crate::text::json::versioned::{HazardJson, ResultJson, SinkJson};
+
+impl Report<'_> {
+    pub(crate) fn json(&self) -> String {
+        let (outcome, names) = (self.outcome, self.names());
+        let (_, summary) = self.verdict_sentence();
+        let warnings = outcome.warnings.iter().map(|warning| names.warning(warning));
+        let on_script = self.scenario.origin.script().into_iter().flat_map(script_notes::warnings);
+        let result = ResultJson {
+            verdict: self.verdict_label(),
+            passed: outcome.verdict == Verdict::Holds,
+            summary,
+            report: Report { terminal: Terminal::NONE.short(), ..*self }.short_page(),
+            seed: Some(outcome.seed.to_string()),
+            warnings: warnings.chain(on_script).collect(),
+            hazards: self.hazards_json(),
+            effects: Vec::new(),
+            sinks: outcome.rows.iter().map(|rows| SinkJson::new(rows, outcome, &names)).collect(),
+        };
+        result.document(&OutcomeJson::new(outcome, &names).with_script(self.scenario))
+    }
+
+    fn hazards_json(&self) -> Vec<HazardJson<'_>> {
+        let mut hazards = Vec::new();
+        for result in &self.outcome.results {
+            for deviation in &result.deviations {
+                let DeviationCause::Hazard(hazard) = &deviation.cause else { continue };
+                hazards.push(HazardJson {
+                    name: hazard.kind.name(),
+                    sink: &result.sink,
+                    line: self.scenario.origin.script().map(|parsed| parsed.line(&hazard.location)),
+                    cause: &hazard.message,
+                    remedy: &hazard.remedy,
+                    allowed: self.scenario.allows(hazard.kind.name()),
+                });
+            }
+        }
+        hazards
+    }
+}
