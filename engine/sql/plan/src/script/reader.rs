@@ -187,7 +187,8 @@ impl<'a> ScriptReader<'a> {
             earlier.iter().any(|insert| insert.target == last.target)
         });
         let text = "OVERWRITE: the table begins empty, and keeps the rows of each INSERT";
-        self.ignore(keyword, text.into(), replaces_rows.then_some(IgnoredInput::Overwrite))
+        let ignored = replaces_rows.then_some(IgnoredInput::Overwrite);
+        self.ignore(ScriptNote { ignored, ..ScriptNoteKind::PassedOver.at(keyword, text.into()) })
     }
 
     fn set(&mut self, set: &TableOption) -> SqlResult {
