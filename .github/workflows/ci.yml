@@ -1,0 +1,39 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: dtolnay/rust-toolchain@1.95.0
+        with:
+          components: clippy, rustfmt
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run
+      - name: Pack the guide
+        working-directory: target
+        run: |
+          tar -czf stormglass-guide.tar.gz book
+          sha256sum stormglass-guide.tar.gz > stormglass-guide.tar.gz.sha256
+      - uses: actions/upload-artifact@v6
+        with:
+          name: guide
+          path: target/stormglass-guide.*
+          if-no-files-found: error
