@@ -27,7 +27,7 @@ use crate::command::panics;
 pub use crate::command::pin::PinArgs;
 pub use crate::command::query_state::QueryStateArgs;
 pub use crate::command::reference::UpdateReferenceArgs;
-use crate::command::replay::ReplayArgs;
+pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
@@ -40,13 +40,13 @@ use crate::{command, page, shell};
 
 mod help;
 mod manual;
-mod reference;
 mod rerun;
 pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 
 pub use help::HELP;
+pub(crate) use help::usage;
 pub use manual::ManualArgs;
 pub use script::ScriptArgs;
 
@@ -188,11 +188,6 @@ pub fn definition(name: &str) -> Command {
     let mut root = HELP.apply(root, name).term_width(page::WIDTH);
     root.build();
     root
-}
-
-/// Returns the reference of all commands, in Markdown.
-pub fn reference() -> String {
-    reference::page(&definition("stormglass"))
 }
 
 fn parse(arguments: impl Iterator<Item = OsString>) -> Result<(Cli, ArgMatches), clap::Error> {

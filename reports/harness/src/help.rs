@@ -133,7 +133,10 @@ fn help_flag() -> Arg {
 
 /// Sorts the options of a command and of its subcommands by heading, and appends the examples.
 fn arrange(mut command: Command, examples: &str) -> Command {
-    for heading in heading::ORDER {
+    let used = command.get_arguments().filter_map(Arg::get_help_heading);
+    let mut headings = Vec::from_iter(used.map(String::from));
+    headings.sort_by_key(|heading| heading::ORDER.iter().position(|common| common == heading));
+    for heading in headings.iter().map(String::as_str) {
         let options = command.get_arguments().filter(|arg| arg.get_help_heading() == Some(heading));
         for id in Vec::from_iter(options.map(|option| option.get_id().clone())) {
             // This moves the option to the end.

@@ -21,7 +21,7 @@ pub const HELP: ProgramHelp = ProgramHelp {
 };
 
 /// Returns the form of a command, e.g. `stormglass run [OPTIONS] <SCENARIO>`.
-pub(super) fn usage(command: &Command) -> String {
+pub(crate) fn usage(command: &Command) -> String {
     command.clone().help_template("{usage}").render_help().to_string().trim().to_string()
 }
 

@@ -51,7 +51,8 @@ fn page(
     groups: &Roff,
     examples: &[CommandExample],
 ) -> ManualPage {
-    let man = Man::new(command.clone())
+    // `clap_mangen` would not describe the options that `-h` leaves out.
+    let man = Man::new(command.clone().mut_args(|option| option.hide_short_help(false)))
         .title(page_name(command).to_uppercase())
         .source(concat!("Stormglass ", env!("CARGO_PKG_VERSION")));
     let render = |roff: &mut Vec<u8>| {
@@ -93,7 +94,7 @@ fn groups(root: &Command) -> Roff {
     for group in HELP.groups() {
         roff.control("SS", [group.purpose]);
         for command in group.commands {
-            roff.control("TP", ["14"]).text([bold(command.name)]);
+            roff.control("TP", ["18"]).text([bold(command.name)]);
             roff.text([roman(command.about(root))]);
         }
     }

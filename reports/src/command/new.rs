@@ -17,20 +17,20 @@ mod tests;
 /// Arguments of `new`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NewArgs {
-    /// Folder of the crate, which also names it
+    /// Folder of the project, which also names it
     pub name: String,
-    /// Take Stormglass from this Git repository, not from the folder that built this program
-    #[arg(long, value_name = "URL")]
-    pub git: Option<String>,
-    /// For a protocol of your own instead of a topology; it compiles no stream engine
-    #[arg(long)]
-    pub protocol: bool,
-    /// A project in Python, with a Flux file and a pytest test; it needs no Rust
-    #[arg(long, conflicts_with_all = ["git", "protocol"])]
-    pub python: bool,
-    /// A project with a Flink SQL script and pytest tests; it needs no Rust
-    #[arg(long, conflicts_with_all = ["git", "protocol", "python"])]
+    /// A Flink SQL script with tests for pytest
+    #[arg(long, conflicts_with_all = ["git", "protocol", "python"], help_heading = "Without Rust")]
     pub sql: bool,
+    /// A topology in Python, with a Flux file and tests for pytest
+    #[arg(long, conflicts_with_all = ["git", "protocol"], help_heading = "Without Rust")]
+    pub python: bool,
+    /// A protocol of your own instead of a topology; it compiles no stream engine
+    #[arg(long, help_heading = "In Rust (the default)")]
+    pub protocol: bool,
+    /// Take Stormglass from this Git repository, not from the folder that built this program
+    #[arg(long, value_name = "URL", help_heading = "In Rust (the default)")]
+    pub git: Option<String>,
 }
 
 /// An example crate.

@@ -3,6 +3,7 @@
 //! A page marks each generated part with `<!-- generated: NAME -->` and `<!-- end -->`. The text
 //! around these parts is written by hand.
 
+mod commands;
 mod markdown;
 mod scenario_keys;
 mod sql;
@@ -65,7 +66,7 @@ pub fn updated(page: &str) -> Result<String, String> {
 fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
     let schema = || scenario_schema(&Registry::default());
     Ok(match name {
-        "commands" => cli::reference(),
+        "commands" => commands::page(&cli::definition("stormglass")),
         "exit-codes" => exit_codes(),
         "hazards" => glossary("hazard", HazardKind::NAMES, HazardKind::DOCS)?,
         "metrics" => glossary("metric", Metric::NAMES, Metric::DOCS)?,

@@ -91,6 +91,8 @@ fn the_examples_run() {
     let folder = Folder::new("help-examples");
     folder.run(&flights_with_bug(&["--case", "failure.case.json"]));
     folder.write("failures.csv", "ckpt_age_ms,caught_up_ms\n8924,14288\n107,4431\n");
+    std::fs::create_dir_all(folder.path("reports/guide/reference")).unwrap();
+    folder.write("reports/guide/reference/page.md", "# A page\n");
     let cluster = imports::cluster_arguments();
     for example in HELP.commands().flat_map(|command| command.examples).chain(HELP.examples) {
         let arguments = example.arguments.replace("http://localhost:8081", &cluster);
@@ -146,5 +148,6 @@ fn the_manual_has_a_page_for_each_command() {
             assert!(page.contains(&format!("--{option}").replace('-', r"\-")), "{option}");
         }
     }
+    assert!(folder.read("man/man1/stormglass-run.1").contains("Plant a bug"));
     assert_eq!(folder.run(&["manual", "--out", "man/man1/stormglass.1"]).code, Some(74));
 }
