@@ -10,7 +10,7 @@ pub mod list;
 pub mod new;
 pub(crate) mod panics;
 pub mod pin;
-pub mod plan;
+pub mod query_state;
 pub mod reference;
 pub mod replay;
 mod rescale;
