@@ -11,6 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stormglass::command::reference;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
@@ -40,14 +41,23 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The README and the pages of the guide.
-fn pages() -> Vec<PathBuf> {
-    let guide = std::fs::read_dir(root().join("reports/guide")).unwrap();
-    let mut pages: Vec<PathBuf> = guide.map(|page| page.unwrap().path()).collect();
-    pages.push(root().join("README.md"));
-    pages.retain(|page| page.extension().is_some_and(|ending| ending == "md"));
+/// The pages in a folder and its subfolders.
+fn pages_in(folder: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            pages.extend(pages_in(&path));
+        } else if path.extension().is_some_and(|ending| ending == "md") {
+            pages.push(path);
+        }
+    }
     pages.sort();
     pages
+}
+
+/// The README and the pages of the guide.
+fn pages() -> Vec<PathBuf> {
+    [vec![root().join("README.md")], pages_in(&root().join("reports/guide"))].concat()
 }
 
 /// Returns the first line number and the contents of each code block in `language`.
@@ -109,14 +119,15 @@ fn a_dead_example_is_noticed() {
 fn readme_and_guide_show_the_output_of_the_program() {
     let mut complaints = String::new();
     for path in pages() {
-        let name = path.file_name().unwrap().to_string_lossy();
+        let name = path.strip_prefix(root()).unwrap().to_string_lossy();
         let page = std::fs::read_to_string(&path).unwrap();
         if page.contains("$ stormglass new words --python")
             && !crate::programs::has_python("pystorm")
         {
             continue;
         }
-        let (now, dead) = refreshed(&page, &Folder::new(&format!("readme-{name}")));
+        let (now, dead) =
+            refreshed(&page, &Folder::new(&format!("readme-{}", name.replace('/', "-"))));
         complaints.extend(dead.iter().map(|what| format!("{name}: {what}\n")));
         if std::env::var_os("UPDATE_README").is_some() {
             std::fs::write(&path, &now).unwrap();
@@ -157,6 +168,41 @@ fn readme_and_guide_have_valid_examples() {
             let there = link.contains("://") || path.with_file_name(link).exists();
             assert!(there, "{}: no such file: {link}", path.display());
         }
+    }
+}
+
+#[test]
+fn the_reference_is_that_of_the_code() {
+    for path in pages() {
+        let (page, name) = (std::fs::read_to_string(&path).unwrap(), path.display());
+        let now = reference::updated(&page).unwrap_or_else(|problem| panic!("{name}: {problem}"));
+        assert!(
+            page == now,
+            "{name} is out of date: cargo run -- update-reference reports/guide/reference/*.md"
+        );
+    }
+}
+
+#[test]
+fn a_wrong_reference_is_noticed() {
+    let update = |part: &str, cell: &str| {
+        reference::updated(&format!("<!-- generated: {part} -->\n| `{cell}` | |\n<!-- end -->"))
+    };
+    let hazards = update("hazards", "removed").unwrap();
+    assert!(hazards.contains("| `ttl` |") && !hazards.contains("`removed`"), "{hazards}");
+    assert!(update("sql-accepted", "DELETE FROM db").is_err());
+    assert!(update("sql-refused", "SELECT n FROM t").is_err());
+    assert!(update("misspelt", "").is_err());
+    assert!(reference::updated("<!-- generated: hazards -->").is_err());
+}
+
+#[test]
+fn each_page_is_in_the_book() {
+    let guide = root().join("reports/guide");
+    let summary = std::fs::read_to_string(guide.join("SUMMARY.md")).unwrap();
+    for path in pages_in(&guide).iter().filter(|path| !path.ends_with("SUMMARY.md")) {
+        let name = path.strip_prefix(&guide).unwrap().display();
+        assert!(summary.contains(&format!("]({name})")), "add {name} to SUMMARY.md");
     }
 }
 
