@@ -47,6 +47,11 @@ pub(crate) fn bare_query(parsed: &ScenarioScript, sink: &str) -> Option<String> 
     insert.target.is_none().then(|| format!("SELECT in {}", place(parsed, &insert.location)))
 }
 
+/// Names a sink by its table, or else by its query.
+pub(crate) fn sink_title(parsed: &ScenarioScript, sink: &str) -> String {
+    bare_query(parsed, sink).unwrap_or_else(|| sink.to_string())
+}
+
 /// Formats a row of a sink with its columns: `(region="north", orders=4)`.
 pub(crate) fn row(parsed: &ScenarioScript, sink: &str, values: &[Value]) -> Option<String> {
     let output = parsed.script().outputs().into_iter().find(|output| output.sink == sink)?;

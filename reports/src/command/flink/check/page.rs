@@ -29,7 +29,8 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     for finding in &open {
         out.push('\n');
         if open.len() > 1 || report.exit != ExitStatus::Broken {
-            out += &terminal.heading(&format!("Hazard {} in {}", finding.hazard, finding.sink));
+            out +=
+                &terminal.heading(&format!("Hazard {} in {}", finding.hazard, finding.sink_title));
         }
         out += &hazard(&report.script, finding, terminal);
     }

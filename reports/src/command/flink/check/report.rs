@@ -1,6 +1,6 @@
 //! The results of a check in words. This is also the form of `--json`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde_json::Value as Json;
@@ -18,7 +18,7 @@ use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes;
-use crate::text::script::binary;
+use crate::text::script::{binary, sink_title};
 use crate::text::words::{count, plural};
 
 pub(super) const DAY: f64 = 86_400.0;
@@ -70,6 +70,8 @@ pub(super) struct CheckReport {
 pub(super) struct ReportedHazard {
     pub(super) hazard: &'static str,
     pub(super) sink: String,
+    #[serde(skip)]
+    pub(super) sink_title: String,
     pub(super) allowed: bool,
     pub(super) line: Option<usize>,
     /// The view that contains the line.
@@ -265,6 +267,7 @@ impl ReportedHazard {
         ReportedHazard {
             hazard: finding.kind().map_or("unexplained", HazardKind::name),
             sink: finding.case.sink.clone(),
+            sink_title: sink_title(parsed, &finding.case.sink),
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             line: cause.map(|cause| parsed.line(&cause.location)),
             view: cause
@@ -325,29 +328,22 @@ fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
     (!assumed.is_empty()).then(|| assumed.join("; "))
 }
 
-/// Returns each limit of the verdict once, with the sinks that have it.
+/// Returns the ways in which the job can fail, and the limits of the comparison, each once.
 fn limits(sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
-    let mut limits = BTreeMap::<_, BTreeSet<&str>>::new();
-    for SinkCheck { sink, undetermined, failures, open, .. } in sinks {
-        let mut add = |label, text: String| {
-            limits.entry((label, text)).or_default().insert(sink);
-        };
-        for (_, why, _) in failures {
-            add("warning", format!("the job can fail: {why}"));
+    let failures = sinks.iter().flat_map(|sink| &sink.failures).map(|(_, why, _)| why);
+    let failures = BTreeSet::from_iter(failures).into_iter();
+    let mut lines =
+        Vec::from_iter(failures.map(|why| ("warning", format!("the job can fail: {why}"))));
+    let mut add = |limit: &str, causes: BTreeSet<String>| {
+        if !causes.is_empty() {
+            lines.push(("limit", format!("{limit}: {}", Vec::from_iter(causes).join("; "))));
         }
-        for why in undetermined.keys() {
-            add("limit", format!("cases are not compared if {why}"));
-        }
-        for cause in open.keys() {
-            add("limit", format!("values are left open: {cause}"));
-        }
-    }
-    let warnings_first = limits.into_iter().rev();
-    warnings_first
-        .map(|((label, text), sinks)| {
-            (label, format!("{text} ({})", Vec::from_iter(sinks).join(", ")))
-        })
-        .collect()
+    };
+    let open = sinks.iter().flat_map(|sink| sink.open.keys());
+    add("values are left open", open.map(ToString::to_string).collect());
+    let undetermined = sinks.iter().flat_map(|sink| sink.undetermined.keys());
+    add("some cases are not compared", undetermined.cloned().collect());
+    lines
 }
 
 fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
@@ -410,25 +406,33 @@ fn warning_text(parsed: &ScenarioScript, warning: &CheckWarning) -> String {
     }
 }
 
-fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) -> String {
+fn summary(
+    parsed: &ScenarioScript,
+    verdict: &CheckVerdict,
+    sinks: &[SinkCheck],
+    allowed: &[HazardKind],
+) -> String {
     let (mut accepted, mut open) = (Vec::new(), Vec::new());
     for finding in sinks.iter().flat_map(|sink| &sink.findings) {
         let is_allowed = finding.kind().is_some_and(|kind| allowed.contains(&kind));
         let list = if is_allowed { &mut accepted } else { &mut open };
         let name = finding.kind().map_or("unexplained", HazardKind::name);
-        list.push(format!("{name} in {}", finding.case.sink));
+        list.push(format!("{name} in {}", sink_title(parsed, &finding.case.sink)));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
     let mut text = match verdict {
         CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
         CheckVerdict::Hazard => open.join(", "),
         CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
-        CheckVerdict::NoRows(sink) => format!("no case had rows in {sink} that could be compared"),
+        CheckVerdict::NoRows(sink) => {
+            format!("no case had rows in {} that could be compared", sink_title(parsed, sink))
+        }
         CheckVerdict::TooFewCases => "too few cases could be compared".into(),
         CheckVerdict::EmptyTrial { sink, trial } => {
             let remedy =
                 trial.hazard().map(|kind| format!("; `--allow {}` accepts that", kind.name()));
             let (trial, remedy) = (trial_words(*trial), remedy.unwrap_or_default());
+            let sink = sink_title(parsed, sink);
             format!("no case with {trial} had rows in {sink} that could be compared{remedy}")
         }
         _ if accepted.is_empty() => format!("no hazard in {cases}"),
@@ -467,7 +471,7 @@ impl CheckReport {
         let (verdict, warnings) = judge(parsed, sinks, allowed);
         let mut warnings = Vec::from_iter(warnings.iter().map(|one| warning_text(parsed, one)));
         warnings.dedup();
-        let mut summary = summary(&verdict, sinks, allowed);
+        let mut summary = summary(parsed, &verdict, sinks, allowed);
         if !warnings.is_empty() {
             summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
         }

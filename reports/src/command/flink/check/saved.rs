@@ -75,7 +75,7 @@ impl SavedHazard {
             now.hazard == self.hazard && now.expected == self.expected && now.actual == self.actual;
         let body = page::hazard(&parsed.file, &now, Terminal::of_stdout());
         Ok(Rerun {
-            page: format!("hazard: {} in {}\n\n{body}", now.hazard, now.sink),
+            page: format!("hazard: {} in {}\n\n{body}", now.hazard, now.sink_title),
             json: json!(now),
             exit,
             difference: (!is_same)

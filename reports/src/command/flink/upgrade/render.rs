@@ -36,8 +36,9 @@ fn states(reports: &[StateReport], terminal: Terminal) -> String {
     out
 }
 
-fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
+fn rows(start: &StartReport, difference: &SinkDifference, terminal: Terminal) -> String {
     let SinkDifference { sink, is_final_table, columns, unexpected, missing } = difference;
+    let sink = &start.titles[sink];
     let sink = if *is_final_table { format!("{sink} in the end") } else { sink.clone() };
     let names = [sink.as_str(), ""].into_iter().chain(columns.iter().map(String::as_str));
     let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
@@ -64,7 +65,7 @@ fn verdict(start: &StartReport, terminal: Terminal) -> String {
 
 fn start(start: &StartReport, terminal: Terminal) -> String {
     let mut out = verdict(start, terminal) + &states(&start.states, terminal);
-    out.extend(start.sinks.iter().map(|sink| format!("\n{}", rows(sink, terminal))));
+    out.extend(start.sinks.iter().map(|sink| format!("\n{}", rows(start, sink, terminal))));
     out
 }
 
@@ -106,9 +107,9 @@ fn restored(start: &StartReport, terminal: Terminal) -> String {
     let is_kept = |state: &&StateReport| state.effects[0].kind == StateEffect::Kept;
     let kept = start.states.iter().filter(is_kept).count();
     let mut text = format!("{kept} of {}", plural(start.states.len() as u64, "state"));
-    let sinks = BTreeSet::from_iter(start.sinks.iter().map(|rows| rows.sink.as_str()));
+    let sinks = Vec::from_iter(start.titles.values().map(String::as_str));
     if !sinks.is_empty() {
-        text += &format!("; a new job has other rows in {}", Vec::from_iter(sinks).join(", "));
+        text += &format!("; a new job has other rows in {}", sinks.join(", "));
     }
     terminal.line("kept", &printable(&text))
 }
@@ -130,7 +131,7 @@ fn wrong_rows(start: &StartReport, terminal: Terminal) -> String {
     let has_final_table =
         |sink: &str| start.sinks.iter().any(|other| other.is_final_table && other.sink == sink);
     let shown = start.sinks.iter().filter(|one| one.is_final_table || !has_final_table(&one.sink));
-    shown.map(|difference| rows(difference, terminal) + "\n").collect()
+    shown.map(|difference| rows(start, difference, terminal) + "\n").collect()
 }
 
 fn short_page(report: &UpgradeReport, terminal: Terminal) -> String {

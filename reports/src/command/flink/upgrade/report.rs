@@ -1,6 +1,6 @@
 //! The sentences for the verdict on an upgrade, and for its findings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stormglass_flink::upgrade::{
@@ -13,6 +13,7 @@ use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes;
+use crate::text::script::sink_title;
 use crate::text::words::plural;
 
 const SAMPLE_ROWS: usize = 3;
@@ -41,6 +42,9 @@ pub(super) struct StartReport {
     pub(super) phase: Option<&'static str>,
     pub(super) states: Vec<StateReport>,
     pub(super) sinks: Vec<SinkDifference>,
+    /// The name on a page of each of `sinks`.
+    #[serde(skip)]
+    pub(super) titles: BTreeMap<String, String>,
     #[serde(skip)]
     pub(super) exit: ExitStatus,
 }
@@ -164,6 +168,7 @@ impl StartReport {
             phase: None,
             states: Vec::new(),
             sinks: Vec::new(),
+            titles: BTreeMap::new(),
             exit: ExitStatus::CouldNotJudge,
         }
     }
@@ -236,6 +241,10 @@ impl StartReport {
             sentence,
             phase: attempt.refusal().map(RefusalPhase::name),
             states: states.map(|state| state_report(state, scripts)).collect(),
+            titles: sinks
+                .iter()
+                .map(|rows| (rows.sink.clone(), sink_title(new_script, &rows.sink)))
+                .collect(),
             sinks,
             exit,
         }
