@@ -144,7 +144,7 @@ pub(super) fn risks(parsed: &ScenarioScript) -> Option<String> {
 }
 
 /// Returns each text once, with all its lines: `lines 3 and 8`.
-fn with_lines(found: impl Iterator<Item = (String, usize)>) -> Vec<(String, String)> {
+pub(crate) fn with_lines(found: impl Iterator<Item = (String, usize)>) -> Vec<(String, String)> {
     let mut found = distinct(found);
     found.sort_by_key(|(_, line)| *line);
     let locate = |text: &String| {

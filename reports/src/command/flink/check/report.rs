@@ -386,24 +386,34 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     notes
 }
 
-fn warning_text(parsed: &ScenarioScript, warning: &CheckWarning) -> String {
-    let place = |location| format!("{}:{}", parsed.file, parsed.line(location));
-    match warning {
-        CheckWarning::Defect(FlinkDefect { sink, location, release, issue, message }) => format!(
-            "{}: {message}. This known defect of Flink{}, recorded on {release}, affects `{sink}`.",
-            place(location),
-            issue.map_or(String::new(), |issue| format!(" ({issue})"))
-        ),
-        CheckWarning::Unshown(PlanHazard { location, message, kind, .. }) => format!(
-            "{}: {message}. The plan allows this hazard ({}), but no small case showed it.",
-            place(location),
-            kind.name()
-        ),
-        CheckWarning::AtLeastOnce => String::from(
-            "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
-             (recovery). The cases here have exact checkpoints.",
-        ),
+/// Returns each warning once, with all its lines.
+fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<String> {
+    let (mut located, mut general) = (Vec::new(), Vec::new());
+    for warning in warnings {
+        match warning {
+            CheckWarning::Defect(FlinkDefect { sink, location, release, issue, message }) => {
+                let text = format!(
+                    "{message}. This known defect of Flink{}, recorded on {release}, affects `{}`.",
+                    issue.map_or(String::new(), |issue| format!(" ({issue})")),
+                    sink_title(parsed, sink)
+                );
+                located.push((text, parsed.line(location)));
+            }
+            CheckWarning::Unshown(PlanHazard { location, message, kind, .. }) => {
+                let text = format!(
+                    "{message}. The plan allows this hazard ({}), but no small case showed it.",
+                    kind.name()
+                );
+                located.push((text, parsed.line(location)));
+            }
+            CheckWarning::AtLeastOnce => general.push(String::from(
+                "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
+                 (recovery). The cases here have exact checkpoints.",
+            )),
+        }
     }
+    let merged = script_notes::with_lines(located.into_iter()).into_iter();
+    merged.map(|(text, lines)| format!("{lines}: {text}")).chain(general).collect()
 }
 
 fn summary(
@@ -469,8 +479,7 @@ impl CheckReport {
         allowed: &[HazardKind],
     ) -> CheckReport {
         let (verdict, warnings) = judge(parsed, sinks, allowed);
-        let mut warnings = Vec::from_iter(warnings.iter().map(|one| warning_text(parsed, one)));
-        warnings.dedup();
+        let warnings = warning_texts(parsed, &warnings);
         let mut summary = summary(parsed, &verdict, sinks, allowed);
         if !warnings.is_empty() {
             summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
