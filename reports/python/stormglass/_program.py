@@ -38,7 +38,7 @@ def _program_of_wheel() -> str | None:
 
 def _program() -> str:
     name = os.environ.get("STORMGLASS_PROGRAM") or _program_of_wheel() or "stormglass"
-    path = shutil.which(name)
+    path = shutil.which(name, path=_search_path())
     if path is None:
         raise ProgramError(f"`{name}` was not found: install the wheel, or set STORMGLASS_PROGRAM")
     return os.path.abspath(path)

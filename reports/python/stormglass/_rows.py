@@ -40,6 +40,9 @@ def to_json(value: object, encode_bytes: Callable[[bytes], bytes]) -> str:
         return f"{value:f}"
     if isinstance(value, bytes):
         return _quoted(encode_bytes(value).decode())
+    if isinstance(value, datetime):
+        # As the program prints it, so that a missing and an unexpected row line up.
+        return _quoted(value.isoformat(" ", "milliseconds"))
     if isinstance(value, (date, time, UUID)):
         return _quoted(str(value))
     if value is None or isinstance(value, (bool, float, str)):
