@@ -3,7 +3,7 @@
 use crate::page::{WIDTH, wrap};
 
 pub(super) fn code(text: &str) -> String {
-    format!("`{text}`")
+    if text.contains('`') { format!("`` {text} ``") } else { format!("`{text}`") }
 }
 
 pub(super) fn code_list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {

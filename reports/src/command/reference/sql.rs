@@ -38,7 +38,7 @@ pub(super) fn accepted(old: &str) -> Result<String, String> {
         } else if has_note(ScriptNoteKind::StandIn) {
             "stand-in"
         } else {
-            "runs"
+            "accepted"
         };
         rows.push([code(example), result.into()]);
     }
