@@ -82,11 +82,12 @@ fn each_command_has_an_example_that_parses() {
 #[test]
 #[ignore = "slow: every example of the help"]
 fn the_examples_run() {
-    const FIND_A_FAILURE: [&str; 4] = [
+    const FIND_A_FAILURE: [&str; 5] = [
         "check example-ttl.sql",
         "upgrade sales.sql sales-filtered.sql",
         "explain failure.case.json",
         "replay failure.case.json --html run.html",
+        "shrink failure.case.json",
     ];
     let folder = Folder::new("help-examples");
     folder.run(&flights_with_bug(&["--case", "failure.case.json"]));
