@@ -53,6 +53,14 @@ impl Files {
         }
     }
 
+    /// Whether the replay of a case may open an input file.
+    pub(crate) fn is_open_to_cases(&self, name: &str) -> bool {
+        match self {
+            Files::Shipped => true,
+            Files::Folder(folder) | Files::Confined(folder) => confined_path(folder, name).is_ok(),
+        }
+    }
+
     fn next_to(scenario: &str) -> Files {
         Files::Folder(folder_of(scenario).to_path_buf())
     }

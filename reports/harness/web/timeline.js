@@ -149,7 +149,9 @@ function drawStory() {
         (proof ? cover : say)(S.s[at], px, top + LANE / 2, colourOf(S.s[at]), "center", 12.5, "700");
         last = px;
       } else if (px - last > 0.7) {
-        box(colourOf(S.s[at]), px - 0.7, top + 3, px + 0.7, top + LANE - 3);
+        // Routine events can be dense, and must not cover a fault.
+        const own = colourOf(S.s[at]), margin = own === "soft" ? LANE / 2 - 1.5 : 3;
+        box(own, px - 0.7, top + margin, px + 0.7, top + LANE - margin);
         last = px;
       }
     }

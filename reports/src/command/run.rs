@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
 use stormglass_format::plan::Plan;
@@ -84,7 +85,11 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     };
     let scenario = Arc::new(scenario);
     let bugs = super::bugs(&args.bugs)?;
-    let load = |name: &str| files.load(name);
+    let can_replay = AtomicBool::new(true);
+    let load = |name: &str| {
+        can_replay.fetch_and(files.is_open_to_cases(name), Ordering::Relaxed);
+        files.load(name)
+    };
     let mut setup = match &args.plan {
         Some(path) => {
             let source = path.display().to_string();
@@ -106,7 +111,11 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     }
     let saved_case = save_case(&scenario, &outcome, args.case.as_deref());
     let rerun_command = match &saved_case {
-        Ok(Some(path)) if !outcome.violations().is_empty() => shell::replay(path),
+        Ok(Some(path))
+            if !outcome.violations().is_empty() && can_replay.load(Ordering::Relaxed) =>
+        {
+            shell::replay(path)
+        }
         _ if scenario.has_programs() && args.scenario.ends_with(".toml") => {
             shell::command(&rerun_args(args)) + " --allow-programs"
         }

@@ -19,6 +19,7 @@ const SCRIPT_LINES: usize = 15;
 const TOPOLOGY_LINES: usize = 25;
 /// Maximum number of faults that are listed one by one.
 const MAX_LISTED_FAULTS: usize = 6;
+const MAX_NAMED_KINDS: usize = 2;
 
 impl Report<'_> {
     /// Renders all but the command.
@@ -35,10 +36,12 @@ impl Report<'_> {
         ];
         let mut out = top + &self.findings() + &self.warnings() + &sections.concat() + &notes;
         out += &self.entries("checked", self.expected_rows());
+        let outputs = unless_empty("", &self.statement_outputs(), "\n");
         if self.has_run() && self.outcome.violations().is_empty() {
-            out += &rows::brief(self, budget.saturating_sub(out.lines().count() + 1));
+            let used = out.lines().chain(outputs.lines()).count() + 1;
+            out += &rows::brief(self, budget.saturating_sub(used));
         }
-        out += &unless_empty("", &self.statement_outputs(), "\n");
+        out += &outputs;
         if self.show_timeline {
             out += &unless_empty("\n", &timeline::page(self), "\n");
         }
@@ -65,8 +68,8 @@ impl Report<'_> {
         let needs_analysis =
             |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::ExpectedRows);
         let next = violations.iter().any(needs_analysis).then(|| match self.shrunk {
-            Some(_) => "`explain` the case file below, to see the cause".to_string(),
-            None => "`shrink` the case file below, then `explain` it, to see the cause".to_string(),
+            Some(_) => "`explain` the saved case, to see the cause".to_string(),
+            None => "`shrink` the saved case, then `explain` it, to see the cause".to_string(),
         });
         String::from_iter(violations.iter().map(describe)) + &self.entries("next", next)
     }
@@ -154,7 +157,8 @@ impl Report<'_> {
             return "none".to_string();
         }
         let effective = faults.iter().filter(|fault| fault.took_effect);
-        let kinds = distinct(effective.map(|fault| fault.planned.kind())).join(", ");
+        let kinds = distinct(effective.map(|fault| fault.planned.kind()));
+        let kinds = if kinds.len() <= MAX_NAMED_KINDS { kinds.join(", ") } else { String::new() };
         format!(
             "{} of {} took effect{}, {}",
             self.outcome.effective_faults(),
@@ -189,7 +193,7 @@ impl Report<'_> {
         let time = self.outcome.recovery_time;
         let longest = match time.unknown() {
             Some(why) => format!("time unknown: {}", recovery::unknown_reason(why)),
-            None => format!("at most {}", words::span(time.known()?)),
+            None => format!("took up to {}", words::span(time.known()?)),
         };
         let restarts = plural(self.outcome.restarts.len() as u64, "restart");
         let replayed = plural(self.outcome.flow.replayed, "record");

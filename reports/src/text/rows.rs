@@ -108,8 +108,9 @@ impl<'a> SinkSample<'a> {
 
     fn columns(&self, rows: usize) -> Vec<Column> {
         let shown = &self.rows[..rows.min(self.rows.len())];
-        let columns = self.fields.iter().map(|it| Column::from_field(it, shown, MAX_VALUE_WIDTH));
-        columns.filter(|column| !column.cells.is_empty()).collect()
+        let fields =
+            self.fields.iter().filter(|it| shown.iter().any(|row| row.get(&it.name).is_some()));
+        fields.map(|field| Column::from_field(field, shown, MAX_VALUE_WIDTH)).collect()
     }
 
     fn table(&self, rows: usize, terminal: Terminal) -> String {

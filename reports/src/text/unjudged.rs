@@ -29,10 +29,9 @@ impl Names<'_> {
             );
         }
         let mut why = why.clone();
-        if let Why::RecordFails { text, .. } = &mut why
-            && let Some(literal) = script::binary(text.0.as_bytes())
-        {
-            text.0 = literal;
+        if let Why::RecordFails { text, topic, .. } = &mut why {
+            text.0 = script::binary(text.0.as_bytes()).unwrap_or_else(|| text.0.clone());
+            topic.0 = self.topic(&topic.0);
         }
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
@@ -81,8 +80,21 @@ impl Names<'_> {
         {
             name.0 = self.title(&name.0);
         }
+        if let Warning::WatermarkStood { topic, .. } | Warning::WatermarkStands { topic, .. } =
+            &mut warning
+        {
+            topic.0 = self.topic(&topic.0);
+        }
         let (template, facts) = warning.told();
         self.fill(template, &facts, None)
+    }
+
+    /// Names the only topic of a script after its table, as several topics are.
+    fn topic(&self, name: &str) -> String {
+        match self.script.map(|parsed| parsed.script().sources()).as_deref() {
+            Some([only]) => only.name.clone(),
+            _ => name.to_string(),
+        }
     }
 
     /// Describes a run that did not finish.

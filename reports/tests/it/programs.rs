@@ -189,7 +189,11 @@ fn a_scenario_puts_a_program_between_rust_components() {
     );
     assert_says(&folder.shell("stormglass run job.toml"), 64, "--allow-programs");
     // The recovery time needs a copy of the run, with children of its own.
-    assert_says(&folder.shell("stormglass run job.toml --allow-programs"), 0, "recovery at most");
+    assert_says(
+        &folder.shell("stormglass run job.toml --allow-programs"),
+        0,
+        "recovery took up to",
+    );
 }
 
 #[test]
