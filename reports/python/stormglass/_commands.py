@@ -7,7 +7,7 @@ import os
 import warnings
 from base64 import b64encode
 from binascii import hexlify
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from tempfile import NamedTemporaryFile, TemporaryDirectory
@@ -54,8 +54,8 @@ class Stormglass:
         sinks, in any order.
         """
         arguments = ["run", os.fspath(job), "--seed", str(seed)]
-        arguments += self._table_options("--input", inputs, b64encode)
-        arguments += self._table_options("--expect", expected, hexlify)
+        arguments += self._input_options(inputs or {})
+        arguments += self._expect_options(expected or {})
         arguments += [] if faults else ["--set", "fault=[]", "--set", "chaos=[]"]
         arguments += _common_options(allow, options)
         with TemporaryDirectory() as temporary:
@@ -92,18 +92,22 @@ class Stormglass:
     ) -> Result:
         """Starts the new script from a savepoint of the old one."""
         arguments = ["upgrade", os.fspath(old), os.fspath(new), "--seed", str(seed)]
-        arguments += self._table_options("--input", inputs, b64encode)
+        arguments += self._input_options(inputs or {})
         arguments += _common_options(allow, options)
         answer = _program.call(self.folder, arguments, outputs=[])
         return self._conclude(arguments, answer, verdict, rows={})
 
-    def _table_options(
-        self, option: str, tables: Mapping[str, Rows] | None, encode_bytes: Callable[[bytes], bytes]
-    ) -> list[str]:
-        words = []
-        for table, rows in (tables or {}).items():
-            words += [option, f"{table}={self._file(table, rows, encode_bytes)}"]
-        return words
+    def _input_options(self, inputs: Mapping[str, Rows]) -> Iterator[str]:
+        for table, rows in inputs.items():
+            yield from ["--input", f"{table}={self._file(table, rows, b64encode)}"]
+
+    def _expect_options(self, expected: Mapping[str, Rows]) -> Iterator[str]:
+        for sink, rows in expected.items():
+            if isinstance(rows, list) and not rows:
+                # Unlike an empty file, this gives no warning about a sink without rows.
+                yield from ["--set", f'expected-rows."{sink}"=none']
+            else:
+                yield from ["--expect", f"{sink}={self._file(sink, rows, hexlify)}"]
 
     def _file(self, table: str, rows: Rows, encode_bytes: Callable[[bytes], bytes]) -> str:
         if isinstance(rows, (str, os.PathLike)):

@@ -160,7 +160,8 @@ def test_the_hazard_of_the_guide(program):
     [hazard] = failure.value.result.hazards
     assert (hazard.name, hazard.sink, hazard.allowed) == ("ttl", "revenue", False)
     (program.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '3 h';\n" + job)
-    program.check("job.sql")
+    with pytest.warns(JobWarning, match="3 h"):
+        program.check("job.sql")
 
 
 def test_a_run_lists_its_hazards(program, script):
