@@ -1,6 +1,6 @@
 # A campaign as an Indexed Job: eight pods run a shard each into a shared volume. A pod that is
-# evicted resumes where it was stopped, because `--resume` also starts a new folder. Copy your project
-# into the volume, and set STORMGLASS_WHEEL below.
+# evicted resumes where it was stopped, because `--resume` also starts a new folder. Copy your
+# project into the volume, and set STORMGLASS_WHEEL below.
 # Afterwards, where the volume is mounted:
 #
 #     stormglass merge /campaign/shard-* --out /campaign/whole --junit /campaign/junit.xml
