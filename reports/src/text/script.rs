@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use stormglass_api::value::Value;
 use stormglass_format::scenario::ScenarioScript;
-use stormglass_sql::physical::origins::OriginPlace;
+use stormglass_sql::physical::facts::OriginPlace;
 
 /// Terms of the engine, each with its counterpart in SQL. Longer phrases come first.
 const TERMS: [(&str, &str); 8] = [

@@ -5,7 +5,7 @@
 //! `aggregates`, `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each
 //! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
 //! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
-//! [`stages`] names the fields that each component emits, and [`origins`] its part of the script.
+//! [`stages`] names the fields that each component emits, and `origins` its part of the script.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,8 +19,7 @@ use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
 pub(crate) use self::bolts::free_name;
 use self::explain::PlanText;
-use self::facts::{Caveat, CaveatKind, EmittedRelation, StatefulBolt, TracedOperator};
-use self::origins::Origin;
+use self::facts::{Caveat, CaveatKind, EmittedRelation, Origin, StatefulBolt, TracedOperator};
 use self::state_types::state_types;
 pub use self::upserts::upsert_columns;
 pub use self::whole_job::{build_job, explain};
@@ -39,7 +38,7 @@ pub mod facts;
 mod join_conditions;
 mod joins;
 mod lookups;
-pub mod origins;
+mod origins;
 mod patterns;
 mod rankings;
 mod retention;

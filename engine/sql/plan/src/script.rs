@@ -18,8 +18,7 @@ use crate::create_table::TopicFormats;
 use crate::create_table::datagen::generator_rows;
 use crate::job::{Insert, Job};
 use crate::physical;
-use crate::physical::facts::{Caveat, PlannedJob};
-use crate::physical::origins::Origin;
+use crate::physical::facts::{Caveat, Origin, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::is_streamed;
 use crate::settings::{

@@ -9,7 +9,6 @@ use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
-use super::origins::Origin;
 use crate::job::{Insert, Job};
 use crate::relation::Relation;
 use crate::relation::changelog_mode::ChangelogTraits;
@@ -144,4 +143,21 @@ pub struct TracedOperator {
     pub changes: ChangelogTraits,
     /// Whether the consumer takes upserts.
     pub omits_before: bool,
+}
+
+/// The part of the script that a component computes.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub component: String,
+    /// The operator in the words of SQL.
+    pub operator: &'static str,
+    pub place: OriginPlace,
+}
+
+#[derive(Clone, Debug)]
+pub enum OriginPlace {
+    /// The declared name of the table that is scanned.
+    Table(String),
+    /// The operator's clause, or else its statement.
+    Clause(TextRange),
 }

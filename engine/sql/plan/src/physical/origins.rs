@@ -1,25 +1,8 @@
 //! The part of the script that each component computes, by which reports name it.
 
-use stormglass_sql_syntax::TextRange;
-
 use super::PhysicalPlanner;
+use super::facts::{Origin, OriginPlace};
 use crate::relation::Operator;
-
-#[derive(Clone, Debug)]
-pub struct Origin {
-    pub component: String,
-    /// The operator in the words of SQL.
-    pub operator: &'static str,
-    pub place: OriginPlace,
-}
-
-#[derive(Clone, Debug)]
-pub enum OriginPlace {
-    /// The declared name of the table that is scanned.
-    Table(String),
-    /// The operator's clause, or else its statement.
-    Clause(TextRange),
-}
 
 impl PhysicalPlanner<'_> {
     pub(super) fn record_operator_origins(&mut self, operator: &Operator) {
