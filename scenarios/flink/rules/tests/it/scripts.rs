@@ -76,8 +76,7 @@ fn statements_have_their_outcomes() {
 
 #[test]
 fn no_function_of_flink_gets_a_stand_in() {
-    let list = include_str!("../../../../../engine/sql/plan/src/built_in.txt");
-    for name in list.lines().filter(|line| !line.starts_with('#')).flat_map(str::split_whitespace) {
+    for name in stormglass_sql::built_in::names() {
         assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("StandIn"), "{name}");
     }
     assert!(outcome("SELECT shout(name) FROM t").contains("StandIn"));
