@@ -26,7 +26,7 @@ pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};
 /// Location of a scenario's input files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Files {
-    /// The compiled-in catalog.
+    /// The compiled-in catalog, and then the working directory, which paths must not escape.
     Shipped,
     /// A folder, with the catalog as fallback.
     Folder(PathBuf),
@@ -71,7 +71,10 @@ impl Files {
     /// Returns the reason if the file cannot be read.
     pub fn load(&self, name: &str) -> Result<InputFile, String> {
         let path = match self {
-            Files::Shipped => return catalog::file(name),
+            Files::Shipped => match catalog::file(name) {
+                Err(_) if Path::new(name).is_file() => confined_path(Path::new(""), name)?,
+                shipped => return shipped,
+            },
             Files::Folder(folder) => folder.join(name),
             Files::Confined(folder) => confined_path(folder, name)?,
         };

@@ -143,8 +143,9 @@ def test_a_run_that_is_not_judged_fails(program, script):
 def test_expected_rows_that_were_not_compared_fail(program):
     settings = ["recovery=acking", "guarantee=at-least-once", "input.csv.limit=2000"]
     options = [f"--set={setting}" for setting in settings]
+    (program.folder / "rows.jsonl").touch()
     with pytest.raises(Failure, match="`publish` was not compared"):
-        program.run("flight-delays", expected={"publish": []}, options=options)
+        program.run("flight-delays", expected={"publish": "rows.jsonl"}, options=options)
 
 
 def test_another_verdict_than_the_wanted_one_fails(program, script):
