@@ -132,7 +132,7 @@ pub enum Alignment {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BarrierSettings {
     /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
-    /// waits for the barriers of others (Flink's `CheckpointingMode`).
+    /// waits for the barriers of others (Flink's `CheckpointingMode`). "at-most-once" is refused.
     #[setting(default = Guarantee::ExactlyOnce)]
     pub mode: Guarantee,
     /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
