@@ -154,7 +154,7 @@ class Stormglass:
         if wanted not in (None, result.verdict):
             raise _failure(result, f"the verdict is `{result.verdict}`, not `{wanted}`\n")
         for sink in answer["sinks"]:
-            if answer["passed"] and sink["expected_rows_skipped"]:
+            if sink["expected_rows_skipped"] and (answer["passed"] or wanted == "hazard"):
                 reason = f"`{sink['name']}` was not compared: {sink['expected_rows_skipped']}\n"
                 raise _failure(result, reason)
         for warning in result.warnings:
