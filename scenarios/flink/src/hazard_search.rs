@@ -59,6 +59,9 @@ pub struct SinkCheck {
     pub failures: Vec<(CheckTrial, String, u64)>,
     /// The hazards that the plan allows, of the kinds that no case has shown.
     pub unshown: Vec<PlanHazard>,
+    /// Whether the plan lets a replay in another order leave rows of a failed attempt in the sink.
+    /// No case tries that: a crash loses one step, which is read again before later records.
+    pub has_untried_replays: bool,
     /// The reasons why the query left values of undisturbed cases open, with the number of cases.
     pub open: BTreeMap<OpenCause, u64>,
     /// The first operator that left a result to the order of its rows.
@@ -100,6 +103,7 @@ pub fn search_hazards(
         check.unshown = script_hazards(&script);
         check.unshown.extend(check.order_dependence.iter().map(|part| subject.order_hazard(part)));
         check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
+        check.has_untried_replays = subject.depends_on_replay_order();
         checks.push(check);
     }
     Ok(checks)

@@ -110,6 +110,18 @@ fn functions_are_run() {
     }
 }
 
+#[test]
+fn the_first_line_names_replays_that_were_not_tried() {
+    let folder = Folder::new("check-replays");
+    let jdbc = "side INT) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/x',
+        'table-name' = 'places');";
+    folder.write("job.sql", &BOATS.replace("side INT);", jdbc));
+    let check = "check job.sql --seeds 20";
+    assert_prints(&folder, check, 0, " cases; not tried: replays in another order");
+    assert_prints(&folder, &format!("{check} --allow recovery"), 0, " cases\n");
+    assert_prints(&folder, "check example.sql --seeds 20", 0, " cases\n");
+}
+
 /// FLINK-20370: the changes of a boat pass different tasks of the join.
 #[test]
 fn racing_tasks_need_a_materializer() {

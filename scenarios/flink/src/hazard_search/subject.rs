@@ -104,6 +104,13 @@ impl<'a> Subject<'a> {
         self.hazards.iter().any(|hazard| hazard.kind == kind)
     }
 
+    pub(super) fn depends_on_replay_order(&self) -> bool {
+        self.sink.replay_can_differ
+            && self.sink.upsert_key.is_some()
+            && !self.is_transactional()
+            && !self.insert().settings.is_batch
+    }
+
     pub(super) fn render(&self, case: &Case) -> Result<CaseInput, Void> {
         case.render(self.script, &self.source, self.timer_wait()).map_err(Void::Fails)
     }

@@ -416,6 +416,15 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
     merged.map(|(text, lines)| format!("{lines}: {text}")).chain(general).collect()
 }
 
+fn untried_replays(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
+    let exposed = sinks.iter().filter(|check| check.has_untried_replays);
+    let names = Vec::from_iter(exposed.map(|check| sink_title(parsed, &check.sink))).join(", ");
+    (!names.is_empty()).then(|| {
+        format!("; not tried: replays in another order, which may leave wrong rows in {names}")
+            + " (`run` tries some)"
+    })
+}
+
 fn summary(
     parsed: &ScenarioScript,
     verdict: &CheckVerdict,
@@ -456,6 +465,10 @@ fn summary(
     }
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
+    }
+    let passes = matches!(verdict, CheckVerdict::Clear | CheckVerdict::Warning);
+    if passes && !allowed.contains(&HazardKind::Recovery) {
+        text += &untried_replays(parsed, sinks).unwrap_or_default();
     }
     text
 }
