@@ -132,6 +132,11 @@ pub(crate) fn find_first_fields<'a, 'n>(
     serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
 }
 
+/// Returns the names and values of all fields of an object, as they are written.
+pub(crate) fn all_fields(json: &str) -> Outcome<Vec<(String, &RawValue)>> {
+    serde_json::Deserializer::from_str(json).deserialize_map(FieldLister).map_err(malformed)
+}
+
 /// Returns the elements of an array, as they are written.
 pub(super) fn elements(json: &str) -> Result<impl Iterator<Item = &str>, ComponentError> {
     let array = Vec::<&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(json));
@@ -193,8 +198,7 @@ impl JsonFormat {
                 values.collect::<Option<Vec<_>>>().map(cast::list)
             }
             SqlType::Map((key_type, ty)) => {
-                let fields = serde_json::Deserializer::from_str(json).deserialize_map(FieldLister);
-                let fields = fields.ok()?.into_iter();
+                let fields = all_fields(json).ok()?.into_iter();
                 let entries = fields.map(|(key, json)| {
                     Some((
                         text::parse(&key, *key_type, TimestampStyle::Sql)?,

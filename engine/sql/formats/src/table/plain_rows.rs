@@ -5,12 +5,13 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Instant;
+use stormglass_sql_functions::types::SqlType;
 
 use super::Table;
 use super::description::{ChangelogMode, ColumnOrigin};
 use super::record_parts::KIND_COLUMN;
 use super::records::{TableCodec, kind_named};
-use crate::json::{JsonFormat, find_fields};
+use crate::json::{JsonFormat, all_fields, elements, find_fields};
 use crate::text::TimestampStyle;
 use crate::{FormatColumn, RowFormat, error};
 
@@ -66,7 +67,13 @@ impl Table {
             }
         }
         let columns = self.columns.iter().map(|column| FormatColumn::new(&column.name, column.ty));
-        format.parse_row(&Vec::from_iter(columns), json)
+        let row = format.parse_row(&Vec::from_iter(columns), json)?;
+        for (name, value) in all_fields(json)? {
+            if let Some(column) = self.columns.iter().find(|column| column.name == name) {
+                check_exact(&name, value.get(), column.ty)?;
+            }
+        }
+        Ok(row)
     }
 
     fn check_settable(&self, field: &str) -> Outcome {
@@ -83,4 +90,53 @@ impl Table {
         }
         Ok(())
     }
+}
+
+/// Refuses a value that Flink's JSON format accepts, but changes.
+fn check_exact(path: &str, json: &str, ty: SqlType) -> Outcome {
+    match ty {
+        _ if json == "null" => Ok(()),
+        SqlType::Array(element) => elements(json)?
+            .enumerate()
+            .try_for_each(|(at, item)| check_exact(&format!("{path}[{}]", at + 1), item, *element)),
+        SqlType::Map((_, item)) => all_fields(json)?.into_iter().try_for_each(|(key, value)| {
+            check_exact(&format!("{path}[{key}]"), value.get(), *item)
+        }),
+        SqlType::Row(row) => all_fields(json)?.into_iter().try_for_each(|(field, value)| {
+            let Some((_, ty)) = row.fields.iter().find(|(name, _)| *name == field) else {
+                let names = row.fields.iter().map(|(name, _)| name.as_str());
+                let help = suggest(&field, names, "fields");
+                return error(format!("`{path}` has no field `{field}`: {help}"));
+            };
+            check_exact(&format!("{path}.{field}"), value.get(), *ty)
+        }),
+        _ => match remedy_for_loss(json, ty) {
+            Some(remedy) => error(format!("`{path}` is {ty}, and cannot hold {json}: {remedy}")),
+            None => Ok(()),
+        },
+    }
+}
+
+fn remedy_for_loss(json: &str, ty: SqlType) -> Option<&'static str> {
+    let text = json.trim_matches('"');
+    let digits = fraction_digits(text);
+    let is_null = || matches!(JsonFormat::default().parse_field(json, ty), Some(Value::Null));
+    match ty {
+        SqlType::Boolean if !matches!(text, "true" | "false") => Some("write true or false"),
+        SqlType::Int | SqlType::BigInt if digits > 0 => Some("write a whole number"),
+        SqlType::Decimal(_, scale) if digits > i64::from(scale) => Some("round it"),
+        SqlType::Decimal(..) if is_null() => Some("write a smaller number, or widen the column"),
+        SqlType::Time(_) | SqlType::Timestamp(_) | SqlType::TimestampLtz(_) if digits > 3 => {
+            Some("round it to milliseconds, the resolution of the simulation")
+        }
+        _ => None,
+    }
+}
+
+/// Counts the digits after the point of a number or a time, without trailing zeros.
+fn fraction_digits(text: &str) -> i64 {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let fraction = mantissa.split_once('.').map_or("", |(_, fraction)| fraction);
+    let digits = String::from_iter(fraction.chars().take_while(char::is_ascii_digit));
+    digits.trim_end_matches('0').len() as i64 - i64::from(exponent.parse::<i32>().unwrap_or(0))
 }
