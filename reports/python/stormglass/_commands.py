@@ -53,9 +53,11 @@ class Stormglass:
         A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
         sinks, in any order.
         """
+        if expected is not None and len(expected) == 0:
+            raise ValueError("`expected` names no sink: write {'SINK': []} to expect no rows")
         arguments = ["run", os.fspath(job), "--seed", str(seed)]
-        arguments += self._input_options(inputs or {})
-        arguments += self._expect_options(expected or {})
+        arguments += self._input_options(_by_table("inputs", inputs))
+        arguments += self._expect_options(_by_table("expected", expected))
         arguments += [] if faults else ["--set", "fault=[]", "--set", "chaos=[]"]
         arguments += _common_options(allow, options)
         with TemporaryDirectory() as temporary:
@@ -92,7 +94,7 @@ class Stormglass:
     ) -> Result:
         """Starts the new script from a savepoint of the old one."""
         arguments = ["upgrade", os.fspath(old), os.fspath(new), "--seed", str(seed)]
-        arguments += self._input_options(inputs or {})
+        arguments += self._input_options(_by_table("inputs", inputs))
         arguments += _common_options(allow, options)
         answer = _program.call(self.folder, arguments, outputs=[])
         return self._conclude(arguments, answer, verdict, rows={})
@@ -113,7 +115,7 @@ class Stormglass:
         if isinstance(rows, (str, os.PathLike)):
             return os.fspath(rows)
         # A dict or a data frame would yield the names of its columns.
-        if not hasattr(rows, "keys"):
+        if isinstance(rows, Iterable) and not hasattr(rows, "keys"):
             items = list(rows)
             if all(isinstance(item, Mapping) for item in items):
                 return self._save((to_json(item, encode_bytes) for item in items), ".rows.jsonl")
@@ -154,12 +156,18 @@ class Stormglass:
         if wanted not in (None, result.verdict):
             raise _failure(result, f"the verdict is `{result.verdict}`, not `{wanted}`\n")
         for sink in answer["sinks"]:
-            if sink["expected_rows_skipped"] and (answer["passed"] or wanted == "hazard"):
+            if sink["expected_rows_skipped"]:
                 reason = f"`{sink['name']}` was not compared: {sink['expected_rows_skipped']}\n"
                 raise _failure(result, reason)
         for warning in result.warnings:
             warnings.warn(warning, JobWarning, stacklevel=3)
         return result
+
+
+def _by_table(argument: str, tables: Mapping[str, Rows] | None) -> Mapping[str, Rows]:
+    if tables is not None and not isinstance(tables, Mapping):
+        raise TypeError(f"`{argument}` is a {type(tables).__name__}: write {{'TABLE': rows}}")
+    return tables or {}
 
 
 def _common_options(allow: Iterable[str], options: Sequence[str]) -> list[str]:

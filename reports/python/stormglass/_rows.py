@@ -40,6 +40,8 @@ def to_json(value: object, encode_bytes: Callable[[bytes], bytes]) -> str:
         return f"{value:f}"
     if isinstance(value, bytes):
         return _quoted(encode_bytes(value).decode())
+    if isinstance(value, (datetime, time)) and value.microsecond % 1000:
+        raise ValueError(f"{value} has microseconds, but the simulation has milliseconds: round it")
     if isinstance(value, datetime):
         # As the program prints it, so that a missing and an unexpected row line up.
         return _quoted(value.isoformat(" ", "milliseconds"))

@@ -192,3 +192,39 @@ def test_another_version_of_the_json_is_refused(program, monkeypatch):
 
 def test_the_fixture_works_in_the_folder_of_the_test(stormglass):
     assert stormglass.folder == Path(__file__).resolve().parent
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "message"),
+    [
+        ("INT", 1.9, "cannot hold 1.9"),
+        ("BOOLEAN", 1, "true or false"),
+        ("DECIMAL(4, 2)", 100, "smaller number"),
+        ("ARRAY<DECIMAL(4, 2)>", [Decimal("1.005")], "`c[1]`"),
+        ("ROW<a INT>", {"aa": 5}, "`c` has no field `aa`"),
+        ("TIMESTAMP(6)", "2026-01-01 00:00:00.0001", "milliseconds"),
+    ],
+)
+def test_a_value_that_would_change_is_refused(program, script, kind, value, message):
+    with pytest.raises(ProgramError) as error:
+        program.run(script(f"c {kind}"), inputs={"t": [{"c": value}]})
+    assert message in " ".join(str(error.value).split())
+
+
+@pytest.mark.parametrize("expected", [[], {}, {"o": [{"id": time(microsecond=900)}]}])
+def test_an_expectation_that_cannot_be_compared_is_refused(program, script, expected):
+    with pytest.raises(ValueError, match="no sink|microseconds"):
+        program.run(script(), expected=expected)
+
+
+def test_a_wanted_hazard_does_not_excuse_expected_rows(program, script):
+    query = "SELECT id, COUNT(*) AS n FROM t GROUP BY id"
+    job = script(query=query, settings="SET 'table.exec.state.ttl' = '1 s';")
+    inputs, expected = {"t": [{"id": 1}] * 3}, {"o": [{"id": 1, "n": 999}]}
+    with pytest.raises(Failure, match="was not compared"):
+        program.run(job, inputs=inputs, expected=expected, faults=False, verdict="hazard")
+
+
+def test_an_ignored_start_is_a_warning(program, script):
+    with pytest.warns(JobWarning, match="latest offset"):
+        program.run(script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'"))

@@ -39,6 +39,8 @@ mod query;
 /// Maximum number of lines of lives without `--all`, in a short and in a verbose report.
 const SHORT_LINES: usize = 24;
 const VERBOSE_LINES: usize = 80;
+const DEFAULT_FORKS: u64 = 8;
+const DEFAULT_POINTS: u64 = 8;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
@@ -65,16 +67,16 @@ pub struct ExplainArgs {
     #[arg(long = "bug", value_name = "NAME")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
-    /// Continuations to try from each instant, with --verbose or --json
-    #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
+    /// Continuations to try from each instant [default: 8 with --verbose or --json]
+    #[arg(long, value_name = "N", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
     #[arg(help_heading = "Search for the cause", hide_short_help = true)]
-    pub forks: u64,
-    /// Number of instants, besides those before and after each fault
-    #[arg(long, value_name = "N", default_value = "8", conflicts_with_all = ["records", "key"])]
+    pub forks: Option<u64>,
+    /// Number of instants, besides those before and after each fault [default: 8]
+    #[arg(long, value_name = "N", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=200))]
     #[arg(help_heading = "Search for the cause", hide_short_help = true)]
-    pub points: u64,
+    pub points: Option<u64>,
     /// Show all lines of long lives, the state of SQL operators, and the control plane
     #[arg(long, alias = "all-causes", help_heading = heading::OUTPUT)]
     pub all: bool,
@@ -151,17 +153,18 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         progress.show(&format!("without each fault: run {runs}"));
     });
     let without_any = critical::run_without_faults(&setup, violation.invariant());
-    let points = match args.json || Terminal::of_stdout().is_verbose() {
-        true => likelihood::points(&outcome, violation.at, args.points),
+    let is_asked = args.forks.is_some() || args.points.is_some();
+    let forks = args.forks.unwrap_or(DEFAULT_FORKS);
+    let points = match is_asked || args.json || Terminal::of_stdout().is_verbose() {
+        true => likelihood::points(&outcome, violation.at, args.points.unwrap_or(DEFAULT_POINTS)),
         false => Vec::new(),
     };
-    let total_runs = points.len() as u64 * args.forks;
+    let total_runs = points.len() as u64 * forks;
     let mut runs = 0;
-    let curve =
-        likelihood::failure_curve(&setup, violation.invariant(), &points, args.forks, || {
-            runs += 1;
-            progress.show(&format!("continuations: run {runs} of {total_runs}"));
-        });
+    let curve = likelihood::failure_curve(&setup, violation.invariant(), &points, forks, || {
+        runs += 1;
+        progress.show(&format!("continuations: run {runs} of {total_runs}"));
+    });
     drop(progress);
     let command = rerun_command(args);
     let report =
@@ -301,13 +304,14 @@ impl Explanation<'_> {
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
             && self.violation.invariant() != Invariant::Progress;
         let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
+        let shows_curve = terminal.is_verbose() || !self.failure_curve.is_empty();
         let parts = [
             failure::page(&self.report) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
             lives_section(title, lines, self.shows_all, terminal),
             if records_suffice && !self.shows_all { String::new() } else { self.chain_section() },
             self.faults_section(),
-            terminal.details(|| self.curve_section()),
+            if shows_curve { self.curve_section() } else { String::new() },
             self.report.footer(),
         ];
         let parts = parts.into_iter().filter(|part| !part.is_empty());

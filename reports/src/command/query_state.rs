@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::json;
 use stormglass_api::value::Value;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
-use stormglass_format::scenario::Override;
+use stormglass_format::scenario::{Override, ScenarioScript};
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
@@ -22,7 +22,7 @@ use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::page::{Table, Terminal};
 use crate::shell;
 use crate::summary::Report;
-use crate::text::rows;
+use crate::text::{rows, script};
 
 #[derive(Clone, Debug, Args)]
 pub struct QueryStateArgs {
@@ -73,7 +73,11 @@ pub fn query_state(
     let text = match &args.query {
         None => {
             notes.extend((!has_state).then(|| format!("note: {no_state_hint}\n")));
-            if args.json { list_tables_json(&tables) } else { list_tables(&tables) }
+            if args.json {
+                list_tables_json(&tables)
+            } else {
+                list_tables(&tables, scenario.origin.script())
+            }
         }
         Some(query) => {
             let selected = select(&tables, query).map_err(|error| {
@@ -145,10 +149,13 @@ fn list_tables_json(tables: &[StaticTable]) -> String {
     tables.iter().map(line).collect()
 }
 
-fn list_tables(tables: &[StaticTable]) -> String {
+fn list_tables(tables: &[StaticTable], parsed: Option<&ScenarioScript>) -> String {
     let mut table = Table::default().texts(&["table"]).numbers(&["rows"]).texts(&["columns"]);
     for given in tables {
         table.row([given.name.clone(), given.rows.len().to_string(), given.columns.join(", ")]);
     }
-    table.render(0, Terminal::of_stdout())
+    let origins = tables.iter().filter_map(|StaticTable { name, .. }| {
+        Some(format!("`{name}` is the state of the {}\n", script::operator(parsed?, name, None)?))
+    });
+    table.render(0, Terminal::of_stdout()) + &String::from_iter(origins)
 }

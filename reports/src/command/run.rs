@@ -123,6 +123,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     };
     let mut report = Report::new(&scenario, &topology, &outcome, &rerun_command);
     report.show_timeline = args.timeline;
+    report.has_usable_case = saved_case.is_ok() && can_replay.load(Ordering::Relaxed);
     let mut result = command_result(&report, args.json);
     args.outputs.finish(&report, outputs, &mut result);
     result.record_write_error(saved_case.map(|_| ()));

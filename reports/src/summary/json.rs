@@ -13,7 +13,7 @@ impl Report<'_> {
     pub(crate) fn json(&self) -> String {
         let (outcome, names) = (self.outcome, self.names());
         let (_, summary) = self.verdict_sentence();
-        let warnings = outcome.warnings.iter().map(|warning| names.warning(warning));
+        let warnings = script_notes::warnings_among(&self.warning_notes()).into_iter();
         let on_script = self.scenario.origin.script().into_iter().flat_map(script_notes::warnings);
         let result = ResultJson {
             verdict: self.verdict_label(),

@@ -18,6 +18,8 @@ pub struct Report<'a> {
     /// Command that repeats the run.
     pub rerun_command: &'a str,
     pub show_timeline: bool,
+    /// Whether a case was saved that may read its input files.
+    pub has_usable_case: bool,
     pub terminal: Terminal,
     pub shrunk: Option<Shrinkage>,
 }

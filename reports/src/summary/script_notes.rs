@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use stormglass_flink_rules::script_hazards;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
-use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
+use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, TableDescription, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};
 use crate::text::words::{join_with_and, plural};
@@ -13,6 +13,34 @@ use crate::text::words::{join_with_and, plural};
 const ROOM: usize = WIDTH - LABEL_WIDTH;
 pub(crate) const STAND_INS_AND_CUTS: &[ScriptNoteKind] =
     &[ScriptNoteKind::StandIn, ScriptNoteKind::Cut];
+
+/// The kind of a line in a short report.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum NoteKind {
+    Warning,
+    Skipped,
+    LeftOut,
+    Error,
+    Limit,
+    Assumed,
+    StandIn,
+    Ignored,
+}
+
+impl NoteKind {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Warning => "warning",
+            Self::Skipped => "skipped",
+            Self::LeftOut => "left out",
+            Self::Error => "error",
+            Self::Limit => "limit",
+            Self::Assumed => "assumed",
+            Self::StandIn => "stand-in",
+            Self::Ignored => "ignored",
+        }
+    }
+}
 
 /// Returns labelled lines on the script of a scenario; none if it has no script.
 pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
@@ -74,6 +102,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         let notes = script.notes().iter().filter(|note| note.kind == kind);
         lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
     }
+    lines.extend(ignored_start(parsed).map(|text| ("warning", text)));
     let inputs = scenario.unsimulated();
     lines.extend(inputs.iter().map(|input| ("left out", scenario.describe_input(input))));
     for hazard in script_hazards(script) {
@@ -89,16 +118,24 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
 pub(crate) fn brief(
     parsed: &ScenarioScript,
     replaced: &[ScriptNoteKind],
-) -> Vec<(&'static str, String)> {
-    let mut lines = Vec::from_iter(warnings(parsed).into_iter().map(|text| ("warning", text)));
-    lines.extend(stand_ins(parsed, replaced).map(|text| ("stand-in", text)));
-    lines.extend(passed_over(parsed).map(|text| ("ignored", text)));
+) -> Vec<(NoteKind, String)> {
+    let mut lines =
+        Vec::from_iter(warnings(parsed).into_iter().map(|text| (NoteKind::Warning, text)));
+    lines.extend(stand_ins(parsed, replaced).map(|text| (NoteKind::StandIn, text)));
+    lines.extend(passed_over(parsed).map(|text| (NoteKind::Ignored, text)));
     lines
 }
 
 /// Returns the warnings among labelled lines such as those of [`brief`].
-pub(crate) fn warnings_among(lines: &[(&str, String)]) -> Vec<String> {
-    lines.iter().filter(|(label, _)| *label == "warning").map(|(_, text)| text.clone()).collect()
+pub(crate) fn warnings_among(lines: &[(NoteKind, String)]) -> Vec<String> {
+    let warning = |(kind, text): &(NoteKind, String)| match kind {
+        NoteKind::Warning => Some(text.clone()),
+        NoteKind::Skipped | NoteKind::LeftOut | NoteKind::Error | NoteKind::Limit => {
+            Some(format!("{}: {text}", kind.label()))
+        }
+        NoteKind::Assumed | NoteKind::StandIn | NoteKind::Ignored => None,
+    };
+    lines.iter().filter_map(warning).collect()
 }
 
 pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
@@ -113,6 +150,28 @@ pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
     let notes = parsed.script().notes().iter();
     let found = notes.filter_map(|note| Some((warning(note)?, parsed.line(&note.location))));
     with_lines(found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
+}
+
+/// Warns of sources that skip existing records in Flink, but not in a run.
+pub(super) fn ignored_start(parsed: &ScenarioScript) -> Option<String> {
+    let sources = parsed.script().sources().into_iter().filter(|table| starts_at_end(table));
+    let tables = distinct(sources.map(|table| table.name.clone()));
+    (!tables.is_empty()).then(|| {
+        format!(
+            "all rows of {} are read; Flink starts at the latest offset",
+            join_with_and(&tables)
+        )
+    })
+}
+
+fn starts_at_end(table: &TableDescription) -> bool {
+    let option = |key: &str| table.option(key).map(str::to_ascii_lowercase);
+    match option("scan.startup.mode").as_deref() {
+        None | Some("group-offsets") => {
+            option("properties.auto.offset.reset").as_deref() == Some("latest")
+        }
+        Some(mode) => mode == "latest-offset",
+    }
 }
 
 fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {

@@ -8,7 +8,7 @@ use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use super::report::Report;
-use super::script_notes::{self, distinct};
+use super::script_notes::{self, NoteKind, distinct};
 use super::{failure, timeline};
 use crate::text::words::{self, count, join_with_and, plural, unless_empty};
 use crate::text::{recovery, rows, script};
@@ -34,7 +34,11 @@ impl Report<'_> {
             self.upgrade_section(),
             self.submitted_section(),
         ];
-        let mut out = top + &self.findings() + &self.warnings() + &sections.concat() + &notes;
+        let mut out = top
+            + &self.findings()
+            + &self.note_lines(&self.warning_notes())
+            + &sections.concat()
+            + &notes;
         out += &self.entries("checked", self.expected_rows());
         let outputs = unless_empty("", &self.statement_outputs(), "\n");
         if self.has_run() && self.outcome.violations().is_empty() {
@@ -68,6 +72,9 @@ impl Report<'_> {
         let needs_analysis =
             |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::ExpectedRows);
         let next = violations.iter().any(needs_analysis).then(|| match self.shrunk {
+            _ if !self.has_usable_case => {
+                "`explain` the job with the same inputs and seed, to see the cause".to_string()
+            }
             Some(_) => "`explain` the saved case, to see the cause".to_string(),
             None => "`shrink` the saved case, then `explain` it, to see the cause".to_string(),
         });
@@ -94,7 +101,11 @@ impl Report<'_> {
         )
     }
 
-    fn warnings(&self) -> String {
+    fn note_lines(&self, notes: &[(NoteKind, String)]) -> String {
+        notes.iter().map(|(kind, text)| self.terminal.line(kind.label(), text)).collect()
+    }
+
+    pub(super) fn warning_notes(&self) -> Vec<(NoteKind, String)> {
         let (outcome, names) = (self.outcome, self.names());
         let uncompared = outcome.uncompared().filter(|_| outcome.verdict == Verdict::Holds);
         let inputs = self.scenario.unsimulated();
@@ -102,10 +113,14 @@ impl Report<'_> {
         let is_judged = outcome.unjudged().is_none();
         let left_out = inputs.iter().filter(|_| is_judged);
         let errors = outcome.errors.iter().filter(|_| is_judged);
-        self.entries("warning", outcome.warnings.iter().map(|warning| names.warning(warning)))
-            + &self.entries("skipped", uncompared.map(|why| names.skip_reason(why)))
-            + &self.entries("left out", left_out.map(|input| self.scenario.describe_input(input)))
-            + &self.entries("error", errors.map(|error| self.describe_error(error)))
+        let start = self.scenario.origin.script().and_then(script_notes::ignored_start);
+        let warnings = outcome.warnings.iter().map(|warning| names.warning(warning)).chain(start);
+        let mut notes = Vec::from_iter(warnings.map(|text| (NoteKind::Warning, text)));
+        notes.extend(uncompared.map(|why| (NoteKind::Skipped, names.skip_reason(why))));
+        notes
+            .extend(left_out.map(|input| (NoteKind::LeftOut, self.scenario.describe_input(input))));
+        notes.extend(errors.map(|error| (NoteKind::Error, self.describe_error(error))));
+        notes
     }
 
     fn expected_rows(&self) -> Option<String> {
@@ -117,10 +132,9 @@ impl Report<'_> {
 
     fn script_facts(&self, parsed: &ScenarioScript) -> String {
         let notes = script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS);
-        let notes = notes.iter().map(|(label, text)| self.terminal.line(label, text));
         let risks = script_notes::risks(parsed).filter(|_| !self.outcome.verdict.is_hazard());
         self.entries("risk", risks)
-            + &String::from_iter(notes)
+            + &self.note_lines(&notes)
             + &self.entries("input", self.generated_input())
             + &self.entries("late", self.late_records())
             + &self.terminal.line("faults", &(self.fault_summary() + "; --verbose shows more"))

@@ -24,6 +24,7 @@ use crate::command::result::{CommandResult, Error};
 use crate::files;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
+use crate::summary::script_notes::NoteKind;
 
 mod figure;
 mod page;
@@ -118,7 +119,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));
     for text in untried.map(|name| format!("--try {name}: the job cannot have this hazard")) {
-        report.brief.push(("warning", text.clone()));
+        report.brief.push((NoteKind::Warning, text.clone()));
         report.notes.push(("passed over", text));
     }
     report.account_for_inputs(&scenario);

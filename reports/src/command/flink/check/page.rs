@@ -48,7 +48,9 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
         return out + &details(report, terminal);
     }
     out.extend(state_sentence(report).map(|text| terminal.line("state", &text)));
-    out.extend(report.brief.iter().map(|(label, text)| terminal.line(label, &printable(text))));
+    out.extend(
+        report.brief.iter().map(|(kind, text)| terminal.line(kind.label(), &printable(text))),
+    );
     out
 }
 

@@ -17,7 +17,7 @@ use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use crate::command::result::ExitStatus;
-use crate::summary::script_notes;
+use crate::summary::script_notes::{self, NoteKind};
 use crate::text::script::{binary, sink_title};
 use crate::text::words::{count, plural};
 
@@ -61,7 +61,7 @@ pub(super) struct CheckReport {
     pub(super) notes: Vec<(&'static str, String)>,
     /// Labelled lines that replace the notes in a short report.
     #[serde(skip)]
-    pub(super) brief: Vec<(&'static str, String)>,
+    pub(super) brief: Vec<(NoteKind, String)>,
     pub(super) load: String,
     pub(super) state: Vec<ReportedState>,
 }
@@ -329,14 +329,15 @@ fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
 }
 
 /// Returns the ways in which the job can fail, and the limits of the comparison, each once.
-fn limits(sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
+fn limits(sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
     let failures = sinks.iter().flat_map(|sink| &sink.failures).map(|(_, why, _)| why);
     let failures = BTreeSet::from_iter(failures).into_iter();
     let mut lines =
-        Vec::from_iter(failures.map(|why| ("warning", format!("the job can fail: {why}"))));
+        Vec::from_iter(failures.map(|why| (NoteKind::Warning, format!("the job can fail: {why}"))));
     let mut add = |limit: &str, causes: BTreeSet<String>| {
         if !causes.is_empty() {
-            lines.push(("limit", format!("{limit}: {}", Vec::from_iter(causes).join("; "))));
+            lines
+                .push((NoteKind::Limit, format!("{limit}: {}", Vec::from_iter(causes).join("; "))));
         }
     };
     let open = sinks.iter().flat_map(|sink| sink.open.keys());
@@ -346,8 +347,8 @@ fn limits(sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     lines
 }
 
-fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
-    let assumed = assumptions(parsed, sinks).map(|text| ("assumed", text));
+fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
+    let assumed = assumptions(parsed, sinks).map(|text| (NoteKind::Assumed, text));
     limits(sinks)
         .into_iter()
         .chain(assumed)

@@ -106,7 +106,8 @@ fn effects(start: &StartReport, terminal: Terminal) -> String {
 fn restored(start: &StartReport, terminal: Terminal) -> String {
     let is_kept = |state: &&StateReport| state.effects[0].kind == StateEffect::Kept;
     let kept = start.states.iter().filter(is_kept).count();
-    let mut text = format!("{kept} of {}", plural(start.states.len() as u64, "state"));
+    let mut text =
+        format!("the state of {kept} of {}", plural(start.states.len() as u64, "operator"));
     let sinks = Vec::from_iter(start.titles.values().map(String::as_str));
     if !sinks.is_empty() {
         text += &format!("; a new job has other rows in {}", sinks.join(", "));
@@ -152,7 +153,9 @@ fn short_page(report: &UpgradeReport, terminal: Terminal) -> String {
     {
         out += &advice(start, terminal);
     }
-    out.extend(report.brief.iter().map(|(label, text)| terminal.line(label, &printable(text))));
+    out.extend(
+        report.brief.iter().map(|(kind, text)| terminal.line(kind.label(), &printable(text))),
+    );
     out
 }
 

@@ -12,7 +12,7 @@ use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
-use crate::summary::script_notes;
+use crate::summary::script_notes::{self, NoteKind};
 use crate::text::script::sink_title;
 use crate::text::words::plural;
 
@@ -31,7 +31,7 @@ pub(super) struct UpgradeReport {
     pub(super) notes: Vec<String>,
     /// Labelled lines that replace the notes in a short report.
     #[serde(skip)]
-    pub(super) brief: Vec<(&'static str, String)>,
+    pub(super) brief: Vec<(NoteKind, String)>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -275,19 +275,19 @@ fn has_several_jobs(parsed: &ScenarioScript) -> bool {
     parsed.script().outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
 }
 
-fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(&'static str, String)> {
+fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(NoteKind, String)> {
     let mut assumed = "the rules of Flink 2.3".to_string();
     if !findings.unrecorded.is_empty() {
         let features = plural(findings.unrecorded.len() as u64, "feature");
-        assumed += &format!(", also for {features} never recorded there");
+        assumed += &format!(", also for {features} not tested against Flink (-v)");
     }
     if scripts.into_iter().any(has_several_jobs) {
         assumed += "; all INSERTs are one job";
     }
     let [_, new] = scripts;
-    let warnings = warnings(findings, scripts).into_iter().map(|text| ("warning", text));
+    let warnings = warnings(findings, scripts).into_iter().map(|text| (NoteKind::Warning, text));
     warnings
-        .chain([("assumed", assumed)])
+        .chain([(NoteKind::Assumed, assumed)])
         .chain(script_notes::brief(new, &[ScriptNoteKind::StandIn]))
         .collect()
 }
