@@ -33,8 +33,16 @@ impl<'a> Report<'a> {
         rerun_command: &'a str,
     ) -> Self {
         let terminal = Terminal::of_stdout();
-        let show_timeline = false;
-        Report { scenario, topology, outcome, rerun_command, show_timeline, terminal, shrunk: None }
+        Report {
+            scenario,
+            topology,
+            outcome,
+            rerun_command,
+            show_timeline: false,
+            has_usable_case: true,
+            terminal,
+            shrunk: None,
+        }
     }
 
     pub fn names(&self) -> Names<'_> {

@@ -49,6 +49,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
             outcome: &outcome,
             rerun_command: "",
             show_timeline: false,
+            has_usable_case: true,
             terminal: Terminal::NONE,
             shrunk: None,
         };
