@@ -92,8 +92,16 @@ impl<'a> SinkSample<'a> {
     fn new(report: &Report<'_>, sink: &'a SinkRows) -> Self {
         let name = report.names().title(&sink.sink);
         let published = report.outcome.published.get(&sink.sink).copied();
-        let is_cut = sink.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
-        let mut rows = sink.table();
+        // Outside SQL the report is the same whether or not an export needs all rows.
+        let limit = if report.names().topology.is_sql() { usize::MAX } else { FIRST_ROWS };
+        let kept = SinkRows {
+            sink: sink.sink.clone(),
+            fields: sink.fields.clone(),
+            changes: sink.changes.iter().take(limit).cloned().collect(),
+            inherited: 0,
+        };
+        let is_cut = kept.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
+        let mut rows = kept.table();
         // Nulls sort first, and show little.
         if rows.len() > FIRST_ROWS {
             rows.sort_by_key(|row| row.values.contains(&Value::Null));

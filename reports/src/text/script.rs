@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use stormglass_api::value::Value;
+use stormglass_format::problem::SourceLocation;
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::physical::facts::OriginPlace;
 
@@ -39,6 +40,27 @@ pub(crate) fn operator(parsed: &ScenarioScript, bolt: &str, task: Option<u16>) -
         OriginPlace::Clause(location) => format!("in {}", place(parsed, location)),
     };
     Some(format!("{}{index} {place}", origin.operator))
+}
+
+/// Returns the column of a bolt's clause, if its line has another operator of the same kind.
+pub(crate) fn column_if_ambiguous<'a>(
+    parsed: &ScenarioScript,
+    bolt: &str,
+    others: impl Iterator<Item = &'a str>,
+) -> Option<usize> {
+    let kind = parsed.script().origin(bolt)?.operator;
+    let offset_of = |bolt: &str| {
+        let origin = parsed.script().origin(bolt).filter(|origin| origin.operator == kind)?;
+        let OriginPlace::Clause(location) = &origin.place else { return None };
+        Some(location.start)
+    };
+    let own = offset_of(bolt)?;
+    let shares_line = |other: usize| {
+        let between = parsed.text().get(own.min(other)..own.max(other));
+        other != own && between.is_some_and(|text| !text.contains('\n'))
+    };
+    let is_ambiguous = others.filter_map(offset_of).any(shares_line);
+    is_ambiguous.then(|| SourceLocation::from_range(parsed.text(), own..own).column)
 }
 
 /// Names the sink of a query without a target table: `SELECT in line 12`.

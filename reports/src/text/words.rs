@@ -95,7 +95,10 @@ impl<'a> Names<'a> {
     pub(crate) fn script_operator(&self, component: &str, task: Option<u16>) -> Option<String> {
         let parsed = self.script?;
         let is_bolt = matches!(self.topology.find(component)?.kind, ComponentKind::Bolt(_));
-        script::operator(parsed, component, task).filter(|_| is_bolt)
+        let name = script::operator(parsed, component, task).filter(|_| is_bolt)?;
+        let others = self.topology.in_order().map(|other| other.name.as_str());
+        let column = script::column_if_ambiguous(parsed, component, others);
+        Some(name + &column.map(|column| format!(", column {column}")).unwrap_or_default())
     }
 
     /// Puts a text without names or data into the terms that the author of the job knows.

@@ -120,7 +120,7 @@ fn a_wrong_row_leads_to_the_first_wrong_operator() {
         FROM (SELECT city, COUNT(*) AS n FROM orders GROUP BY city) GROUP BY n)";
     let output = explain_query(&Folder::new("first_wrong"), query, "--bug retraction-ignored -v");
     assert!(
-        output.out.contains("group-2 is the first component whose output differs."),
+        output.out.contains("first wrong output is that of the aggregation in line 4, column"),
         "{}",
         output.out
     );

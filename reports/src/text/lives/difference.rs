@@ -87,7 +87,8 @@ impl LifeWriter<'_> {
                 return None;
             };
             let component = self.trace.topology.component_of(*task).name.to_string();
-            let sentence = format!("{component} is the first component whose output differs.");
+            let sentence =
+                format!("The first wrong output is that of {}.", self.names.title(&component));
             Some(Difference { component, sentence, pairs: Vec::new() })
         })
     }
@@ -163,7 +164,8 @@ impl LifeWriter<'_> {
             String::new()
         };
         let sentence = format!(
-            "The table of {component} differs in {}{shown}:",
+            "The table of {} differs in {}{shown}:",
+            self.names.title(&component),
             plural(pairs.len() as u64, "row")
         );
         let pairs = pairs.into_iter().take(MAX_ROWS).map(|both| {

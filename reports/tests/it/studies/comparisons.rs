@@ -22,7 +22,9 @@ fn compare(test: &str, more: &[&str]) -> (Folder, ProgramOutput) {
 fn a_comparison_of_recovery_mechanisms() {
     let (folder, output) = compare("comparison", &["--seeds=6", "--out=there"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
-    assert!(output.out.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
+    // A command is not wrapped, so that it can be copied.
+    let (report, _) = output.out.split_once("\nrerun").unwrap();
+    assert!(report.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
     insta::assert_snapshot!(output.out);
     let read = |name: &str| folder.read(&format!("there/{name}"));
     assert!(

@@ -226,7 +226,7 @@ fn an_unused_processing_time_changes_nothing() {
          SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts),
            INTERVAL '1' MINUTE)) GROUP BY window_start, window_end;"
     );
-    let page = expect(&script("unused_proctime", &text), "job.sql", 0, "whole-input");
+    let page = expect(&script("unused_proctime", &text), "job.sql -v", 0, "whole-input");
     assert!(!page.contains("not compared") && !page.contains("cells open"), "{page}");
 }
 
