@@ -23,7 +23,7 @@ use serde::Serialize;
 use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
-use stormglass_api::time::{BEGINNING, END};
+use stormglass_api::time::{BEGINNING, END, TimeDomain};
 use stormglass_api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
@@ -256,6 +256,12 @@ impl Oracle {
         // A source does not see the end if the last record was removed.
         let ends = !self.log.is_unbounded && !self.has_removed_input();
         (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
+    }
+
+    /// Whether the last completed checkpoint has a processing-time timer of this bolt.
+    pub fn awaits_clock(&self, bolt: &Component) -> bool {
+        let table = self.tables[usize::from(bolt.id.0)].as_ref();
+        table.is_some_and(|table| table.has_timer_in(TimeDomain::Processing))
     }
 
     /// Returns the removed records that have no effect on the last completed checkpoint.

@@ -199,6 +199,12 @@ impl OracleTable {
         }
     }
 
+    pub(crate) fn has_timer_in(&self, domain: TimeDomain) -> bool {
+        let Some(slot) = self.timer_slot else { return false };
+        let mut timers = (0..self.rows.len()).flat_map(|at| timers_in(&self.row(at).1[slot]));
+        timers.any(|timer| decode_timer(timer).0 == domain)
+    }
+
     /// Returns the earliest timer up to `until` in these key groups: its time, key hash and key.
     pub(crate) fn next_timer(
         &mut self,

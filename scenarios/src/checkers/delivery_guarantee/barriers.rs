@@ -621,6 +621,12 @@ impl RecoveryChecker for BarrierChecker {
             && self.dataflow.upstream(sink).all(is_complete)
     }
 
+    fn has_stopped_before_timers(&self, sink: &Component) -> bool {
+        self.is_stopped
+            && !self.oracle.is_disabled
+            && self.dataflow.upstream(sink).any(|bolt| self.oracle.awaits_clock(bolt))
+    }
+
     fn has_finished(&self) -> bool {
         // An enabled oracle knows the outputs that are not visible yet.
         self.uncovered().is_none() && (!self.oracle.is_disabled || self.pending().is_none())

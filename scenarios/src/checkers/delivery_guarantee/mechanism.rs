@@ -132,6 +132,10 @@ pub(crate) trait RecoveryChecker {
     fn has_stopped_after_completing(&self, _sink: &Component) -> bool {
         false
     }
+    /// Whether the job was stopped with unfired processing-time timers before this sink.
+    fn has_stopped_before_timers(&self, _sink: &Component) -> bool {
+        false
+    }
     /// Whether sources have read the whole input, and its effects are durable.
     fn has_finished(&self) -> bool {
         self.pending().is_none()

@@ -81,7 +81,9 @@ impl FinishedRun<'_> {
 
     /// Returns the reason if no job has processed the whole input of a sink.
     pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
-        if !self.recovery.has_finished() && !self.recovery.has_stopped_after_completing(sink) {
+        let has_read_all =
+            self.recovery.has_finished() || self.recovery.has_stopped_after_completing(sink);
+        if !has_read_all || self.recovery.has_stopped_before_timers(sink) {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded() {
             Err(Skipped::Upgraded)

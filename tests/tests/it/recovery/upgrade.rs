@@ -211,3 +211,24 @@ fn a_stop_leaves_out_only_the_sinks_with_unread_input() {
     assert_eq!(Vec::from_iter(outcome.results.iter().map(|result| &result.sink)), ["done"]);
     assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Unfinished));
 }
+
+#[test]
+fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
+    let text = "name = 'stopped'
+        topology.script = 'job'
+        topics.few = { rate = '1000/s', rows.count = 20 }
+        operation = [{ at = '8ms', stop-with-savepoint = {} }]
+        scripts.job = '''
+            CREATE TABLE few (k INT, pt AS PROCTIME())
+                WITH ('connector' = 'kafka', 'format' = 'csv');
+            CREATE TABLE o (k INT) WITH ('connector' = 'blackhole');
+            INSERT INTO o SELECT v FROM few MATCH_RECOGNIZE
+                (ORDER BY pt MEASURES A.k AS v PATTERN (A) DEFINE A AS TRUE);'''";
+    let scenario = Arc::new(Scenario::parse(text, "stopped.toml").unwrap());
+    // The last timer fires before the savepoint only with seed 1.
+    for (seed, skipped) in [(1, None), (2, Some(&Skipped::Unfinished))] {
+        let outcome = setup_with(&scenario, &Registry::default(), seed).run();
+        assert_holds(&outcome);
+        assert_eq!(outcome.skipped(CheckKind::WholeInput), skipped);
+    }
+}
