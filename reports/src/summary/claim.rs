@@ -114,7 +114,7 @@ impl Report<'_> {
                     Some(format!("late rows {differ}, as watermarks allow"))
                 }
                 DeviationCause::UncommittedTimers => Some(format!(
-                    "timers emitted {} for {sinks} after the last checkpoint",
+                    "timers emit {} for {sinks} only after the last checkpoint",
                     plural(rows, "row")
                 )),
                 DeviationCause::RemovedChanges => Some(format!("removed changes {differ}")),

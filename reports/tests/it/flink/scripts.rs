@@ -354,12 +354,7 @@ fn recorded_jobs_raise_no_false_alarm_under_random_faults() {
                 serde_json::from_slice(&std::fs::read(entry.path()).unwrap()).unwrap();
             folder.write(&name, case["script"].as_str().unwrap());
             let output = folder.run(&["campaign", &name, "--seeds", "4"]);
-            // The rows of one seed do not match the pattern of this job.
-            if name == "job-card-testing-alerts.sql" {
-                assert_shows(&output, 2, &["not judged: 1 of 4 runs", "no sink got a row"]);
-            } else {
-                assert_shows(&output, 0, &["holds: 4 runs"]);
-            }
+            assert_shows(&output, 0, &["holds: 4 runs"]);
             jobs += 1;
         }
     }

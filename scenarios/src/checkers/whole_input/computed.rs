@@ -26,6 +26,9 @@ pub(super) fn judge(
     let topology = &*run.dataflow.topology;
     let reference = topology.whole_input_of(sink).ok_or(Skipped::NoReference)?;
     run.check_table_is_final(sink)?;
+    if run.recovery.has_stopped_before_timers(sink) {
+        return Err(Skipped::Unfinished);
+    }
     let gaps = run.gaps(sink);
     // Exact rows cannot describe records that may or may not have taken effect.
     if let Some(why) = run.cause_of(&gaps)

@@ -83,13 +83,18 @@ impl FinishedRun<'_> {
     pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
         let has_read_all =
             self.recovery.has_finished() || self.recovery.has_stopped_after_completing(sink);
-        if !has_read_all || self.recovery.has_stopped_before_timers(sink) {
+        if !has_read_all {
             Err(Skipped::Unfinished)
         } else if self.recovery.is_upgraded() {
             Err(Skipped::Upgraded)
         } else {
             Ok(())
         }
+    }
+
+    /// Whether processing-time timers before a sink have fired after the last checkpoint.
+    pub(super) fn has_uncommitted_timers(&self, sink: &Component) -> bool {
+        self.dataflow.upstream(sink).any(|bolt| self.auditor.has_uncommitted_timers(bolt))
     }
 
     pub(super) fn gaps(&self, sink: &Component) -> InputGaps {

@@ -150,12 +150,8 @@ impl<'a> SqlCheck<'a> {
             },
             late_inputs: self.late_inputs(sink, &rules),
             rules,
-            lacks_last_timers: lasting.is_some()
-                && self
-                    .run
-                    .dataflow
-                    .upstream(sink)
-                    .any(|bolt| self.run.auditor.has_uncommitted_timers(bolt)),
+            lacks_last_timers: self.run.recovery.has_stopped_before_timers(sink)
+                || lasting.is_some() && self.run.has_uncommitted_timers(sink),
         };
         let mut plan = None;
         let control = || {

@@ -226,9 +226,10 @@ fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
                 (ORDER BY pt MEASURES A.k AS v PATTERN (A) DEFINE A AS TRUE);'''";
     let scenario = Arc::new(Scenario::parse(text, "stopped.toml").unwrap());
     // The last timer fires before the savepoint only with seed 1.
-    for (seed, skipped) in [(1, None), (2, Some(&Skipped::Unfinished))] {
+    for (seed, expected) in [(1, vec![]), (2, vec!["uncommitted-timers"])] {
         let outcome = setup_with(&scenario, &Registry::default(), seed).run();
         assert_holds(&outcome);
-        assert_eq!(outcome.skipped(CheckKind::WholeInput), skipped);
+        let causes = outcome.results[0].deviations.iter().map(|deviation| deviation.cause.name());
+        assert_eq!(Vec::from_iter(causes), expected);
     }
 }
