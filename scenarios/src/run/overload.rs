@@ -145,8 +145,9 @@ impl TopologyRun {
         }
     }
 
-    /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy. Returns
-    /// the overload if it finishes, or advances after the time at which this run has ended.
+    /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy or waits
+    /// for replays. Returns the overload if it finishes, or advances after the time at which this
+    /// run has ended.
     fn overload_with_longer_timeouts(&self, stuck: Overload) -> Option<Overload> {
         let (ended, lull) = (self.cluster.world.now(), self.progress.lull);
         let mut patient = start_without_faults(with_longer_timeouts(&self.cluster.setup));
@@ -163,11 +164,21 @@ impl TopologyRun {
                 || run.progress.advanced_at + lull > run.cluster.world.now();
             let restarts = run.cluster.restarts();
             let has_failed = restarts.iter().any(|restart| restart.reason.is_failure());
-            if !is_running || !is_busy || has_failed {
+            if !is_running || has_failed || !(is_busy || run.may_await_replays()) {
                 return None;
             }
             is_running = patient.advance(patient.now() + lull);
         }
+    }
+
+    /// Whether tuples that the last restart has dropped may still have to time out. A spout that
+    /// survives a rebalance replays them only then, as in Storm.
+    fn may_await_replays(&self) -> bool {
+        let (scenario, now) = (&self.cluster.setup.scenario, self.cluster.world.now());
+        // A tree expires after two timeouts at the latest. The third is for its replay.
+        let wait = scenario.acking.message_timeout * 3;
+        let restarted_at = self.cluster.restarts().last().map(|restart| restart.decided());
+        scenario.recovery.uses_acking() && restarted_at.is_some_and(|at| now < at + wait)
     }
 }
 

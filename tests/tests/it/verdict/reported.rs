@@ -146,6 +146,22 @@ fn a_timeout_that_is_too_short_for_the_state_is_named() {
     assert!(matches!(why, Some(Why::TimeoutsTooShort { .. })), "{:#?}", outcome.verdict);
 }
 
+/// With a longer timeout the job is idle until the tuples that the rebalance has dropped time out.
+#[test]
+fn a_message_timeout_that_is_too_short_is_named_after_a_rebalance() {
+    let job = "recovery = 'acking'
+        guarantee = 'at-least-once'
+        topology.cpu.count = '100ms'
+        topology.parallelism = { words = 1, count = 1, publish = 1 }
+        input = { partitions = 1, rate = '1k/s', words.count = 200 }
+        cluster.workers = 3
+        operation = [{ at = '90%', rebalance.workers = 3 }]";
+    let outcome = run(0, &format!("{job}\nacking.message-timeout = '1s'"));
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::TimeoutsTooShort { .. })), "{:#?}", outcome.verdict);
+    assert_holds(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
+}
+
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
 #[test]
 fn large_replicas_take_longer_to_replace() {
