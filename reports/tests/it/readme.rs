@@ -90,7 +90,9 @@ fn refreshed(page: &str, folder: &Folder) -> (String, Vec<String>) {
         let last = std::iter::from_fn(|| lines.next_if(is_output)).last();
         let stated = last.filter(|line| line.starts_with(EXIT_CODE));
         let output = folder.shell(command);
-        out += &output.out;
+        // The test starts the program as Cargo does, but most readers have installed it.
+        let program = if command.contains("cargo run --") { "cargo run --" } else { "stormglass" };
+        out += &output.out.replace("cargo run --", program);
         out.extend(stated.map(|line| format!("{line}\n")));
         let actual = format!("{EXIT_CODE}{}", output.code.expect("no signal was sent"));
         if output.out.trim().is_empty() {
