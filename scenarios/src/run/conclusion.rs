@@ -7,6 +7,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Scenario, Threshold};
 use stormglass_sim::sorted::ColdSort;
+use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{Invariant, Violation};
 use stormglass_verdict::pending::UnfinishedRun;
 
@@ -54,6 +55,9 @@ pub(super) fn final_checks(
             Some(proofs) => observer.checkers.on_input_destroyed(standstill, proofs),
             None => observer.checkers.on_standstill(standstill),
         }
+    } else if pending.is_some() {
+        let lull = progress.lull.min(now.since(Instant::ZERO));
+        observer.checkers.recovery.on_cut_short(now - lull);
     }
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);

@@ -638,7 +638,7 @@ impl RecoveryChecker for BarrierChecker {
         let is_there = |task: TaskId| {
             dataflow.component(task).is_some_and(|component| component.service == service)
         };
-        self.expiry.expire_all(log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
+        self.expiry.expire_all(..=log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
         self.mark_expired_lost();
         let keeps_sums = self.dataflow.topology.sinks().any(|sink| {
             sink.service == service
@@ -653,8 +653,14 @@ impl RecoveryChecker for BarrierChecker {
     /// Transactions at the receiver are not lost: without a coordinator, they just stay
     /// uncommitted.
     fn on_abandoned(&mut self, since: Instant, now: Instant) {
-        self.expiry.expire_all(now, |_| true, ExpiryCause::Abandoned, &mut self.staging);
+        self.expiry.expire_all(..=now, |_| true, ExpiryCause::Abandoned, &mut self.staging);
         self.expiry.excuse_timeouts(since);
+        self.mark_expired_lost();
+    }
+
+    fn on_cut_short(&mut self, overdue_before: Instant) {
+        let recent = overdue_before..;
+        self.expiry.expire_all(recent, |_| true, ExpiryCause::Abandoned, &mut self.staging);
         self.mark_expired_lost();
     }
 

@@ -146,6 +146,9 @@ pub(crate) trait RecoveryChecker {
     /// Handles the permanent end of coordination at `since`: too few coordinators are left, or the
     /// job has failed for good.
     fn on_abandoned(&mut self, _since: Instant, _now: Instant) {}
+    /// Handles the end of a run whose job still works. Transactions that the receiver holds are
+    /// pending, not lost, unless they were pre-committed before `overdue_before`.
+    fn on_cut_short(&mut self, _overdue_before: Instant) {}
     /// Whether no state is left that a generation could start from.
     fn is_state_lost(&self) -> bool {
         false

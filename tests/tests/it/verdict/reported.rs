@@ -162,6 +162,25 @@ fn a_message_timeout_that_is_too_short_is_named_after_a_rebalance() {
     assert_holds(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
 }
 
+/// The source reads one file per batch, and the run ends before the sink's files roll.
+#[test]
+fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
+    let outcome = run(
+        0,
+        "topology.parallelism = { words = 1, count = 1, publish = 2 }
+         input = { rate = '100/s', words.count = 4_000, medium = 'growing-files' }
+         files = { records = 10, rename = false }
+         recovery = 'micro-batches'
+         checkpoint.interval = '1s'
+         services.north = { kind = 'file-sink', roll-size = '1MB', roll-interval = '7s' }
+         topology.services.publish = 'north'
+         cluster.writers = 2
+         cluster.workers = 2",
+    );
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.verdict);
+}
+
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
 #[test]
 fn large_replicas_take_longer_to_replace() {

@@ -12,6 +12,8 @@
 //!
 //! Does not verify: that the receiver waits for the full timeout.
 
+use std::ops::RangeBounds;
+
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::LossProof;
@@ -92,7 +94,7 @@ pub(crate) enum ExpiryCause {
     TimedOut(Witness),
     /// The log of the receiver or service was destroyed.
     Destroyed,
-    /// The transaction is at the receiver, but no coordinator is left to commit it.
+    /// The transaction is at the receiver, but no coordinator or no time is left to commit it.
     Abandoned,
 }
 
@@ -163,17 +165,17 @@ impl ExpiryChecker {
         }
     }
 
-    /// Expires all uncommitted transactions that the selected tasks pre-committed up to `up_to`.
+    /// Expires all uncommitted transactions that the selected tasks pre-committed in a period.
     pub(crate) fn expire_all(
         &mut self,
-        up_to: Instant,
+        period: impl RangeBounds<Instant>,
         is_selected: impl Fn(TaskId) -> bool,
         cause: ExpiryCause,
         staging: &mut Staging,
     ) {
         let (expiring, later): (SortedMap<_, _>, _) = std::mem::take(&mut self.pre_committed)
             .into_iter()
-            .partition(|((task, ..), (_, at))| *at <= up_to && is_selected(*task));
+            .partition(|((task, ..), (_, at))| period.contains(at) && is_selected(*task));
         self.pre_committed = later;
         for (key, (open, _)) in expiring {
             self.expired.push(ExpiredTransaction::new(key, open, cause, staging));
