@@ -24,7 +24,9 @@ fn advice_for_a_cluster() {
         "stormglass {SMALL} --max-recovery=3min --max-latency=1min --out=there -q"
     ));
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
-    assert!(output.out.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
+    // A command is not wrapped, so that it can be copied.
+    let (report, _) = output.out.split_once("\nrerun").unwrap();
+    assert!(report.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
     insta::assert_snapshot!(output.out);
     assert!(folder.read("there/figure.svg").contains("<svg "));
 
