@@ -223,7 +223,8 @@ fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
                 WITH ('connector' = 'kafka', 'format' = 'csv');
             CREATE TABLE o (k INT) WITH ('connector' = 'blackhole');
             INSERT INTO o SELECT v FROM few MATCH_RECOGNIZE
-                (ORDER BY pt MEASURES A.k AS v PATTERN (A) DEFINE A AS TRUE);'''";
+                (ORDER BY pt MEASURES A.k AS v PATTERN (A) DEFINE A AS TRUE)
+            UNION ALL SELECT k FROM few;'''";
     let scenario = Arc::new(Scenario::parse(text, "stopped.toml").unwrap());
     // The last timer fires before the savepoint only with seed 1.
     for (seed, expected) in [(1, vec![]), (2, vec!["uncommitted-timers"])] {
