@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::CheckpointId;
+use stormglass_api::ids::{CheckpointId, Root};
 use stormglass_api::log::InputLog;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
@@ -450,6 +450,12 @@ impl Checkers {
 
     pub(crate) fn killed_at(&self) -> Option<Instant> {
         self.common.activity.killed_at()
+    }
+
+    /// Whether a queue has removed this record, so that its spout cannot read it any more.
+    pub(crate) fn is_removed(&self, root: Root) -> bool {
+        let mut spouts = self.dataflow.topology.spouts();
+        spouts.any(|spout| self.recovery.removed_records(spout).contains(&root))
     }
 
     /// Returns the work that keeps [`Checkers::is_complete`] false.

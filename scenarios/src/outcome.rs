@@ -357,8 +357,8 @@ named! {
     /// Watermark alignment makes a partition wait for one that gets no more records.
     HeldByAlignment { partition: Partition, by: Partition } = "held-by-alignment":
         "{partition} is not read to its end: its spout aligns watermarks, and waits for {by}, \
-        which gets no more records; add `.idle_after(..)` to the watermarks, or remove \
-        `input.endless`",
+        which gets no more records; add `.idle_after(..)` to the watermarks, or let it end \
+        (no `input.endless`, no dead letters)",
     /// A topology that was submitted to the cluster is not judged.
     SubmittedUnjudged { topology: Name, verdict: Name } = "submitted-unjudged":
         "the submitted topology {topology} is {verdict}",

@@ -1,7 +1,7 @@
 //! Inspects the world for the checkers, to find what no process reports: which processes are free
 //! of faults, which files and how much memory the stores hold, and which tasks are waiting.
 
-use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::ids::{Generation, Partition, Root};
 use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
 use stormglass_cluster::raft::{Membership, ReplicaId};
@@ -450,7 +450,7 @@ pub(super) fn inspect_database(
 }
 
 /// Returns the reason if sources wait forever because they align their watermarks with a
-/// partition that has no more records but never ends.
+/// partition that has no more records but never ends: it is endless, or its last are dead letters.
 pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) -> Option<Why> {
     let (Pending::Records { partition, .. }
     | Pending::Acknowledgements { partition, .. }
@@ -467,12 +467,15 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     times.reverse();
     let slowest = times.iter().min_by_key(|time| time.watermark)?;
     let by = slowest.next.partition();
-    let is_drained = slowest.next.offset() == log.partitions[usize::from(by.0)].len();
+    let mut unread = slowest.next.offset()..log.partitions[usize::from(by.0)].len();
+    let never_ends = log.is_unbounded || !unread.is_empty();
+    let checkers = &cluster.world.watcher().checkers;
+    let is_drained = unread.all(|offset| checkers.is_removed(Root::new(by, offset)));
     let waits = times.iter().any(|time| {
         time.next.partition() == partition
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
     });
-    (log.is_unbounded && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
+    (never_ends && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
 }
 
 /// Reports state that nothing will ever clear.

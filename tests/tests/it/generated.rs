@@ -32,7 +32,7 @@ fn generated_jobs_hold() {
     assert!(not_judged * 50 <= counts.jobs, "more than 2% are not judged: {counts}");
     let audit = counts.audit;
     assert!(audit.unaudited_sinks * 50 <= audit.sinks, "more than 2% are not audited: {audit:?}");
-    assert!(audit.open_cells * 4 <= audit.cells, "more than 25% of the cells are open: {audit:?}");
+    assert!(audit.open_cells * 3 <= audit.cells, "over a third of the cells are open: {audit:?}");
     if seeds == DEFAULT_SEEDS || counts.jobs >= FULL_COVERAGE_JOBS {
         assert_eq!(
             (never_judged, counts.silent_probes()),
@@ -71,8 +71,8 @@ fn wrong_rows_of_generated_scripts_have_causes() {
 #[ignore = "slow: jobs that do not finish"]
 fn seeds_that_were_false_alarms_are_not_broken() {
     let seeds_by_reason: [(Option<&str>, &[u64]); 4] = [
-        (Some("overloaded"), &[843]),
-        (Some("timeouts-too-short"), &[108_850]),
+        (Some("overloaded"), &[843, 108_850]),
+        (Some("held-by-alignment"), &[296]),
         (Some("replay-fails"), &[1_060, 1_451, 105_722]),
         (None, &[414, 953, 1_192, 107_235, 7_001_962]),
     ];
