@@ -65,7 +65,7 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }
 
-/// The first two overload an object store. In the next three a replay repeats a key of
+/// The overloaded jobs have a slow object store. The failing replays repeat a key of
 /// `JSON_OBJECTAGG`.
 #[test]
 #[ignore = "slow: jobs that do not finish"]

@@ -10,7 +10,7 @@ pub(super) const WORKERS: &[ClusterOption] = options! {
     "workers crash", 2, "crash": ["fault += { at = '20%..80%', times = 3, crash.who = 'worker' }"],
     "worker pauses", 2, "zombie-refused":
         ["fault += { at = '20%..70%', pause = { who = 'worker', for = '1s..15s' } }"],
-    "worker is isolated", 2, "checkpoint-expired":
+    "worker is isolated", 2, "zombie-exit":
         ["fault += { at = '20%..70%', isolate = { who = 'worker', for = '1s..15s' } }"],
     "crash in a checkpoint", 3, "commit-recovered": [
         "fault += { on = { phase = \
