@@ -1,6 +1,6 @@
 //! Operators as bolts.
 //!
-//! A tuple is a change: the row kind followed by the row. Each bolt runs one [`StreamOperator`],
+//! A tuple is a change: the row kind followed by the row. Each bolt runs one `StreamOperator`,
 //! followed by the stateless steps chained to it.
 
 use std::any::Any;
