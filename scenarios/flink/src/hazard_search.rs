@@ -42,7 +42,9 @@ const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
 /// Maximum number of further seeds for a trial that has compared no case.
-const EXTRA_SEEDS: u64 = 1_000;
+const EXTRA_SEEDS: usize = 1_000;
+/// Number of seeds for which one case of replays in another order stands, with its several crashes.
+const SEEDS_PER_REPLAY_CASE: usize = 3;
 
 #[derive(Clone, Debug, Default)]
 pub struct SinkCheck {
@@ -59,9 +61,6 @@ pub struct SinkCheck {
     pub failures: Vec<(CheckTrial, String, u64)>,
     /// The hazards that the plan allows, of the kinds that no case has shown.
     pub unshown: Vec<PlanHazard>,
-    /// Whether the plan lets a replay in another order leave rows of a failed attempt in the sink.
-    /// No case tries that: a crash loses one step, which is read again before later records.
-    pub has_untried_replays: bool,
     /// The reasons why the query left values of undisturbed cases open, with the number of cases.
     pub open: BTreeMap<OpenCause, u64>,
     /// The first operator that left a result to the order of its rows.
@@ -103,10 +102,28 @@ pub fn search_hazards(
         check.unshown = script_hazards(&script);
         check.unshown.extend(check.order_dependence.iter().map(|part| subject.order_hazard(part)));
         check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
-        check.has_untried_replays = subject.depends_on_replay_order();
         checks.push(check);
     }
     Ok(checks)
+}
+
+/// Draws and runs the case of a seed, if it has one.
+fn try_seed(
+    subject: &Subject<'_>,
+    trial: CheckTrial,
+    seed: u64,
+) -> Option<(Result<Comparison, Void>, Case)> {
+    let mut cases =
+        subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
+    let (result, case) = cases.next()?;
+    // Histories with ties are rare, so each of their events is moved in turn.
+    let has_ties =
+        |first: &Comparison| first.openings.iter().any(depends_on_order) && !first.is_wrong();
+    if trial == CheckTrial::Reordering && result.as_ref().is_ok_and(has_ties) {
+        let wrong = cases.find(|(other, _)| other.as_ref().is_ok_and(Comparison::is_wrong));
+        return wrong.or(Some((result, case)));
+    }
+    Some((result, case))
 }
 
 impl SinkCheck {
@@ -126,24 +143,16 @@ impl SinkCheck {
         let budget = WORK_PER_SEED.saturating_mul(seed_count.max(100));
         let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
-        for seed in seeds.start..seeds.end.saturating_add(EXTRA_SEEDS) {
-            let is_first = self.tried.is_empty() && self.failures.is_empty();
-            let can_compare = self.cases() > 0 || is_first && self.undetermined.is_empty();
-            let needs_more = compared == 0 && can_compare;
-            if subject.work.get() >= budget || seed >= seeds.end && !needs_more {
+        let wanted = match trial {
+            CheckTrial::ReplayOrder => seed_count.div_ceil(SEEDS_PER_REPLAY_CASE),
+            _ => seed_count,
+        };
+        for (drawn, seed) in (seeds.start..u64::MAX).enumerate() {
+            let extra = if compared == 0 && self.can_compare() { EXTRA_SEEDS } else { 0 };
+            if drawn >= wanted.saturating_add(extra) || subject.work.get() >= budget {
                 break;
             }
-            let mut cases =
-                subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
-            let Some((mut result, mut case)) = cases.next() else { continue };
-            // Histories with ties are rare, so each of their events is moved in turn.
-            let has_ties = |first: &Comparison| {
-                first.openings.iter().any(depends_on_order) && !first.is_wrong()
-            };
-            if trial == CheckTrial::Reordering && result.as_ref().is_ok_and(has_ties) {
-                let other = cases.find(|(other, _)| other.as_ref().is_ok_and(Comparison::is_wrong));
-                (result, case) = other.unwrap_or((result, case));
-            }
+            let Some((result, case)) = try_seed(subject, trial, seed) else { continue };
             match result {
                 Ok(comparison) => {
                     compared += u64::from(!comparison.found.is_empty() || comparison.is_wrong());
@@ -155,22 +164,32 @@ impl SinkCheck {
                         wrong.push((case, comparison));
                     }
                 }
-                Err(Void::NoMeaning(why)) if trial == CheckTrial::Changes => {
-                    *self.undetermined.entry(why.to_string()).or_default() += 1
-                }
-                Err(Void::Unfit) if trial == CheckTrial::Changes => {
-                    *self.undetermined.entry("rows were late".into()).or_default() += 1
-                }
-                Err(Void::Fails(error)) => match self.failures.last_mut() {
-                    Some((last, _, cases)) if *last == trial => *cases += 1,
-                    Some((CheckTrial::Changes, ..)) => {} // It fails even without a disturbance.
-                    _ => self.failures.push((trial, error.0, 1)),
-                },
-                Err(_) => {}
+                Err(void) => self.note_void(trial, void),
             }
         }
         self.tried.push((trial, compared));
         self.add_findings(subject, text, wrong, budget);
+    }
+
+    /// Whether an earlier trial has compared a case, or the first has met no obstacle so far.
+    fn can_compare(&self) -> bool {
+        match self.tried.is_empty() {
+            true => self.failures.is_empty() && self.undetermined.is_empty(),
+            false => self.cases() > 0,
+        }
+    }
+
+    fn note_void(&mut self, trial: CheckTrial, void: Void) {
+        match void {
+            Void::Fails(error) => match self.failures.last_mut() {
+                Some((last, _, cases)) if *last == trial => *cases += 1,
+                Some((CheckTrial::Changes, ..)) => {} // It fails even without a disturbance.
+                _ => self.failures.push((trial, error.0, 1)),
+            },
+            _ if trial != CheckTrial::Changes => {}
+            Void::NoMeaning(why) => *self.undetermined.entry(why.to_string()).or_default() += 1,
+            Void::Unfit => *self.undetermined.entry("rows were late".into()).or_default() += 1,
+        }
     }
 
     fn note_openings(&mut self, trial: CheckTrial, openings: &[OpenPart]) {

@@ -7,6 +7,10 @@ CREATE TABLE boats (id INT PRIMARY KEY NOT ENFORCED, dock INT) WITH ('changelog-
 CREATE TABLE docks (id INT PRIMARY KEY NOT ENFORCED, side INT) WITH ('changelog-mode' = 'upsert');
 CREATE TABLE places (boat INT PRIMARY KEY NOT ENFORCED, side INT);
 INSERT INTO places SELECT b.id, d.side FROM boats b JOIN docks d ON b.dock = d.id";
+const TRANSACTIONAL_SUMS: &str = "DROP TABLE revenue_by_country; DROP TABLE warehouse_stock;
+CREATE TABLE revenue_by_country (country STRING PRIMARY KEY NOT ENFORCED, n BIGINT, total DECIMAL);
+CREATE TABLE warehouse_stock (warehouse STRING PRIMARY KEY NOT ENFORCED, units INT);
+CREATE VIEW";
 const NO_MATERIALIZER: &str = "SET 'table.exec.sink.upsert-materialize' = 'NONE';";
 
 #[track_caller]
@@ -111,15 +115,15 @@ fn functions_are_run() {
 }
 
 #[test]
-fn the_first_line_names_replays_that_were_not_tried() {
+fn a_replay_in_another_order_leaves_a_row_of_a_join() {
     let folder = Folder::new("check-replays");
     let jdbc = "side INT) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/x',
         'table-name' = 'places');";
     folder.write("job.sql", &BOATS.replace("side INT);", jdbc));
-    let check = "check job.sql --seeds 20";
-    assert_prints(&folder, check, 0, " cases; not tried: replays in another order");
-    assert_prints(&folder, &format!("{check} --allow recovery"), 0, " cases\n");
-    assert_prints(&folder, "check example.sql --seeds 20", 0, " cases\n");
+    assert_prints(&folder, "check job.sql --seeds 150 --out o", 1, "hazard: recovery in places");
+    let page = folder.shell("stormglass replay o/places-recovery.json").out;
+    assert!(page.contains("reproduced: same rows"), "{page}");
+    assert_eq!(page.matches("sources or partitions in another order").count(), 1, "{page}");
 }
 
 /// FLINK-20370: the changes of a boat pass different tasks of the join.
@@ -221,7 +225,9 @@ fn each_trial_compares_a_case_or_the_script_is_not_judged() {
 #[test]
 fn a_large_job_that_holds_has_short_reports_that_their_last_lines_repeat() {
     let folder = Folder::new("check-short");
-    folder.write("job.sql", include_str!("cases/marketplace.sql"));
+    // Without transactions, a replay in another order can leave wrong sums.
+    let script = include_str!("cases/marketplace.sql").replace("CREATE VIEW", TRANSACTIONAL_SUMS);
+    folder.write("job.sql", &script);
     for command in ["check job.sql --seeds 40 --out o", "upgrade job.sql job.sql --native"] {
         let output = folder.shell(&format!("stormglass {command}"));
         let page = &output.out;

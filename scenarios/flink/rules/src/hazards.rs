@@ -80,7 +80,9 @@ pub fn sink_hazards(planned: &PlannedJob, sink: &PlannedSink) -> Vec<PlanHazard>
     // Many plans allow this and few runs show it, so it is not among the hazards of the script.
     if let Some(insert) = planned.inserts_into(sink).pop().filter(|_| sink.replay_can_differ) {
         let target = insert.target.map(|at| &*planned.job.tables[at].description);
-        let (kind, remedy) = (HazardKind::Recovery, replay_remedy(target));
+        let rebuild = "write to a sink with transactions, or rebuild the table after a failure";
+        let (kind, remedy) =
+            (HazardKind::Recovery, target.and_then(transaction_remedy).unwrap_or(rebuild));
         hazards.push(PlanHazard::new(kind, &sink.name, &insert.location, OTHER_REPLAY, remedy));
     }
     hazards
@@ -110,14 +112,10 @@ fn hazards_of(caveats: &[Caveat]) -> Vec<PlanHazard> {
 const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, which saw its \
     inputs in another order or at another time, did not write the same keys";
 
-/// Returns the remedy for rows that a failed attempt leaves in a sink.
-fn replay_remedy(sink: Option<&TableDescription>) -> &'static str {
-    match sink.map(|table| table.connector) {
-        Some(TableConnector::UpsertKafka) => {
-            "write with 'sink.delivery-guarantee' = 'exactly-once'"
-        }
-        _ => "take the key from the input rows alone, or write to a sink with transactions",
-    }
+/// Returns the option that hides the rows of a failed attempt, if the sink has one.
+fn transaction_remedy(sink: &TableDescription) -> Option<&'static str> {
+    (sink.connector == TableConnector::UpsertKafka)
+        .then_some("write with 'sink.delivery-guarantee' = 'exactly-once'")
 }
 
 /// Returns message and remedy for state with a time to live.
@@ -179,7 +177,10 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
                 "{} can differ in a replay: `{}` keeps the lost attempt's keys",
                 value.subject, table.declared_name
             );
-            (HazardKind::Recovery, message, replay_remedy(Some(table)).into())
+            let remedy = transaction_remedy(table).unwrap_or(
+                "take the key from the input rows alone, or write to a sink with transactions",
+            );
+            (HazardKind::Recovery, message, remedy.into())
         }
         CaveatKind::ReplayedMiniBatch(table) => {
             let message = format!(

@@ -2,6 +2,7 @@
 //! changes of the tables.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::component::{ComponentError, Record};
@@ -95,6 +96,24 @@ impl Case {
         self.events.iter().find(|(_, is_marked)| *is_marked).map(|(event, _)| event)
     }
 
+    /// Returns a case for each failed attempt, if there are several.
+    pub(super) fn single_attempts(&self) -> Vec<Case> {
+        let marks = self.events.iter().enumerate();
+        let marked =
+            Vec::from_iter(marks.filter_map(|(at, (_, is_marked))| is_marked.then_some(at)));
+        if self.trial != CheckTrial::ReplayOrder || marked.len() < 2 {
+            return Vec::new();
+        }
+        marked.into_iter().map(|at| self.marking(at..at + 1)).collect()
+    }
+
+    /// Returns the case in which the disturbance concerns only the events at these indices.
+    pub(super) fn marking(&self, indices: Range<usize>) -> Case {
+        let events = self.events.iter().enumerate();
+        let events = events.map(|(at, (event, _))| (event.clone(), indices.contains(&at)));
+        Case { events: events.collect(), ..*self }
+    }
+
     pub(super) fn struck_table(&self) -> Option<usize> {
         self.marked().map(|event| event.table)
     }
@@ -124,10 +143,12 @@ impl Case {
         let mut writers = Vec::from_iter((0..job.tables.len()).map(|at| TopicWriter::new(job, at)));
         let start = self.events.first().map_or(0, |(event, _)| event.time - 1);
         let mut steps = vec![InputStep { clock: start, ..InputStep::default() }];
+        let mut origins = Vec::new();
         for (index, (event, is_marked)) in arrivals.iter().enumerate() {
             let crashes = *is_marked && self.trial == CheckTrial::Crash;
             let end = if crashes { StepEnd::Crash } else { StepEnd::Checkpoint };
-            let fault = self.trial.hazard().filter(|_| *is_marked && !crashes);
+            let fault =
+                self.trial.hazard().filter(|kind| *is_marked && *kind != HazardKind::Recovery);
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
             for at in source.readers(event.table) {
                 // A step reads changes of a database, then the lost step, then its own streams.
@@ -155,6 +176,11 @@ impl Case {
                     false => steps.push(InputStep { clock, records, holds_watermarks, ended, end }),
                 }
             }
+            origins.resize(steps.len() - 1, StepOrigin { event, is_marked: *is_marked });
+        }
+        if self.trial == CheckTrial::ReplayOrder {
+            let streamed = steps.split_off(1);
+            steps.extend(with_failed_attempts(&streamed, &origins));
         }
         self.end(script, timer_wait, &mut steps);
         let race =
@@ -179,6 +205,40 @@ impl Case {
         }
         steps.push(InputStep { clock, ended, ..InputStep::default() });
     }
+}
+
+/// The event whose records a step has.
+#[derive(Clone, Copy)]
+struct StepOrigin<'a> {
+    event: &'a TableEvent,
+    is_marked: bool,
+}
+
+/// Adds for each marked step a failed attempt that reads its records early.
+fn with_failed_attempts(steps: &[InputStep], origins: &[StepOrigin<'_>]) -> Vec<InputStep> {
+    let mut all = Vec::new();
+    for (at, step) in steps.iter().enumerate() {
+        let marked = (at..steps.len()).filter(|later| origins[*later].is_marked);
+        let ahead = marked.filter(|later| first_overtaken(origins, *later) == Some(at));
+        all.extend(ahead.map(|later| InputStep {
+            clock: step.clock,
+            // The partitions that are behind hold the watermark back.
+            holds_watermarks: true,
+            end: StepEnd::CrashAhead,
+            ..steps[later].clone()
+        }));
+        all.push(step.clone());
+    }
+    all
+}
+
+/// Returns the step before which the step `ahead` is read early: the last delete, which can take
+/// away a partner, or else the previous step. The changes of one row stay in order.
+fn first_overtaken(origins: &[StepOrigin<'_>], ahead: usize) -> Option<usize> {
+    let own = origins[ahead].event;
+    let is_other_row = |other: &TableEvent| other.table != own.table || other.id != own.id;
+    let earlier = (0..ahead).rev().take_while(|at| is_other_row(origins[*at].event));
+    earlier.min_by_key(|at| !origins[*at].event.deletes)
 }
 
 /// Whether a watermark after this event would pass a later event that has an earlier one's time.

@@ -157,6 +157,8 @@ impl Subject<'_> {
             // Transactions must hide a crash.
             Crash if self.is_transactional() => planned(&[NonDeterministic, Disorder]),
             Crash if self.sink.upsert_key.is_some() => planned(&[Recovery]),
+            // The hazard of another order is the last, after those of any replay.
+            ReplayOrder => Vec::from_iter(planned(&[Recovery]).pop()),
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
             QuietTable(at) => in_table(Some(at)),
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),

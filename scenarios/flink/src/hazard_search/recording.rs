@@ -13,12 +13,15 @@ pub fn text_of(bytes: Option<&[u8]>) -> Option<String> {
     bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Joins the steps between which the watermarks stand still.
+/// Joins the steps between which the watermarks stand still. Leaves out those that read ahead,
+/// because a real job cannot be made to.
 fn joined_steps(steps: &[InputStep]) -> Vec<InputStep> {
     let join = |steps: &[InputStep]| InputStep {
         records: steps.iter().flat_map(|step| step.records.clone()).collect(),
         ..steps[steps.len() - 1].clone()
     };
+    let steps =
+        Vec::from_iter(steps.iter().filter(|step| step.end != StepEnd::CrashAhead).cloned());
     steps.split_inclusive(|step| !step.holds_watermarks).map(join).collect()
 }
 

@@ -14,6 +14,8 @@ use super::trial::CheckTrial;
 
 /// Maximum number of events in a case, after its first rows.
 const MAX_EVENTS: u64 = 16;
+/// Number of last events that a failed attempt reads early. Earlier damage is mostly overwritten.
+const EVENTS_READ_AHEAD: usize = 6;
 /// A distance between events at which dates differ and caches expire.
 const LONG_GAP: i64 = DAY / 2;
 
@@ -52,6 +54,7 @@ impl Subject<'_> {
         let can_race = is_keyed || self.operators.len() > 1 && self.sink.relation.any(&is_ranking);
         add(can_race && insert.settings.parallelism != Some(1), Races, true);
         add(true, Crash, is_keyed || self.is_transactional());
+        add(self.depends_on_replay_order(), ReplayOrder, true);
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
         let has_deletes = versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert);
         add(has_deletes, VersionDeletes, true);
@@ -125,14 +128,21 @@ impl Subject<'_> {
     pub(super) fn draw(&self, trial: CheckTrial, seed: u64) -> Vec<Case> {
         let mut dice = Dice::new(seed, &[trial.hazard().map_or(0, |kind| kind as u64)]);
         let (gaps, is_paced) = self.draw_gaps(trial, seed, &mut dice);
-        let history = self.source.draw(dice.below(u64::MAX), dice.between(1, 5), &gaps);
+        let history_seed = dice.below(u64::MAX);
+        let entities = match trial {
+            // The order matters only for events that meet under one key.
+            CheckTrial::ReplayOrder => *dice.pick(&[1, 2, 2, 5]),
+            _ => dice.between(1, 5),
+        };
+        let history = self.source.draw(history_seed, entities, &gaps);
         let (tables, versioned) = (&self.script.job.tables, versioned_tables(&self.sink.relation));
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
         let replays_lookups =
             trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
         let mut events = Vec::new();
-        let strikes_scans = matches!(trial, CheckTrial::Crash | CheckTrial::Reordering)
-            && self.source.streams_only_databases();
+        let strikes_scans =
+            matches!(trial, CheckTrial::Crash | CheckTrial::ReplayOrder | CheckTrial::Reordering)
+                && self.source.streams_only_databases();
         for mut event in history {
             // A scan reads its rows one by one, in any order.
             event.is_initial &= !strikes_scans || is_looked_up(&event);
@@ -188,11 +198,15 @@ impl Subject<'_> {
             CheckTrial::LookupChanges | CheckTrial::VersionDeletes if case.marked().is_none() => {
                 Vec::new()
             }
+            CheckTrial::ReplayOrder => {
+                let count = case.events.len();
+                vec![case.marking(count.saturating_sub(EVENTS_READ_AHEAD)..count)]
+            }
             _ => vec![case],
         }
     }
 
-    /// Removes events, one or two at a time, while the rows stay wrong and `has_time` holds.
+    /// Removes crashes, then one or two events, while the rows stay wrong and `has_time` holds.
     pub(super) fn shrink(
         &self,
         mut case: Case,
@@ -214,6 +228,7 @@ impl Subject<'_> {
                     .map(move |second| (first, second))
             });
             let smaller = removable.clone().rev().map(|at| (at, at)).chain(pairs).map(without);
+            let smaller = case.single_attempts().into_iter().chain(smaller);
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
                 let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
                 let smaller_blame = self.blame(&case, &comparison);

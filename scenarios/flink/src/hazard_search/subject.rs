@@ -108,7 +108,7 @@ impl<'a> Subject<'a> {
         self.sink.replay_can_differ
             && self.sink.upsert_key.is_some()
             && !self.is_transactional()
-            && !self.insert().settings.is_batch
+            && self.source.streams_several_rows()
     }
 
     pub(super) fn render(&self, case: &Case) -> Result<CaseInput, Void> {

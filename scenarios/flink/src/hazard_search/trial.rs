@@ -18,6 +18,8 @@ pub enum CheckTrial {
     Reordering,
     /// The job dies before a checkpoint.
     Crash,
+    /// The job dies after it has read a record ahead of other sources or partitions.
+    ReplayOrder,
     /// The tables that are looked up change.
     LookupChanges,
     /// The versioned table of a temporal join has deletes.
@@ -50,7 +52,7 @@ impl CheckTrial {
             CheckTrial::Changes | CheckTrial::Pauses => return None,
             CheckTrial::Races => HazardKind::Disorder,
             CheckTrial::Reordering => HazardKind::ArrivalOrder,
-            CheckTrial::Crash => HazardKind::Recovery,
+            CheckTrial::Crash | CheckTrial::ReplayOrder => HazardKind::Recovery,
             CheckTrial::LookupChanges => HazardKind::NonDeterministic,
             CheckTrial::VersionDeletes => HazardKind::VersionTime,
             CheckTrial::QuietTable(_) => HazardKind::StuckWatermark,

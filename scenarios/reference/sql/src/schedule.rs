@@ -53,8 +53,16 @@ pub enum StepEnd {
     /// The job dies after it has written to its sinks, and before its checkpoint. It reads the
     /// records of this step again with those of the next. The step before has a checkpoint.
     Crash,
+    /// As `Crash`, but the replay has another order: later steps have these records again.
+    CrashAhead,
     /// Buffers keep their rows.
     Nothing,
+}
+
+impl StepEnd {
+    pub fn is_crash(self) -> bool {
+        matches!(self, StepEnd::Crash | StepEnd::CrashAhead)
+    }
 }
 
 /// A record with its place.
@@ -152,7 +160,7 @@ impl<'a> ScheduleDriver<'a> {
     /// # Errors
     /// If the job fails.
     pub fn step(&mut self, step: &InputStep) -> Result<SinkChanges, ComponentError> {
-        let checkpoint = (step.end == StepEnd::Crash).then(|| self.harness.snapshot());
+        let checkpoint = step.end.is_crash().then(|| self.harness.snapshot());
         self.harness.processing_time(step.clock)?;
         self.read(&step.records)?;
         self.advance_watermarks(step)?;
@@ -162,16 +170,16 @@ impl<'a> ScheduleDriver<'a> {
         let mut changes = SinkChanges::new();
         for insert in &self.job.inserts {
             let written = self.harness.take_published_by(&insert.sink);
-            if step.end != StepEnd::Crash || !self.has_transactions(insert) {
+            if !step.end.is_crash() || !self.has_transactions(insert) {
                 changes.entry(insert.sink.clone()).or_insert(written);
             }
         }
         match checkpoint {
-            Some(checkpoint) => {
-                self.harness.restore(&checkpoint);
-                self.replayed.extend_from_slice(&step.records);
-            }
+            Some(checkpoint) => self.harness.restore(&checkpoint),
             None => self.replayed.clear(),
+        }
+        if step.end == StepEnd::Crash {
+            self.replayed.extend_from_slice(&step.records);
         }
         Ok(changes)
     }

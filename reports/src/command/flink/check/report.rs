@@ -119,6 +119,7 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::Races => "racing tasks",
         CheckTrial::Reordering => "other orders",
         CheckTrial::Crash => "crashes",
+        CheckTrial::ReplayOrder => "replays in another order",
         CheckTrial::LookupChanges => "changing look-up tables",
         CheckTrial::VersionDeletes => "deleted versions",
         CheckTrial::QuietTable(_) => "a quiet table",
@@ -177,6 +178,9 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
     let (mut lines, steps) = (Vec::new(), &finding.case.disturbed.schedule.steps);
     let event = |text: &str| (String::new(), text.to_string());
     for (number, step) in steps.iter().enumerate() {
+        if number > 0 && steps[number - 1].end == StepEnd::CrashAhead {
+            lines.push(event("the job restarts, and reads sources or partitions in another order"));
+        }
         if finding.case.is_paced && number > 1 && !step.records.is_empty() {
             let pause = duration_text(step.clock - steps[number - 1].clock);
             lines.push(event(&format!("{pause} later")));
@@ -189,7 +193,7 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         if number == 0 && !step.records.is_empty() {
             lines.push(event("the job starts"));
         }
-        if step.end == StepEnd::Crash {
+        if step.end.is_crash() {
             lines.push(event("the job writes its output, and fails before the next checkpoint"));
         }
         if number > 0 && steps[number - 1].end == StepEnd::Crash {
@@ -417,15 +421,6 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
     merged.map(|(text, lines)| format!("{lines}: {text}")).chain(general).collect()
 }
 
-fn untried_replays(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
-    let exposed = sinks.iter().filter(|check| check.has_untried_replays);
-    let names = Vec::from_iter(exposed.map(|check| sink_title(parsed, &check.sink))).join(", ");
-    (!names.is_empty()).then(|| {
-        format!("; not tried: replays in another order, which may leave wrong rows in {names}")
-            + " (`run` tries some)"
-    })
-}
-
 fn summary(
     parsed: &ScenarioScript,
     verdict: &CheckVerdict,
@@ -466,10 +461,6 @@ fn summary(
     }
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
-    }
-    let passes = matches!(verdict, CheckVerdict::Clear | CheckVerdict::Warning);
-    if passes && !allowed.contains(&HazardKind::Recovery) {
-        text += &untried_replays(parsed, sinks).unwrap_or_default();
     }
     text
 }
