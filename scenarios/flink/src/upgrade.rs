@@ -21,7 +21,7 @@ pub use self::findings::{
 pub use self::input::UpgradeInput;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
-pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict};
+pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict, UpgradeAllowance};
 use self::version::{JobVersion, RunningJob, SinkMeaning};
 
 mod findings;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use stormglass_api::component::Record;
-use stormglass_flink::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
+use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
 use stormglass_harness::help::heading;
@@ -37,10 +37,10 @@ pub struct UpgradeArgs {
     /// Judge the start with execution.state-recovery.ignore-unclaimed-state
     #[arg(long, help_heading = "Savepoint", hide_short_help = true)]
     pub ignore_unclaimed_state: bool,
-    /// Accept an effect, such as replayed; may be repeated
-    #[arg(long = "allow", value_name = "EFFECT", value_parser = effect, value_delimiter = ',')]
-    #[arg(help_heading = heading::VERDICT)]
-    pub allowed: Vec<StateEffect>,
+    /// Accept an effect, such as replayed, or unaudited:SINK; may be repeated
+    #[arg(long = "allow", value_name = "EFFECT", value_delimiter = ',')]
+    #[arg(value_parser = UpgradeAllowance::parse, help_heading = heading::VERDICT)]
+    pub allowed: Vec<UpgradeAllowance>,
     /// Time between the stop and the start, in which state can expire, e.g. 2h
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Savepoint")]
     pub pause: Option<Span>,
@@ -75,11 +75,6 @@ pub struct UpgradeArgs {
     /// Write the report to a file as JUnit XML
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
-}
-
-fn effect(text: &str) -> Result<StateEffect, String> {
-    let found = StateEffect::SILENT.into_iter().find(|effect| effect.name() == text);
-    found.ok_or_else(|| suggest(text, StateEffect::SILENT.map(StateEffect::name), "effects"))
 }
 
 fn load(file: &str) -> Result<Scenario, Diagnostic> {

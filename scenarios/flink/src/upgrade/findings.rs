@@ -146,8 +146,8 @@ pub struct RestoreAttempt {
     pub failure: Option<String>,
     /// A wrong step of an operator, unless state is read with another meaning.
     pub violation: Option<String>,
-    /// The changed operators with restored keys that could not be audited.
-    pub unaudited: BTreeSet<&'static str>,
+    /// The sinks behind a changed operator with restored keys that could not be audited.
+    pub unaudited: BTreeSet<String>,
     /// Whether our operators cannot misread the state exactly as Flink's do.
     pub has_inexact_rows: bool,
 }

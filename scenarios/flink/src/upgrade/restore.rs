@@ -163,9 +163,16 @@ pub(super) fn restore(
         // Misread state can emit values that no specification is defined for.
         let is_misread = attempt.effects().any(|effect| effect == Mixed);
         attempt.violation = restore.new.violation().filter(|_| !is_misread);
-        attempt.unaudited = restore.new.unaudited_operators();
+        attempt.unaudited = unaudited_sinks(&restore.new);
     }
     attempt
+}
+
+fn unaudited_sinks(job: &RunningJob<'_>) -> BTreeSet<String> {
+    let unaudited = sinks::sinks(job.version).filter(|(at, _)| {
+        upstream(&job.version.graph, *at).into_iter().any(|operator| job.lacks_audit(operator))
+    });
+    unaudited.map(|(_, sink)| sink.name.clone()).collect()
 }
 
 impl Restore<'_> {

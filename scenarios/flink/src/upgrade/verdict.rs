@@ -4,9 +4,38 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stormglass_api::value::Value;
+use stormglass_sim::settings::suggest;
 use stormglass_sql::Script;
 
 use super::findings::{RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, UpgradeFindings};
+
+/// A value of `--allow`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpgradeAllowance {
+    Effect(StateEffect),
+    UnauditedSink(String),
+}
+
+impl UpgradeAllowance {
+    /// # Errors
+    /// A suggestion, if the name is unknown.
+    pub fn parse(name: &str) -> Result<Self, String> {
+        if let Some(sink) = name.strip_prefix("unaudited:") {
+            return Ok(Self::UnauditedSink(sink.into()));
+        }
+        let found = StateEffect::SILENT.into_iter().find(|effect| effect.name() == name);
+        found
+            .map(Self::Effect)
+            .ok_or_else(|| suggest(name, StateEffect::SILENT.map(StateEffect::name), "effects"))
+    }
+
+    pub fn name(&self) -> String {
+        match self {
+            Self::Effect(effect) => effect.name().into(),
+            Self::UnauditedSink(sink) => format!("unaudited:{sink}"),
+        }
+    }
+}
 
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +53,8 @@ pub enum StartVerdict {
     MovedTable(String),
     /// The rows of this sink differ for an unknown reason.
     Unexplained(String),
+    /// The rows of this sink were not audited, and that is not allowed.
+    Unaudited(String),
     /// State is harmed only in these allowed ways.
     Allowed(Vec<StateEffect>),
     ChangedWithoutRows,
@@ -81,12 +112,19 @@ fn differences(script: &Script, got: &SinkChanges, expected: &SinkChanges) -> Ve
 }
 
 impl UpgradeFindings {
+    /// Returns the sinks with changes that no audit covers, not even that of the uninterrupted job.
+    pub fn unaudited_sinks(&self, attempt: &RestoreAttempt, new: &Script) -> Vec<String> {
+        let Some(outputs) = &attempt.outputs else { return Vec::new() };
+        let differing = differences(new, outputs, &self.uninterrupted).into_iter();
+        differing.map(|rows| rows.sink).filter(|sink| attempt.unaudited.contains(sink)).collect()
+    }
+
     /// Judges an attempt to start the `new` script, and compares it with an uninterrupted job.
     pub fn judge(
         &self,
         attempt: &RestoreAttempt,
         new: &Script,
-        allowed: &[StateEffect],
+        allowed: &[UpgradeAllowance],
     ) -> (StartVerdict, Vec<SinkDifference>) {
         use StartVerdict::*;
         let against = |expected| Some(differences(new, attempt.outputs.as_ref()?, expected));
@@ -113,16 +151,20 @@ impl UpgradeFindings {
         let effects = BTreeSet::from_iter(effects);
         let harms = Vec::from_iter(effects.iter().rev().copied().filter(|harm| harm.is_harmful()));
         let has_no_rows = self.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
+        let is_allowed = |harm: &StateEffect| allowed.contains(&UpgradeAllowance::Effect(*harm));
+        let mut unaudited = self.unaudited_sinks(attempt, new);
+        unaudited.retain(|sink| !allowed.contains(&UpgradeAllowance::UnauditedSink(sink.clone())));
         let verdict = match attempt.refusal() {
             _ if let Some(violation) = self.violation.as_ref().or(attempt.violation.as_ref()) => {
                 Broken(violation.clone())
             }
             Some(phase) => Refused(phase),
-            None if harms.iter().any(|harm| !allowed.contains(harm)) => Wrong(harms),
+            None if !harms.iter().all(is_allowed) => Wrong(harms),
             None if attempt.outputs.is_none() => NotRun,
             None if let Some(name) = &self.replaced_function => ReplacedFunction(name.clone()),
             None if let Some(name) = &self.moved_table => MovedTable(name.clone()),
             None if let Some(difference) = unexplained => Unexplained(difference.sink.clone()),
+            None if let Some(sink) = unaudited.first() => Unaudited(sink.clone()),
             None if !harms.is_empty() => Allowed(harms),
             None if has_no_rows && self.is_changed => ChangedWithoutRows,
             None if effects.contains(&StateEffect::Stale) => Stale,

@@ -1,6 +1,6 @@
 //! One of the two jobs of an upgrade, and the schedule by which it reads the input.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::ids::Root;
@@ -200,15 +200,11 @@ impl<'a> RunningJob<'a> {
         auditor
     }
 
-    /// Returns Flink's names of the operators with a restored key that no known inputs explain.
-    pub(super) fn unaudited_operators(&self) -> BTreeSet<&'static str> {
-        let auditor = self.driver.auditor.get();
-        let JobVersion { graph, topology, .. } = self.version;
-        let unaudited = graph.iter().filter(|operator| {
-            let mut bolts = operator.bolts.iter().filter_map(|layout| topology.find(&layout.name));
-            bolts.any(|bolt| auditor.unknown_key(bolt.id).is_some())
-        });
-        unaudited.map(|operator| operator.kind.name()).collect()
+    /// Whether an operator has a restored key that no known inputs explain.
+    pub(super) fn lacks_audit(&self, operator: &FlinkOperator) -> bool {
+        let (auditor, topology) = (self.driver.auditor.get(), &self.version.topology);
+        let mut bolts = operator.bolts.iter().filter_map(|layout| topology.find(&layout.name));
+        bolts.any(|bolt| auditor.unknown_key(bolt.id).is_some())
     }
 
     /// Describes the first step of an operator that differs from its specification.

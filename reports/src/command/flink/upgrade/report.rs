@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use stormglass_flink::upgrade::{
     RefusalPhase, RestoreAttempt, SinkDifference, StartVerdict, StateEffect, StateFinding,
-    UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
+    UpgradeAllowance, UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
 use stormglass_flink_rules::unsimulated::function_caveat;
 use stormglass_format::scenario::ScenarioScript;
@@ -175,7 +175,7 @@ impl StartReport {
 
     fn new(
         attempt: &RestoreAttempt,
-        allowed: &[StateEffect],
+        allowed: &[UpgradeAllowance],
         findings: &UpgradeFindings,
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
@@ -191,8 +191,6 @@ impl StartReport {
             |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
         use RefusalPhase::*;
         use StartVerdict::*;
-        // Rows that equal those of the uninterrupted job are covered by its audit.
-        let lacks_audit = !attempt.unaudited.is_empty() && verdict != EqualRows;
         let (verdict, exit, mut sentence) = match verdict {
             Broken(why) => {
                 ("broken", ExitStatus::Broken, format!("a defect of Stormglass in {why}"))
@@ -216,6 +214,10 @@ impl StartReport {
                 "`{name}` has another address: the state fits only the same contents"
             )),
             Unexplained(sink) => unknown(&format!("rows of `{sink}` differ for an unknown reason")),
+            Unaudited(sink) => unknown(&format!(
+                "rows of `{sink}` come from old state of a changed operator, which cannot be \
+                 audited; `--allow unaudited:{sink}` accepts that"
+            )),
             Allowed(harms) => restores(&format!("state is {}, which is allowed", names(harms))),
             ChangedWithoutRows => {
                 unknown("the changed job wrote no rows to compare; give records with --input")
@@ -231,9 +233,10 @@ impl StartReport {
         {
             sentence += &format!("; {caveat}");
         }
-        if lacks_audit && exit == ExitStatus::Holds {
-            let operators = Vec::from_iter(attempt.unaudited.iter().copied()).join(", ");
-            sentence += &format!("; not audited: old keys of the changed {operators}");
+        if exit == ExitStatus::Holds {
+            for sink in findings.unaudited_sinks(attempt, new_script.script()) {
+                sentence += &format!("; {sink} was not audited, as allowed");
+            }
         }
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
@@ -326,7 +329,7 @@ impl UpgradeReport {
         scripts: [&ScenarioScript; 2],
         input: &UpgradeInput,
         findings: &Result<UpgradeFindings, UpgradeObstacle>,
-        allowed: &[StateEffect],
+        allowed: &[UpgradeAllowance],
     ) -> UpgradeReport {
         let starts = match findings {
             Ok(findings) => findings

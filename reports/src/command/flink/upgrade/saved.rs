@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::Root;
-use stormglass_flink::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
+use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::{Instant, Span};
@@ -22,7 +22,7 @@ pub(super) struct UpgradeCase {
     pub(super) jobs: [Scenario; 2],
     pub(super) input: UpgradeInput,
     pub(super) options: UpgradeOptions,
-    pub(super) allowed: Vec<StateEffect>,
+    pub(super) allowed: Vec<UpgradeAllowance>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -73,7 +73,7 @@ impl UpgradeCase {
             drains: self.options.drains,
             is_native: self.options.is_native,
             ignores_unclaimed: self.options.ignores_unclaimed,
-            allowed: self.allowed.iter().map(|effect| effect.name().into()).collect(),
+            allowed: self.allowed.iter().map(UpgradeAllowance::name).collect(),
             verdict: report.starts[0].verdict.into(),
             sinks: json!(report.starts[0].sinks),
         };
@@ -89,8 +89,7 @@ impl SavedUpgrade {
                 (record.table.clone(), record.record.arriving_at(Instant::ZERO + span(*at_ns)))
             });
         let SavedUpgrade { drains, is_native, ignores_unclaimed, .. } = *self;
-        let is_allowed =
-            |effect: &StateEffect| self.allowed.iter().any(|name| name == effect.name());
+        let allowed = self.allowed.iter().filter_map(|name| UpgradeAllowance::parse(name).ok());
         Ok(UpgradeCase {
             jobs: [self.old.load()?, self.new.load()?],
             input: UpgradeInput { records: records.collect(), stop: self.before_stop.len() },
@@ -100,7 +99,7 @@ impl SavedUpgrade {
                 is_native,
                 ignores_unclaimed,
             },
-            allowed: StateEffect::SILENT.into_iter().filter(is_allowed).collect(),
+            allowed: allowed.collect(),
         })
     }
 
