@@ -47,7 +47,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
     let (script, mut lines) = (parsed.script(), Vec::new());
     let (settings, mut outputs) = (script.settings(), script.outputs());
-    for (table, topic) in scenario.script_topics() {
+    for (table, topic) in scenario.script_topics().iter().filter(|(table, _)| !table.is_internal) {
         let origin = topic.source.file().unwrap_or("generated rows");
         lines.push(("reads", format!("{} from {origin}", table.name)));
     }

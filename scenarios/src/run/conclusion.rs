@@ -146,6 +146,7 @@ pub(super) fn outcome(
         trace: (observer.trace.as_ref().zip(observer.checkers.expectations()))
             .map(|(recorder, expected)| Arc::new(recorder.finish(expected))),
     };
+    discount_internal_records(&cluster.setup, &mut outcome);
     if let Some(old) = cluster.setup.old_run() {
         upgrade::merge(old, &mut outcome);
         if outcome.verdict != Verdict::Holds {
@@ -197,6 +198,22 @@ pub(super) fn outcome(
     upgrade::report_damage(scenario, &mut outcome);
     require_audit(scenario, &mut outcome);
     outcome
+}
+
+/// Leaves the records that start literal rows out of the totals, unless the job has no other table.
+fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
+    let topics = setup.scenario.script_topics();
+    let internal = topics.iter().filter(|(table, _)| table.is_internal).count();
+    if internal == topics.len() {
+        return;
+    }
+    let discount = |total: &mut u64| *total = total.saturating_sub(internal as u64);
+    discount(&mut outcome.input.records);
+    // With a savepoint, an earlier job has read them.
+    if setup.savepoint.is_none() {
+        discount(&mut outcome.flow.records);
+        discount(&mut outcome.flow.read);
+    }
 }
 
 /// Withdraws "holds" if a result of built-in operators was not judged, unless the user allows it.

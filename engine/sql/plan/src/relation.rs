@@ -175,6 +175,12 @@ impl Relation {
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
+    /// Whether this is an outer or anti join, and not a temporal one.
+    pub(crate) fn emits_unmatched_rows(&self) -> bool {
+        let Operator::Join { join_type, as_of: None, .. } = &self.operator else { return false };
+        !matches!(join_type, JoinType::Inner | JoinType::Semi)
+    }
+
     /// Returns the indices of the tables that the tree reads.
     pub fn scanned_tables(&self) -> std::collections::BTreeSet<usize> {
         match self.operator {

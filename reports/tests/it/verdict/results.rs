@@ -194,7 +194,23 @@ fn a_total_in_batch_mode_has_one_row_even_without_input() {
         folder.write("o.jsonl", &format!("{}\n", json!({ "n": total })));
         let records = [1, 2].map(|v| json!({ "k": 1, "v": v }));
         add_records(&folder, records, "expected-rows.o = 'o.jsonl'");
-        expect(&folder, "job.toml", 0, MEANS);
+        let page = expect(&folder, "job.toml", 0, MEANS);
+        assert!(page.contains(" 2 records checked"), "{page}");
+    }
+}
+
+#[test]
+fn a_join_in_batch_mode_emits_no_row_that_a_later_partner_retracts() {
+    for (query, rows) in [
+        ("SELECT b.v FROM t a LEFT JOIN t b ON a.v + 1 = b.v", 3),
+        ("SELECT b.v FROM t a FULL JOIN t b ON a.v + 1 = b.v", 5),
+        ("SELECT (SELECT MAX(b.v) FROM t b WHERE b.v = a.v + 1) FROM t a", 3),
+        ("SELECT v FROM t a WHERE NOT EXISTS (SELECT 1 FROM t b WHERE b.v = a.v + 1)", 1),
+    ] {
+        let folder = insert("batch_join", "SET execution.runtime-mode = batch;", "(n INT)", query);
+        add_records(&folder, [1, 1, 2].map(|v| json!({ "k": 1, "v": v })), "");
+        expect(&folder, "job.toml --rows o.jsonl", 0, MEANS);
+        assert_eq!(folder.read("o.jsonl").lines().count(), rows, "{query}");
     }
 }
 

@@ -132,6 +132,8 @@ pub struct TableDescription {
     pub options: Vec<TableOption>,
     /// Sentences on the parts of the table that are replaced by stand-ins.
     pub stand_ins: Vec<String>,
+    /// Whether the planner has added the table, whose only record starts literal rows.
+    pub is_internal: bool,
 }
 
 pub const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
@@ -162,6 +164,7 @@ impl TableDescription {
             accepts: ChangelogMode::All,
             options: Vec::new(),
             stand_ins: Vec::new(),
+            is_internal: false,
         }
     }
 

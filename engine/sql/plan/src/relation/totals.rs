@@ -6,33 +6,12 @@
 use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::stateless::Step;
 
 use super::{Operator, Relation};
 
 impl Relation {
     pub(crate) fn has_totals(&self) -> bool {
         matches!(&self.operator, Operator::Group { total_keys, .. } if !total_keys.is_empty())
-    }
-}
-
-/// Makes each unconditional left join with a total an inner join, which emits no early nulls.
-pub(crate) fn await_joined_totals(relation: &mut Relation) {
-    relation.inputs.iter_mut().for_each(await_joined_totals);
-    if let Operator::Join { join_type, on, .. } = &mut relation.operator
-        && matches!(join_type, JoinType::Left)
-        && on.is_empty()
-        && is_never_empty(&relation.inputs[1])
-    {
-        *join_type = JoinType::Inner;
-    }
-}
-
-fn is_never_empty(relation: &Relation) -> bool {
-    match relation.operator {
-        Operator::Step(Step::Project(_) | Step::Extend(_)) => is_never_empty(&relation.inputs[0]),
-        _ => relation.has_totals(),
     }
 }
 

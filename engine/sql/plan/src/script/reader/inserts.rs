@@ -16,7 +16,7 @@ use super::{Refusal, ScriptReader, TableUse};
 use crate::create_table::{bind_over_columns, column_index, is_equivalent};
 use crate::job::{Insert, WrittenInsert};
 use crate::query::resolve::resolve_query;
-use crate::relation::totals::{add_placeholders, await_joined_totals};
+use crate::relation::totals::add_placeholders;
 use crate::relation::upsert_keys::UpsertKeys;
 use crate::relation::{Operator, Relation};
 use crate::script::namespace::SchemaObject;
@@ -245,7 +245,6 @@ impl ScriptReader<'_> {
         self.notes.extend(resolved.notes);
         if self.session.settings.is_batch {
             add_placeholders(&mut relation);
-            await_joined_totals(&mut relation);
         }
         if self.scenario.is_none() {
             self.stream_values(&mut relation, &parsed.location)?;

@@ -1,6 +1,8 @@
 //! `VALUES` as a stream. Only records start a stream, so the rows are joined with a generated
 //! table of one record.
 
+use std::sync::Arc;
+
 use stormglass_sql_formats::table::description::TableOption;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
@@ -60,6 +62,7 @@ impl ScriptReader<'_> {
             ..CreateTable::named(name("values"))
         };
         let at = self.declare(table, None)?;
+        Arc::make_mut(&mut self.tables[at].description).is_internal = true;
         Ok(Relation::scan(&self.tables[at], at))
     }
 }
