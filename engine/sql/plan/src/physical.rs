@@ -19,7 +19,9 @@ use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
 pub(crate) use self::bolts::free_name;
 use self::explain::PlanText;
-use self::facts::{Caveat, CaveatKind, EmittedRelation, Origin, StatefulBolt, TracedOperator};
+use self::facts::{
+    Caveat, CaveatKind, EmittedRelation, Origin, OverCallSite, StatefulBolt, TracedOperator,
+};
 use self::state_types::state_types;
 pub use self::upserts::upsert_columns;
 pub use self::whole_job::{build_job, explain};
@@ -98,7 +100,7 @@ struct PhysicalPlanner<'a> {
     notes: Vec<ScriptNote>,
     caveats: Vec<Caveat>,
     stateful_bolts: Vec<StatefulBolt>,
-    event_time_calls: Vec<TextRange>,
+    event_time_calls: Vec<OverCallSite>,
     /// Whether only the traits of a stream are wanted. Slicing does not change them.
     is_probe: bool,
     /// Set for `EXPLAIN`.

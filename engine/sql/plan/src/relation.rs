@@ -41,6 +41,10 @@ pub struct AsOf {
     pub keys: Vec<usize>,
 }
 
+/// Positions in the script of the names of the views and common table expressions through which a
+/// query reaches an operator, outermost first. Each use of a view can have another plan.
+pub type ViewPath = Vec<usize>;
+
 /// A relational operator. Columns are referenced by index.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Operator {
@@ -81,6 +85,7 @@ pub enum Operator {
         calls: Vec<AggregateCall>,
         frame: Frame,
         location: TextRange,
+        view_path: ViewPath,
     },
     /// Top-N: keeps the rows ranked `from..=to`, counted from 1, and appends the row number.
     Rank {
@@ -91,6 +96,7 @@ pub enum Operator {
         /// Whether a downstream operator reads the row number.
         needs_row_number: bool,
         location: TextRange,
+        view_path: ViewPath,
     },
     /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
@@ -129,8 +135,9 @@ impl Operator {
         from: i64,
         to: i64,
         location: TextRange,
+        view_path: ViewPath,
     ) -> Operator {
-        Operator::Rank { partition, order, from, to, needs_row_number: true, location }
+        Operator::Rank { partition, order, from, to, needs_row_number: true, location, view_path }
     }
 }
 
@@ -173,6 +180,16 @@ impl Relation {
             location.clone_from(statement);
         }
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
+    }
+
+    /// Records that a query reads this tree by the name at `position`.
+    pub(crate) fn extend_view_paths(&mut self, position: usize) {
+        if let Operator::Over { view_path, .. } | Operator::Rank { view_path, .. } =
+            &mut self.operator
+        {
+            view_path.insert(0, position);
+        }
+        self.inputs.iter_mut().for_each(|input| input.extend_view_paths(position));
     }
 
     /// Whether this is an outer or anti join, and not a temporal one.

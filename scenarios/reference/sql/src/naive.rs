@@ -14,11 +14,10 @@
 use stormglass_api::ids::Root;
 use stormglass_api::topology::ReadPartition;
 use stormglass_sql::job::{Insert, WrittenQuery};
-use stormglass_sql::physical::facts::{PlannedJob, PlannedSink};
+use stormglass_sql::physical::facts::{OverCallSite, PlannedJob, PlannedSink};
 use stormglass_sql::{OnConflict, UpsertMaterialize};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_syntax::TextRange;
 
 use self::context::{Context, Database, Moment};
 use crate::cell::OpenCause;
@@ -59,7 +58,7 @@ pub struct SinkQuery {
     types: Vec<SqlType>,
     upsert_key: Option<Vec<usize>>,
     can_drop_updates: bool,
-    event_time_calls: Vec<TextRange>,
+    event_time_calls: Vec<OverCallSite>,
     /// Set if the order of arrival decides between the rows of a key.
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,

@@ -17,7 +17,7 @@ use stormglass_sql_operators::window::slicing::Slicing;
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::bolts::constant_key;
-use super::facts::StateContent;
+use super::facts::{OverCallSite, StateContent};
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
@@ -222,7 +222,9 @@ impl PhysicalPlanner<'_> {
 
     /// Plans `OVER`. Inserts in the order of time get final results; other results are updated.
     pub(super) fn plan_over(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Over { partition, order, calls, frame, location } = &relation.operator else {
+        let Operator::Over { partition, order, calls, frame, location, view_path } =
+            &relation.operator
+        else {
             unreachable!("the relation is an OVER");
         };
         let input = self.plan(&relation.inputs[0], &[])?;
@@ -237,7 +239,7 @@ impl PhysicalPlanner<'_> {
         let calls = Accumulators { calls: calls.clone().into(), has_retractions: has_updates };
         let (operator, changes) = if is_by_time && !has_updates {
             let time = (role == Role::Rowtime).then(|| order[0].column);
-            self.event_time_calls.extend(time.map(|_| location.clone()));
+            self.event_time_calls.extend(time.map(|_| OverCallSite::new(location, view_path)));
             let over = OverTime { width: columns.len(), time, calls, frame: *frame }.into();
             // A range of time limits the state by itself.
             let expires = frame.by_rows || frame.preceding.is_none();

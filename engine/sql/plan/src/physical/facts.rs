@@ -10,9 +10,9 @@ use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
 use crate::job::{Insert, Job};
-use crate::relation::Relation;
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::UnstableValue;
+use crate::relation::{Relation, ViewPath};
 use crate::settings::ScriptNote;
 
 /// The physical plan of a script.
@@ -30,7 +30,20 @@ pub struct PlannedJob {
     pub caveats: Vec<Caveat>,
     pub stateful_bolts: Vec<StatefulBolt>,
     /// The calls with `OVER` whose rows wait for the watermark.
-    pub event_time_calls: Vec<TextRange>,
+    pub event_time_calls: Vec<OverCallSite>,
+}
+
+/// One use of a call with `OVER`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OverCallSite {
+    location: TextRange,
+    view_path: ViewPath,
+}
+
+impl OverCallSite {
+    pub fn new(location: &TextRange, view_path: &[usize]) -> Self {
+        OverCallSite { location: location.clone(), view_path: view_path.to_vec() }
+    }
 }
 
 impl PlannedJob {

@@ -13,7 +13,7 @@ use stormglass_sql_syntax::fail_at;
 
 use super::aggregates::window_end_column;
 use super::bolts::BoltInput;
-use super::facts::StateContent;
+use super::facts::{OverCallSite, StateContent};
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
@@ -58,7 +58,7 @@ fn rank_strategy(
 impl PhysicalPlanner<'_> {
     /// Plans a top-N. A top-1 of inserts that are ordered by time becomes a deduplication.
     pub(super) fn plan_rank(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Rank { partition, order, from, to, needs_row_number, location } =
+        let Operator::Rank { partition, order, from, to, needs_row_number, location, view_path } =
             &relation.operator
         else {
             unreachable!("the relation is a ranking");
@@ -95,7 +95,7 @@ impl PhysicalPlanner<'_> {
             && !is_final
         {
             if role(by) == Role::Rowtime && !by.descending {
-                self.event_time_calls.push(location.clone());
+                self.event_time_calls.push(OverCallSite::new(location, view_path));
             }
             let name = self.add_deduplication(relation, input.by(partition), by, steps);
             let changes =

@@ -79,7 +79,14 @@ impl Planner<'_> {
                     relation.columns.iter_mut().filter(|column| column.role == Role::Rowtime);
                 times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
-                Operator::top_n(partition, order, offset + 1, to, query.location.clone())
+                Operator::top_n(
+                    partition,
+                    order,
+                    offset + 1,
+                    to,
+                    query.location.clone(),
+                    Vec::new(),
+                )
             }
         };
         let mut columns = relation.columns.clone();

@@ -87,7 +87,9 @@ impl Planner<'_> {
         let subquery = match &source.kind {
             TableRefKind::Table(name, time) => {
                 (table_name, as_of) = (Some(name.name.clone()), time.as_ref());
-                Subquery::uncorrelated(self.resolve_table(name)?)
+                let mut relation = self.resolve_table(name)?;
+                relation.extend_view_paths(name.location.start);
+                Subquery::uncorrelated(relation)
             }
             TableRefKind::Query { query, lateral } => {
                 self.plan_subquery(query, left.filter(|_| *lateral))?

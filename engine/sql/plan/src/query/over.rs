@@ -121,7 +121,8 @@ fn over_operator(relation: Relation, calls: &[OverCall]) -> Relation {
     let mut columns = input.columns.clone();
     columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
     let (frame, location) = (window.frame, location.clone());
-    let operator = Operator::Over { partition, order, calls, frame, location };
+    let operator =
+        Operator::Over { partition, order, calls, frame, location, view_path: Vec::new() };
     Relation { operator, inputs: vec![input], columns }
 }
 

@@ -89,7 +89,8 @@ impl Relation {
 
     /// Rewrites `ROW_NUMBER` with an upper bound into a top-N.
     fn rewrite_as_top_n(self, conditions: Vec<Expression>) -> Relation {
-        let Operator::Over { partition, order, calls, location, .. } = &self.operator else {
+        let Operator::Over { partition, order, calls, location, view_path, .. } = &self.operator
+        else {
             return self.add_filter(conditions);
         };
         let is_row_number = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
@@ -110,8 +111,14 @@ impl Relation {
             }
             return self.add_filter(residual);
         }
-        let operator =
-            Operator::top_n(partition.clone(), order.clone(), from, to, location.clone());
+        let operator = Operator::top_n(
+            partition.clone(),
+            order.clone(),
+            from,
+            to,
+            location.clone(),
+            view_path.clone(),
+        );
         Relation { operator, ..self }.add_filter(residual)
     }
 }

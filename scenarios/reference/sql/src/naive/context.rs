@@ -1,6 +1,7 @@
 //! The surroundings in which a part of a query is evaluated.
 
 use stormglass_sql::job::{Insert, WrittenQuery};
+use stormglass_sql::physical::facts::OverCallSite;
 use stormglass_sql::query::resolve::resolve_scalar;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::datetime::zone::Zone;
@@ -40,7 +41,7 @@ pub(super) struct Database<'a> {
     pub(super) clock: Option<ClockRange>,
     /// A watermark that all operators have reached, unless they have got the final one.
     pub(super) watermark: Option<i64>,
-    pub(super) event_time_calls: &'a [TextRange],
+    pub(super) event_time_calls: &'a [OverCallSite],
     ties: std::cell::Cell<u64>,
 }
 
@@ -83,12 +84,22 @@ pub(super) struct Context<'a> {
     pub(super) written: &'a WrittenQuery,
     /// The innermost is last.
     pub(super) with: &'a [&'a CommonTable],
+    /// Positions of the names that led to the current view or common table, outermost first.
+    pub(super) view_path: &'a [usize],
     pub(super) moment: Moment,
 }
 
 impl<'a> Context<'a> {
     pub(super) fn of_static_query(database: &'a Database<'a>, written: &'a WrittenQuery) -> Self {
-        Context { database, insert: None, zone: None, written, with: &[], moment: Moment::End }
+        Context {
+            database,
+            insert: None,
+            zone: None,
+            written,
+            with: &[],
+            view_path: &[],
+            moment: Moment::End,
+        }
     }
 
     pub(super) fn of_insert(database: &'a Database<'a>, insert: &'a Insert) -> Self {

@@ -64,16 +64,17 @@ impl Context<'_> {
 
     fn named(&self, name: &Ident) -> Evaluated<Grid> {
         let position = name.location.start;
+        let view_path = &[self.view_path, &[position]].concat();
         let common = self.with.iter().rposition(|(other, ..)| other.name == name.name);
         if let Some(at) = common.filter(|_| !self.written.qualified.contains(&position)) {
             let (_, columns, query) = self.with[at];
-            return Ok(Context { with: &self.with[..at], ..*self }
+            return Ok(Context { with: &self.with[..at], view_path, ..*self }
                 .query(query)?
                 .renamed(None, columns));
         }
         match self.written.sources.get(&position) {
             Some(WrittenSource::View(written, columns)) => {
-                Ok(Context { written, with: &[], ..*self }
+                Ok(Context { written, with: &[], view_path, ..*self }
                     .query(&written.query)?
                     .renamed(None, columns))
             }

@@ -1,6 +1,7 @@
 //! Calls with `OVER`. A top-N and a deduplication are filters on `ROW_NUMBER`.
 
 use stormglass_api::value::Value;
+use stormglass_sql::physical::facts::OverCallSite;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{Expr, ExprKind, Ident, Over, Select};
@@ -60,7 +61,8 @@ impl Context<'_> {
             return Ok(());
         };
         let window = self.bind_window(&definitions(over, &select.windows), grid, names)?;
-        if calls.iter().any(|call| self.database.event_time_calls.contains(&call.location)) {
+        let mut sites = calls.iter().map(|call| OverCallSite::new(&call.location, self.view_path));
+        if sites.any(|site| self.database.event_time_calls.contains(&site)) {
             grid.remove_timeless(window.order[0].column);
         }
         let (numbers, others): (Vec<&Expr>, Vec<&Expr>) =

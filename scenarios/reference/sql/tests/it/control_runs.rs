@@ -126,6 +126,10 @@ fn plan_and_meaning_agree_on_padded_event_times() {
         "* FROM j ORDER BY ts",
         "* FROM ranked WHERE r = 1",
         "* FROM ranked WHERE r <= 2",
+        "* FROM ranked WHERE r <= 2; SELECT * FROM ranked WHERE r = 1",
+        "k FROM ranked WHERE r <= 2 UNION ALL SELECT k FROM ranked WHERE r = 1",
+        "* FROM (WITH c AS (SELECT * FROM ranked)
+            SELECT k FROM c WHERE r <= 2 UNION ALL SELECT k FROM c WHERE r = 1)",
         "j.k FROM j LEFT JOIN t ON j.k = t.k AND t.ts BETWEEN j.ts AND j.ts + INTERVAL '1' SECOND",
         "j.k FROM j LEFT JOIN latest FOR SYSTEM_TIME AS OF j.ts ON j.k = latest.k",
     ] {
