@@ -99,6 +99,25 @@ fn missing_outputs_are_seen() {
     assert_found!(violation, Finding::OutputsMissing { .. } | Finding::RecordsWithoutEffect { .. });
 }
 
+/// Proved overload ends a run while its job still works.
+#[test]
+fn a_run_that_is_cut_short_loses_only_overdue_outputs() {
+    let (mini, mut events) = fault_free_history();
+    events.remove(last(&events, is_visible));
+    let broken = |overdue_before: u64| {
+        let mut checkers = super::new_checkers(&mini);
+        for (at, event) in (1..).zip(&events) {
+            checkers.on_observation(Instant(at), event.node, &event.what);
+        }
+        checkers.recovery.on_cut_short(Instant(overdue_before));
+        checkers.finish();
+        Vec::from_iter(checkers.violations().iter().map(|violation| violation.invariant()))
+    };
+    let pre_committed_at = 1 + last(&events, |o| matches!(o, O::PreCommitted { .. })) as u64;
+    assert_eq!(broken(pre_committed_at), []);
+    assert!(broken(pre_committed_at + 1).contains(&Invariant::NoLoss));
+}
+
 #[test]
 fn other_values_are_seen() {
     let (mini, mut events) = fault_free_history();
