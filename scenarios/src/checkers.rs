@@ -13,6 +13,7 @@
 //! To add a checker, implement `Checker` in a new file and add a line to the list below. A
 //! checker receives all observations except the frequent ones, which it declares in `READS`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Root};
@@ -452,10 +453,10 @@ impl Checkers {
         self.common.activity.killed_at()
     }
 
-    /// Whether a queue has removed this record, so that its spout cannot read it any more.
-    pub(crate) fn is_removed(&self, root: Root) -> bool {
-        let mut spouts = self.dataflow.topology.spouts();
-        spouts.any(|spout| self.recovery.removed_records(spout).contains(&root))
+    /// Returns the records that queues have removed, so that their spouts cannot read them.
+    pub(crate) fn removed_records(&self) -> BTreeSet<Root> {
+        let spouts = self.dataflow.topology.spouts();
+        spouts.flat_map(|spout| self.recovery.removed_records(spout)).collect()
     }
 
     /// Returns the work that keeps [`Checkers::is_complete`] false.

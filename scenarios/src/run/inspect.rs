@@ -469,8 +469,8 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     let by = slowest.next.partition();
     let mut unread = slowest.next.offset()..log.partitions[usize::from(by.0)].len();
     let never_ends = log.is_unbounded || !unread.is_empty();
-    let checkers = &cluster.world.watcher().checkers;
-    let is_drained = unread.all(|offset| checkers.is_removed(Root::new(by, offset)));
+    let removed = cluster.world.watcher().checkers.removed_records();
+    let is_drained = unread.all(|offset| removed.contains(&Root::new(by, offset)));
     let waits = times.iter().any(|time| {
         time.next.partition() == partition
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
