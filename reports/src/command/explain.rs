@@ -127,6 +127,30 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         return result;
     }
     let (setup, shrunk) = load(args, registry)?;
+    let Some(old) = job_before_upgrade(&setup, args) else {
+        return explain_job(setup, shrunk, args);
+    };
+    let mut result = explain_job(old, shrunk, args)?;
+    result.notes += "note: this is the job before the upgrade\n";
+    Ok(result)
+}
+
+/// Returns the old job of an upgrade, if the failure or the query concerns it.
+fn job_before_upgrade(setup: &Setup, args: &ExplainArgs) -> Option<Setup> {
+    let outcome = setup.upgrade.is_some().then(|| setup.clone().run())?;
+    let old = setup.old_job_at(args.at.unwrap_or(Instant::FAR), &outcome)?;
+    (has_query(args) || !outcome.violations().is_empty()).then_some(old)
+}
+
+fn has_query(args: &ExplainArgs) -> bool {
+    args.key.is_some() || args.state.is_some() || !args.records.is_empty()
+}
+
+fn explain_job(
+    setup: Setup,
+    shrunk: Option<Shrinkage>,
+    args: &ExplainArgs,
+) -> Result<CommandResult, Diagnostic> {
     if args.key.is_some() || !args.records.is_empty() {
         return query::answer(setup, args);
     }
@@ -184,9 +208,8 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
 }
 
 fn finding_request(args: &ExplainArgs) -> FindingRequest<'_> {
-    let has_query = args.key.is_some() || args.state.is_some() || !args.records.is_empty();
     let changes_run = args.seed.is_some() || !args.settings.is_empty() || !args.bugs.is_empty();
-    let (path, needs_cluster) = (Path::new(&args.scenario), has_query || changes_run);
+    let (path, needs_cluster) = (Path::new(&args.scenario), has_query(args) || changes_run);
     FindingRequest { path, detail: Detail::AllSteps, json: args.json, needs_cluster }
 }
 

@@ -11,7 +11,7 @@ use stormglass_harness::help::heading;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
-use stormglass_scenarios::run::{ComponentTable, Run};
+use stormglass_scenarios::run::{ComponentTable, Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_reference::{StaticTable, select};
 use stormglass_topologies::Registry;
@@ -60,14 +60,21 @@ pub fn query_state(
     let setup = super::load_setup(&args.scenario, &args.settings, args.seed, registry)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let at = args.at.map_or(Instant::FAR, |at| Instant::ZERO + at);
-    let run = Run::new(setup.recording(|record| record.rows = RowRecording::All));
-    let (outcome, (states, published)) = run.finish_with_tables(at);
+    let run = |setup: Setup| {
+        Run::new(setup.recording(|record| record.rows = RowRecording::All)).finish_with_tables(at)
+    };
+    let (outcome, (mut states, mut published)) = run(setup.clone());
+    let mut notes = String::new();
+    if let Some(old) = setup.old_job_at(at, &outcome) {
+        (_, (states, published)) = run(old);
+        notes += "note: these are the tables of the job before the upgrade\n";
+    }
     super::run::print_panic_location(&outcome);
     let has_state = states.is_some();
     let states = states.into_iter().flatten().map(state_table);
     let mut tables: Vec<StaticTable> = states.chain(published.iter().map(sink_table)).collect();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
-    let mut notes: String = published.iter().map(rows::unmatched_note).collect();
+    notes.extend(published.iter().map(rows::unmatched_note));
     let no_state_hint = "without checkpoints only sinks are tables; for the state of bolts, add \
                          --set recovery=checkpoints";
     let text = match &args.query {

@@ -211,3 +211,23 @@ fn findings_tell_watermarks_and_timers_from_records() {
         assert!(text.contains(sentence) && !text.contains("a tuple of"), "{bug}: {}", output.out);
     }
 }
+
+#[test]
+fn the_old_job_of_an_upgrade_is_shown_if_the_new_one_does_not_start() {
+    let folder = Folder::new("explain-old-job");
+    let scenario = "name = 'job'
+        topology.name = 'job'
+        topology.sql = 'CREATE TABLE words (word STRING)'
+        topology.query = 'SELECT word, COUNT(*) AS total FROM words GROUP BY word'
+        input = { rate = '2/s', partitions = 1, csv.file = 'words.csv' }
+        checkpoint.interval = '2s'
+        fault = [{ at = '5s', crash.who = 'worker-1' }]
+        operation = [{ at = '15s', upgrade.query = 'SELECT word FROM words' }]";
+    folder.write("job.toml", scenario);
+    folder.write("words.csv", &format!("word\n{}", "a\n".repeat(40)));
+    let broken = folder.shell("stormglass explain job.toml --bug restore-one-too-far --all");
+    assert!(broken.code == Some(1) && broken.out.contains("Causal chain"), "{broken:?}");
+    assert!(broken.err.contains("before the upgrade"), "{broken:?}");
+    let refused = folder.run(&["query-state", "job.toml", "SELECT total FROM publish", "--json"]);
+    assert!(refused.code == Some(2) && refused.out.contains("total"), "{refused:?}");
+}

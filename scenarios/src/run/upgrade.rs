@@ -20,6 +20,14 @@ use crate::outcome::{
     Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Why,
 };
 
+impl Setup {
+    /// Returns the job before the upgrade, unless the new one has started by `at` in `outcome`.
+    pub fn old_job_at(&self, at: Instant, outcome: &RunOutcome) -> Option<Setup> {
+        let upgrade = outcome.upgrade.as_ref()?;
+        if upgrade.has_started && upgrade.at <= at { None } else { old_job(&mut self.clone()) }
+    }
+}
+
 pub(super) fn old_job(setup: &mut Setup) -> Option<Setup> {
     let topology = Arc::clone(&setup.upgrade.as_ref()?.from);
     // The number of an observation does not say in which of the runs a trigger fired.
