@@ -7,9 +7,12 @@ CREATE TABLE boats (id INT PRIMARY KEY NOT ENFORCED, dock INT) WITH ('changelog-
 CREATE TABLE docks (id INT PRIMARY KEY NOT ENFORCED, side INT) WITH ('changelog-mode' = 'upsert');
 CREATE TABLE places (boat INT PRIMARY KEY NOT ENFORCED, side INT);
 INSERT INTO places SELECT b.id, d.side FROM boats b JOIN docks d ON b.dock = d.id";
-const TRANSACTIONAL_SUMS: &str = "DROP TABLE revenue_by_country; DROP TABLE warehouse_stock;
-CREATE TABLE revenue_by_country (country STRING PRIMARY KEY NOT ENFORCED, n BIGINT, total DECIMAL);
-CREATE TABLE warehouse_stock (warehouse STRING PRIMARY KEY NOT ENFORCED, units INT);
+const TRANSACTIONAL_SUMS: &str = "ALTER TABLE warehouse_stock SET (
+    'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = 'stock');
+DROP TABLE revenue_by_country;
+CREATE TABLE revenue_by_country (country STRING PRIMARY KEY NOT ENFORCED, n BIGINT, total DECIMAL)
+WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', 'value.format' = 'json', 'topic' = 'r',
+    'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = 'revenue');
 CREATE VIEW";
 const NO_MATERIALIZER: &str = "SET 'table.exec.sink.upsert-materialize' = 'NONE';";
 
@@ -133,7 +136,7 @@ fn racing_tasks_need_a_materializer() {
     folder.write("job.sql", &format!("{NO_MATERIALIZER}{BOATS}"));
     assert_prints(&folder, "check job.sql", 1, "one task is faster");
     folder.write("job.sql", BOATS);
-    assert_prints(&folder, "check job.sql", 0, "clear");
+    assert_prints(&folder, "check job.sql --allow recovery", 0, "clear");
 }
 
 #[test]

@@ -112,6 +112,9 @@ fn hazards_of(caveats: &[Caveat]) -> Vec<PlanHazard> {
 const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, which saw its \
     inputs in another order or at another time, did not write the same keys";
 
+const STABLE_KEY: &str =
+    "take the key from the input rows alone, or write to a sink with transactions";
+
 /// Returns the option that hides the rows of a failed attempt, if the sink has one.
 fn transaction_remedy(sink: &TableDescription) -> Option<&'static str> {
     (sink.connector == TableConnector::UpsertKafka)
@@ -177,9 +180,7 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
                 "{} can differ in a replay: `{}` keeps the lost attempt's keys",
                 value.subject, table.declared_name
             );
-            let remedy = transaction_remedy(table).unwrap_or(
-                "take the key from the input rows alone, or write to a sink with transactions",
-            );
+            let remedy = transaction_remedy(table).unwrap_or(STABLE_KEY);
             (HazardKind::Recovery, message, remedy.into())
         }
         CaveatKind::ReplayedMiniBatch(table) => {
@@ -188,7 +189,8 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
                  the row of the lost attempt",
                 table.declared_name
             );
-            let remedy = format!("{}, or turn mini-batch off", replay_remedy(Some(table)));
+            let remedy = transaction_remedy(table).unwrap_or("write to a sink with transactions");
+            let remedy = format!("{remedy}, or turn mini-batch off");
             (HazardKind::Recovery, message, remedy)
         }
     }
