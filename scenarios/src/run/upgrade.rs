@@ -5,10 +5,12 @@
 
 use std::sync::Arc;
 
+use stormglass_api::topology::Topology;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{Operation, Scenario};
 use stormglass_sim::time::Instant;
+use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, FindingTopology, Subject, Violation};
 use stormglass_verdict::layout::ClusterLayout;
@@ -78,6 +80,8 @@ pub(super) fn hand_over(
         restarts: outcome.restarts.len() as u64,
         states: state_match::compare(&upgrade.from, &setup.topology, ignores_unclaimed),
     };
+    let keeps_all = facts.states.iter().all(|state| state.effect == UpgradeEffect::Kept);
+    is_changed &= !(keeps_all && is_same_sql_job(&upgrade.from, &setup.topology));
     let refusals = facts.states.iter().filter(|state| state.effect.is_refusal());
     let refused = refusals.min_by_key(|state| state.effect);
     outcome.verdict = match (outcome.verdict, savepoint, refused) {
@@ -119,6 +123,10 @@ pub(super) fn hand_over(
         (fault.trigger, fault.resolved) = (Trigger::At(Instant::FAR), None);
     }
     upgrade.old_run = Some(Arc::new(OldRun { outcome, facts, spent_faults }));
+}
+
+fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {
+    JobOracle::of(old).zip(JobOracle::of(new)).is_some_and(|(old, new)| old.is_same_job(new))
 }
 
 /// Adds the run of the old job to the outcome of the new one.

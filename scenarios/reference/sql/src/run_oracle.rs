@@ -3,7 +3,7 @@
 //! A [`comparison`] finds the rows in which a sink differs from the meaning of its query, and
 //! divides them into [`deviations`] by their causes, with the help of a `control_run`.
 //! `source_keys` finds the causes in the input. A cause takes only rows in the `reach` of its
-//! [`disturbances`].
+//! [`disturbances`]. After an upgrade, only the `same_job` has one meaning.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -29,6 +29,7 @@ mod control_run;
 pub mod deviations;
 pub mod disturbances;
 mod reach;
+mod same_job;
 mod source_keys;
 
 #[derive(Clone, Debug)]
@@ -85,6 +86,11 @@ impl JobOracle {
         let mut sink = sink.clone();
         sink.query.gaps = gaps;
         Some(sink)
+    }
+
+    /// Whether both jobs have the same queries, tables and settings, however they are written.
+    pub fn is_same_job(&self, new: &JobOracle) -> bool {
+        same_job::JobPair { old: &self.job, new: &new.job }.has_same_inserts()
     }
 
     pub fn has_expiring_state(&self) -> bool {

@@ -159,6 +159,15 @@ fn counts_continue_under_faults_and_the_plan_repeats_the_run() {
 }
 
 #[test]
+fn a_query_that_is_only_written_differently_is_compared() {
+    let rewritten = "sql = '  create table words (word string)', \
+        query = 'select word, count(*) as n   from words group by word'";
+    let outcome = setup(SQL, rewritten, &[], 1).run();
+    assert_eq!(last_count(&outcome), 400);
+    assert!(outcome.checked(CheckKind::WholeInput), "{:?}", outcome.checks);
+}
+
+#[test]
 fn a_planted_bug_is_found_in_either_job() {
     for (settings, is_new) in
         [(&[][..], true), (&["fault=[{ at = '8s', crash.who = 'worker-1' }]"], false)]
