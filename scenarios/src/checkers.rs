@@ -295,7 +295,7 @@ impl Checkers {
             }
             _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
-        self.audit.on_observation(observation);
+        self.audit.on_observation(node, observation);
         self.recovery.on_observation(&mut self.findings.begin_event(witness));
     }
 

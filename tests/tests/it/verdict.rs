@@ -117,6 +117,30 @@ fn after_repeated_records_the_control_run_checks_the_plan() {
     }
 }
 
+/// The queue drops the first 60 records.
+#[test]
+fn timed_rows_beside_removed_records_are_required() {
+    let sql = "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+        SELECT k, ts FROM t ORDER BY ts";
+    let record = |n: u32| format!("{n},2026-01-01 00:{:02}:{:02}\n", n / 60, n % 60);
+    let records: String = (0..100).map(record).collect();
+    let queue: &[&str] = &["input.medium=queue", "queue.max-length=40", "input.rate=10k/s"];
+    let settings = [queue, &["recovery=acking", "guarantee=at-least-once"]].concat();
+    let outcome = query(sql, &records, &settings, "", 0).run();
+    assert_holds(&outcome);
+    assert_eq!((outcome.results[0].cells, outcome.results[0].open_cells), (200, 120));
+}
+
+#[test]
+fn a_query_without_a_reference_answer_is_not_judged() {
+    let sql = "CREATE TABLE t (k INT);
+        SELECT k, part FROM t, UNNEST(SPLIT(UUID(), '-')) AS u (part)";
+    for settings in mechanisms() {
+        let outcome = query(sql, "1\n", settings, "", 0).run();
+        assert!(matches!(unjudged_reason(&outcome), Why::Unaudited { .. }), "{settings:?}");
+    }
+}
+
 #[test]
 fn changes_from_a_shared_queue_are_compared() {
     let text = r#"

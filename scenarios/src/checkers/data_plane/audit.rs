@@ -5,8 +5,9 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_api::operators::audit::{AuditEvent, AuditEventKind};
+use stormglass_api::time::{BEGINNING, TimeDomain};
 use stormglass_api::topology::Component;
 use stormglass_audit::auditor::{Auditor, Occasion};
 use stormglass_cluster::observation::Observation;
@@ -28,6 +29,15 @@ pub(crate) struct AuditCheck {
     retained: Retention<()>,
     /// For each task that has emitted from a timer: its first snapshot after the last such time.
     timer_outputs: SortedMap<TaskId, Option<CheckpointId>>,
+    watermarks: SortedMap<TaskId, TaskWatermark>,
+}
+
+/// The watermark up to which the newest instance of a task has fired its timers.
+#[derive(Clone, Debug)]
+struct TaskWatermark {
+    node: NodeId,
+    generation: Generation,
+    time: i64,
 }
 
 impl Deref for AuditCheck {
@@ -44,6 +54,7 @@ impl AuditCheck {
             auditor: Auditor::new(topology, run.audited_keys, stormglass_sql_audit::specification),
             dataflow: Arc::clone(&run.dataflow),
             timer_outputs: SortedMap::new(),
+            watermarks: SortedMap::new(),
             retained: Retention::new(run.scenario.checkpoint.retained),
         }
     }
@@ -53,6 +64,7 @@ impl AuditCheck {
             return;
         }
         self.track_timer_outputs(event);
+        self.track_watermark(node, event);
         self.auditor.on_event(Some(node), event);
         let Some(violation) = self.auditor.violation() else { return };
         let root = match violation.occasion {
@@ -62,6 +74,21 @@ impl AuditCheck {
         let (task, difference) = (violation.task, UserText(violation.to_string()));
         let finding = Finding::OperatorDiffers { task, difference, root };
         findings.report(self.dataflow.subject(task), finding, []);
+    }
+
+    fn track_watermark(&mut self, node: NodeId, event: &AuditEvent) {
+        if let AuditEventKind::TimersFired { domain: TimeDomain::Event, until } = event.kind
+            && let Some(watermark) = self.watermarks.get_mut(&event.task)
+            && watermark.node == node
+        {
+            watermark.time = until;
+        }
+    }
+
+    /// Returns the lowest watermark that the tasks of a bolt have reported since they started.
+    pub(crate) fn watermark(&self, bolt: &Component) -> i64 {
+        let time = |task: TaskId| self.watermarks.get(&task).map_or(BEGINNING, |last| last.time);
+        bolt.tasks().map(time).min().unwrap_or(BEGINNING)
     }
 
     fn track_timer_outputs(&mut self, event: &AuditEvent) {
@@ -88,8 +115,13 @@ impl AuditCheck {
             && snapshots.any(|first| first.is_none_or(|first| first > completed))
     }
 
-    pub(crate) fn on_observation(&mut self, observation: &Observation) {
+    pub(crate) fn on_observation(&mut self, node: NodeId, observation: &Observation) {
         match *observation {
+            Observation::Restored { task, generation, .. }
+                if self.watermarks.get(&task).is_none_or(|last| last.generation <= generation) =>
+            {
+                self.watermarks.insert(task, TaskWatermark { node, generation, time: BEGINNING });
+            }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
                 // One more than is retained: a stateful bolt goes back to it until it commits.
                 if let Some(oldest) = self.retained.oldest_if_full() {

@@ -107,7 +107,7 @@ impl FinishedRun<'_> {
             }
         }
         let reached = self.recovery.watermark_before(sink);
-        let reached = reached.unwrap_or_else(|| self.watermark_from_input(sink));
+        let reached = reached.unwrap_or_else(|| self.watermark_without_oracle(sink));
         let delay = self.dataflow.upstream(sink).filter_map(watermark_delay).max().unwrap_or(0);
         InputGaps { watermark: (reached < END).then(|| reached.saturating_sub(delay)), ..gaps }
     }
@@ -123,24 +123,29 @@ impl FinishedRun<'_> {
         }
     }
 
-    /// Returns a watermark that the bolts before a sink have reached in any order of events.
-    fn watermark_from_input(&self, sink: &Component) -> i64 {
+    /// Returns a watermark that the bolts before a sink have reached.
+    fn watermark_without_oracle(&self, sink: &Component) -> i64 {
         let upstream = || self.dataflow.upstream(sink);
-        if !upstream().any(has_event_time) {
+        let timed = upstream().filter(|bolt| has_event_time(bolt));
+        let Some(observed) = timed.map(|bolt| self.auditor.watermark(bolt)).min() else {
             return END;
-        }
-        upstream().map(|spout| self.last_watermark(spout)).min().unwrap_or(END)
+        };
+        // Idleness can advance a watermark so late that the run ends before its rows are visible.
+        let mut sources = upstream().filter_map(|spout| spout.timing.source);
+        let can_be_idle = sources.any(|source| source.strategy.idle.is_some());
+        let settled = if can_be_idle { BEGINNING } else { observed };
+        upstream().map(|spout| self.last_watermark(spout, settled)).min().unwrap_or(END)
     }
 
-    /// Returns a lower bound of the last watermark of a spout.
-    fn last_watermark(&self, spout: &Component) -> i64 {
+    /// Returns a lower bound of the last watermark of a spout: `observed` if the input gives none.
+    fn last_watermark(&self, spout: &Component, observed: i64) -> i64 {
         let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { return END };
         let has_read_all = self.recovery.removed_records(spout).is_empty();
         if has_read_all && !self.input.is_unbounded {
             return END;
         }
         if !has_read_all || self.has_reset_event_time() {
-            return BEGINNING;
+            return observed;
         }
         let times = (0..=u16::MAX).zip(event_times(self.dataflow, self.input, spout));
         let own = times.filter(|(partition, _)| spout.partitions.contains(partition));

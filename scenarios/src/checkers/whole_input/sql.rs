@@ -77,7 +77,7 @@ impl<'a> SqlCheck<'a> {
         findings: &mut Findings,
     ) -> Option<ResultFacts> {
         let (input, unseen) = (self.prefix.as_ref().unwrap_or(&self.whole), RowCounts::new());
-        let has_read_all = matches!(why, Skipped::Endless | Skipped::InputRemoved);
+        let has_read_all = *why == Skipped::InputRemoved;
         let mut deviations = Vec::new();
         let check = input.meaning(oracle).and_then(|meaning| {
             let check = input.check_plan(oracle, &meaning)?;
@@ -136,8 +136,7 @@ impl<'a> SqlCheck<'a> {
                 return Err(Skipped::LargeInput { records: prefix.record_count() });
             }
         }
-        let at_any_time =
-            self.whole.meaning(oracle).map_err(|why| gap.clone().unwrap_or(abstained(why)))?;
+        let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
         let timed =
             self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
         let meaning = timed.as_ref().unwrap_or(&at_any_time);
