@@ -215,6 +215,8 @@ impl Checkers {
         snapshot: &CheckerSnapshot,
     ) {
         self.recovery.inherit(savepoint, snapshot);
+        // The replays of the earlier run are unknown.
+        self.whole_input.exact = None;
         self.common.databases.inherit(log, snapshot.positions());
     }
 
@@ -267,6 +269,9 @@ impl Checkers {
         self.findings.now = at;
         self.common.on_executed(at, node, batch, &mut self.findings);
         self.recovery.on_executed(at, node, batch, &mut self.findings);
+        if let Some(exact) = &mut self.whole_input.exact {
+            batch.iter().for_each(|observation| exact.on_observation(observation));
+        }
     }
 
     /// Fast path for [`Observation::Staged`]. Takes outputs of one transaction.
@@ -296,6 +301,7 @@ impl Checkers {
             _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
         self.audit.on_observation(node, observation);
+        self.whole_input.exact.iter_mut().for_each(|exact| exact.on_observation(observation));
         self.recovery.on_observation(&mut self.findings.begin_event(witness));
     }
 

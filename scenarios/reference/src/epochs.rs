@@ -258,10 +258,10 @@ impl Oracle {
         (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
     }
 
-    /// Whether the last completed checkpoint has a processing-time timer of this bolt.
-    pub fn awaits_clock(&self, bolt: &Component) -> bool {
+    /// Returns the keys that have a processing-time timer in the last completed checkpoint.
+    pub fn keys_awaiting_clock(&self, bolt: &Component) -> Vec<Vec<Value>> {
         let table = self.tables[usize::from(bolt.id.0)].as_ref();
-        table.is_some_and(|table| table.has_timer_in(TimeDomain::Processing))
+        table.map_or(Vec::new(), |table| table.keys_with_timer_in(TimeDomain::Processing))
     }
 
     /// Returns the removed records that have no effect on the last completed checkpoint.

@@ -199,10 +199,12 @@ impl OracleTable {
         }
     }
 
-    pub(crate) fn has_timer_in(&self, domain: TimeDomain) -> bool {
-        let Some(slot) = self.timer_slot else { return false };
-        let mut timers = (0..self.rows.len()).flat_map(|at| timers_in(&self.row(at).1[slot]));
-        timers.any(|timer| decode_timer(timer).0 == domain)
+    pub(crate) fn keys_with_timer_in(&self, domain: TimeDomain) -> Vec<Vec<Value>> {
+        let Some(slot) = self.timer_slot else { return Vec::new() };
+        let is_in_domain = |timer: &Value| decode_timer(timer).0 == domain;
+        let rows = (0..self.rows.len()).map(|at| self.row(at));
+        let waiting = rows.filter(|(_, cells)| timers_in(&cells[slot]).iter().any(is_in_domain));
+        waiting.map(|(key, _)| key.to_vec()).collect()
     }
 
     /// Returns the earliest timer up to `until` in these key groups: its time, key hash and key.

@@ -1,7 +1,8 @@
 //! Compares the final table of each sink with the one that follows from the whole input.
 //!
 //! The check runs under every recovery mechanism, on a `finished_run`. The reference is the meaning
-//! of a `sql` query, or the rows that a Rust topology has `computed` without its bolts.
+//! of a `sql` query, or the rows that a Rust topology has `computed` without its bolts. Replays and
+//! losses excuse no row that only `exact_records` reach.
 //!
 //! Does not verify the rows that a sink shows before the end.
 
@@ -24,9 +25,11 @@ use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::outcome::results::ResultFacts;
 
 mod computed;
+mod exact_records;
 mod finished_run;
 mod sql;
 
+use exact_records::ExactRecords;
 pub(crate) use finished_run::RunEnd;
 use finished_run::{FinishedRun, has_event_time};
 use sql::SqlCheck;
@@ -36,6 +39,7 @@ pub(crate) struct WholeInputCheck {
     scenario: Arc<Scenario>,
     dataflow: Arc<Dataflow>,
     input: InputLog,
+    pub(crate) exact: Option<ExactRecords>,
     /// Filled at the end of the run.
     pub(crate) results: Vec<ResultFacts>,
 }
@@ -48,6 +52,7 @@ impl WholeInputCheck {
             scenario: Arc::clone(&run.scenario),
             dataflow: Arc::clone(&run.dataflow),
             input: run.uncompacted.as_ref().filter(|_| !is_timed).unwrap_or(&run.log).clone(),
+            exact: ExactRecords::new(run),
             results: Vec::new(),
         }
     }
@@ -61,8 +66,9 @@ impl WholeInputCheck {
         end: &RunEnd<'_>,
         findings: &mut Findings,
     ) {
-        let WholeInputCheck { scenario, dataflow, input, results } = self;
-        let run = FinishedRun { scenario, dataflow, input, recovery, auditor, late, end };
+        let WholeInputCheck { scenario, dataflow, input, exact, results } = self;
+        let exact = exact.as_ref();
+        let run = FinishedRun { scenario, dataflow, input, exact, recovery, auditor, late, end };
         let topology = &*dataflow.topology;
         if topology.whole_input().is_none() {
             return findings.record_check(CheckKind::WholeInput, Err(Skipped::NoReference));

@@ -241,8 +241,11 @@ impl Auditor {
     /// Returns the late inputs of a bolt in all attempts, if each of its steps was audited.
     pub fn late_inputs(&self, bolt: ComponentId) -> Option<&[LateInput]> {
         let operator = self.operator(bolt)?;
-        (!self.is_sampled() && self.violation.is_none() && operator.unknown_key.is_none())
-            .then_some(&operator.rules.late_inputs[..])
+        self.has_seen_all_steps(bolt).then_some(&operator.rules.late_inputs[..])
+    }
+
+    pub fn has_seen_all_steps(&self, bolt: ComponentId) -> bool {
+        !self.is_sampled() && self.violation.is_none() && self.unknown_key(bolt).is_none()
     }
 
     /// Whether a bolt holds inputs until a processing time, and none of its timers has fired yet.

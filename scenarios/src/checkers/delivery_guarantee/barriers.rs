@@ -20,6 +20,7 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_api::value::Value;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -624,7 +625,11 @@ impl RecoveryChecker for BarrierChecker {
     fn has_stopped_before_timers(&self, sink: &Component) -> bool {
         self.is_stopped
             && !self.oracle.is_disabled
-            && self.dataflow.upstream(sink).any(|bolt| self.oracle.awaits_clock(bolt))
+            && self.dataflow.upstream(sink).any(|bolt| !self.keys_awaiting_clock(bolt).is_empty())
+    }
+
+    fn keys_awaiting_clock(&self, bolt: &Component) -> Vec<Vec<Value>> {
+        self.oracle.keys_awaiting_clock(bolt)
     }
 
     fn has_finished(&self) -> bool {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_reference::epochs::ReopenedWindow;
@@ -135,6 +136,10 @@ pub(crate) trait RecoveryChecker {
     /// Whether the job was stopped with unfired processing-time timers before this sink.
     fn has_stopped_before_timers(&self, _sink: &Component) -> bool {
         false
+    }
+    /// Returns the keys that have a processing-time timer in the oracle's last checkpoint.
+    fn keys_awaiting_clock(&self, _bolt: &Component) -> Vec<Vec<Value>> {
+        Vec::new()
     }
     /// Whether sources have read the whole input, and its effects are durable.
     fn has_finished(&self) -> bool {

@@ -148,6 +148,10 @@ impl RecordSet {
     pub(crate) fn empty(partitions: usize) -> RecordSet {
         RecordSet(vec![OffsetSet::default(); partitions])
     }
+    pub(crate) fn contains(&self, root: Root) -> bool {
+        let offsets = self.0.get(usize::from(root.partition().0));
+        offsets.is_some_and(|offsets| offsets.contains(root.offset()))
+    }
     pub(crate) fn insert(&mut self, root: Root) {
         if let Some(offsets) = self.0.get_mut(usize::from(root.partition().0)) {
             offsets.insert(root.offset());

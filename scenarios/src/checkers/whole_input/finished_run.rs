@@ -11,12 +11,13 @@ use stormglass_api::topology::{
 };
 use stormglass_api::value::Value;
 use stormglass_format::scenario::{Guarantee, Scenario};
-use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::dataflow::{Dataflow, last_write_wins};
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
 use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::run_oracle::comparison::Processing;
+use stormglass_sql_reference::run_oracle::disturbances::{RecordsBySpout, WaitingKeys};
 use stormglass_sql_reference::run_oracle::watermark_delay;
 use stormglass_sql_reference::table_input::{InputGaps, Removal};
 use stormglass_verdict::checks::Skipped;
@@ -24,6 +25,7 @@ use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::UserText;
 use stormglass_verdict::report::Findings;
 
+use super::exact_records::ExactRecords;
 use crate::checkers::data_plane::audit::AuditCheck;
 use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::outcome::DuplicateFacts;
@@ -50,6 +52,7 @@ pub(super) struct FinishedRun<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) dataflow: &'a Arc<Dataflow>,
     pub(super) input: &'a InputLog,
+    pub(super) exact: Option<&'a ExactRecords>,
     pub(super) recovery: &'a dyn RecoveryChecker,
     pub(super) auditor: &'a AuditCheck,
     pub(super) late: &'a [LateEntry],
@@ -95,6 +98,59 @@ impl FinishedRun<'_> {
     /// Whether processing-time timers before a sink have fired after the last checkpoint.
     pub(super) fn has_uncommitted_timers(&self, sink: &Component) -> bool {
         self.dataflow.upstream(sink).any(|bolt| self.auditor.has_uncommitted_timers(bolt))
+    }
+
+    pub(super) fn waiting_keys(&self, sink: &Component) -> Vec<WaitingKeys> {
+        let bolts = self.dataflow.upstream(sink).map(|bolt| WaitingKeys {
+            bolt: bolt.name.to_string(),
+            keys: self.recovery.keys_awaiting_clock(bolt),
+        });
+        bolts.filter(|waiting| !waiting.keys.is_empty()).collect()
+    }
+
+    /// Returns the records that have certainly taken effect once in a sink. A timer can repeat or
+    /// lose the rows of any record, and so can the timestamps of a distributed table.
+    pub(super) fn exact_records(&self, sink: &Component) -> RecordsBySpout {
+        let keeps_writes = !last_write_wins(&self.dataflow.topology, sink)
+            && self.recovery.lost_outputs().is_none();
+        let Some(exact) = self.exact.filter(|_| keeps_writes) else { return RecordsBySpout::new() };
+        let waits = |bolt: &Component| has_event_time(bolt) || bolt.timing.timer_slot.is_some();
+        self.kept_records(sink, waits, &|spout, root| exact.contains(spout.id, root))
+    }
+
+    /// Returns the records that no removed one affects, not even by its watermark.
+    pub(super) fn records_beside_removed(&self, sink: &Component) -> RecordsBySpout {
+        self.kept_records(sink, has_event_time, &|_, _| true)
+    }
+
+    /// Returns the chosen records that no queue has removed, and that pass no bolt which `waits`
+    /// on their way to a sink.
+    fn kept_records(
+        &self,
+        sink: &Component,
+        waits: fn(&Component) -> bool,
+        is_chosen: &dyn Fn(&Component, Root) -> bool,
+    ) -> RecordsBySpout {
+        let mut kept = RecordsBySpout::new();
+        for spout in self.dataflow.topology.spouts() {
+            let removed = self.recovery.removed_records(spout);
+            let positions = kept.entry(spout.name.to_string()).or_default();
+            let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
+            for (id, log) in partitions.filter(|(id, _)| spout.partitions.contains(id)) {
+                let roots = (0..log.len()).map(|offset| Root::new(Partition(id), offset));
+                let chosen = roots.filter(|at| !removed.contains(at) && is_chosen(spout, *at));
+                positions.extend(chosen.map(|root| spout.position_of(root)));
+            }
+        }
+        let waiting = self.dataflow.upstream(sink).filter(|bolt| waits(bolt));
+        for sender in waiting.flat_map(|bolt| self.dataflow.upstream(bolt)) {
+            kept.remove(sender.name.as_str());
+        }
+        kept
+    }
+
+    pub(super) fn is_fully_audited(&self, sink: &Component) -> bool {
+        self.dataflow.upstream(sink).all(|bolt| self.auditor.has_seen_all_steps(bolt.id))
     }
 
     pub(super) fn gaps(&self, sink: &Component) -> InputGaps {

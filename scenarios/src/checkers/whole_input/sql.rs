@@ -140,6 +140,8 @@ impl<'a> SqlCheck<'a> {
         let timed =
             self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
         let meaning = timed.as_ref().unwrap_or(&at_any_time);
+        let lacks_last_timers = self.run.recovery.has_stopped_before_timers(sink)
+            || lasting.is_some() && self.run.has_uncommitted_timers(sink);
         let run = SinkRun {
             processing: self.run.processing(sink, table),
             table: FinalTable {
@@ -149,8 +151,9 @@ impl<'a> SqlCheck<'a> {
             },
             late_inputs: self.late_inputs(sink, &rules),
             rules,
-            lacks_last_timers: self.run.recovery.has_stopped_before_timers(sink)
-                || lasting.is_some() && self.run.has_uncommitted_timers(sink),
+            is_fully_audited: self.run.is_fully_audited(sink),
+            exact_records: self.run.exact_records(sink),
+            last_timers: if lacks_last_timers { self.run.waiting_keys(sink) } else { Vec::new() },
         };
         let mut plan = None;
         let control = || {
@@ -165,7 +168,7 @@ impl<'a> SqlCheck<'a> {
         deviations.extend(replaced);
         if replayed.is_some() {
             let rows = self.replayed_rows(sink, meaning, seen, &run.table.rows);
-            deviations.extend(Deviation::new(oracle, self.cause_of_replayed(sink, oracle), rows));
+            deviations.extend(self.explain_replayed(sink, oracle, meaning, rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
         if gap.is_some() && findings.violations().is_empty() {
@@ -274,15 +277,29 @@ impl<'a> SqlCheck<'a> {
         dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }
 
-    /// The upsert sink of a script promises a right table also after a replay of all records.
-    fn cause_of_replayed(&self, sink: &Component, oracle: &SinkOracle) -> DeviationCause {
+    /// The upsert sink of a script promises a right table also after a replay, except for the rows
+    /// of removed records, which are not replayed.
+    fn explain_replayed(
+        &self,
+        sink: &Component,
+        oracle: &SinkOracle,
+        meaning: &Meaning,
+        rows: RowCounts,
+    ) -> Vec<Deviation> {
         let takes_upserts = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
-        let lacks_records = !self.run.gaps(sink).removed.is_empty();
-        if !takes_upserts || lacks_records || self.run.scenario.origin.script().is_none() {
-            return DeviationCause::RepeatedOutputs;
-        }
+        let legal = if !takes_upserts || self.run.scenario.origin.script().is_none() {
+            rows.clone()
+        } else if self.run.gaps(sink).removed.is_empty() {
+            RowCounts::new()
+        } else {
+            let undisturbed = self.run.records_beside_removed(sink);
+            self.whole.disturbed_rows(oracle, meaning, &undisturbed, rows.clone())
+        };
         let hazard = oracle.hazard(HazardKind::Recovery).cloned();
-        hazard.map_or(DeviationCause::Unexplained, DeviationCause::Hazard)
+        let cause = hazard.map_or(DeviationCause::Unexplained, DeviationCause::Hazard);
+        let wrong = Deviation::new(oracle, cause, subtract(&rows, &legal));
+        let repeated = Deviation::new(oracle, DeviationCause::RepeatedOutputs, legal);
+        repeated.into_iter().chain(wrong).collect()
     }
 
     /// Reports a deviation unless it is legal or allowed.

@@ -18,9 +18,10 @@ use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_operators::stateless::Step;
 
 use super::deviations::{
-    Attribution, Deviation, DeviationCause, FinalTable, stable_part, subtract,
+    Attribution, Deviation, DeviationCause, FinalTable, identifying_columns, stable_part, subtract,
 };
-use super::disturbances::{Disturbances, LateInputs};
+use super::disturbances::{Disturbances, LateInputs, RecordsBySpout, RetractionTrace, WaitingKeys};
+use super::reach::PatternIndex;
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
 use crate::meaning::{ClockRange, Meaning, OpenCause, RowCounts};
@@ -36,7 +37,7 @@ pub enum Processing {
     RepeatsRows,
     /// Stateless operators have missed some inserts.
     LosesRows,
-    /// Repeated or lost records have reached state or retractions, and can change any row.
+    /// Repeated or lost records have reached state or retractions.
     Inexact,
 }
 
@@ -46,11 +47,15 @@ pub struct SinkRun {
     pub table: FinalTable,
     /// The rules that have acted upstream.
     pub rules: Vec<BoltRule>,
+    /// Whether `rules` are those of all keys.
+    pub is_fully_audited: bool,
     /// `None` if not all late inputs are known.
     pub late_inputs: Option<Vec<LateInputs>>,
     pub processing: Processing,
-    /// Whether the table is that of the last checkpoint, after which timers have emitted rows.
-    pub lacks_last_timers: bool,
+    /// The records that have certainly taken effect once, unless `processing` says that all have.
+    pub exact_records: RecordsBySpout,
+    /// Empty unless the table is that of the last checkpoint, and lacks the rows of later timers.
+    pub last_timers: Vec<WaitingKeys>,
 }
 
 /// The result of the control run for one sink.
@@ -196,6 +201,20 @@ impl<'a> InputComparison<'a> {
         Deviation::new(sink, cause, rows)
     }
 
+    /// Returns those of `rows` that any but the `undisturbed` records can change.
+    pub fn disturbed_rows(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        undisturbed: &RecordsBySpout,
+        mut rows: RowCounts,
+    ) -> RowCounts {
+        let patterns = self.disturbances(sink).of_records_except(undisturbed);
+        let reach = PatternIndex::new(&patterns, &identifying_columns(sink, meaning));
+        rows.retain(|row, _| reach.covers(row));
+        rows
+    }
+
     fn disturbances<'s>(&'s self, sink: &'s SinkOracle) -> Disturbances<'s> {
         Disturbances { oracle: self.oracle, input: &self.input, query: &sink.plan.relation }
     }
@@ -209,6 +228,7 @@ impl<'a> InputComparison<'a> {
         run: &SinkRun,
     ) {
         let inexact = &DeviationCause::InexactProcessing;
+        let reach = || self.disturbances(sink).of_records_except(&run.exact_records);
         match run.processing {
             Processing::ExactlyOnce => {
                 take_disorder(rows, sink);
@@ -216,12 +236,13 @@ impl<'a> InputComparison<'a> {
             }
             Processing::RepeatsRows => {
                 let foreign = foreign_rows(meaning, &run.table.rows);
-                rows.take(
-                    inexact,
-                    |row, copies| if foreign.contains_key(row) { 0 } else { copies.max(0) },
-                );
+                rows.take_share_within(inexact, reach, |row, copies| {
+                    if foreign.contains_key(row) { 0 } else { copies.max(0) }
+                });
             }
-            Processing::LosesRows => rows.take(inexact, |_, copies| copies.min(0)),
+            Processing::LosesRows => {
+                rows.take_share_within(inexact, reach, |_, copies| copies.min(0))
+            }
             Processing::Inexact => {}
         }
     }
@@ -247,7 +268,9 @@ impl<'a> InputComparison<'a> {
     fn take_outside_control(&self, rows: &mut Attribution<'_>, sink: &SinkOracle, run: &SinkRun) {
         let reach = self.disturbances(sink);
         if run.processing == Processing::Inexact {
-            rows.take_within(&DeviationCause::InexactProcessing, || reach.of_all_records());
+            let replayed = || reach.of_records_except(&run.exact_records);
+            rows.take_within(&DeviationCause::InexactProcessing, replayed);
+            take_disorder(rows, sink);
         }
         if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
             rows.take_within(&DeviationCause::LateRows, || {
@@ -255,11 +278,13 @@ impl<'a> InputComparison<'a> {
                 known.unwrap_or_else(|| reach.of_all_records())
             });
         }
-        if run.lacks_last_timers {
-            rows.take_within(&DeviationCause::UncommittedTimers, || reach.of_all_records());
+        for waiting in &run.last_timers {
+            rows.take_within(&DeviationCause::UncommittedTimers, || reach.of_waiting_keys(waiting));
         }
         self.take_broken_keys(rows, sink);
-        if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
+        if let Some(cause) = planned(sink, HazardKind::NonDeterministic)
+            && self.can_have_missed_retraction(sink, run)
+        {
             rows.take_within(&cause, || reach.of_unstable_retractions());
         }
         let job = &self.oracle.job;
@@ -270,6 +295,28 @@ impl<'a> InputComparison<'a> {
                 rows.take_within(&DeviationCause::UnorderedChanges, || reach.of_updates(table));
             }
         }
+    }
+
+    /// Whether a retraction has missed its row, or can have done so without a trace.
+    fn can_have_missed_retraction(&self, sink: &SinkOracle, run: &SinkRun) -> bool {
+        let leaves_trace = match self.disturbances(sink).retraction_trace(&sink.plan.relation) {
+            RetractionTrace::Reported => true,
+            RetractionTrace::InOutput => sink.upsert_key().is_none() || self.is_materialized(sink),
+            RetractionTrace::Lost => false,
+        };
+        has_acted(&run.rules, Rule::UnknownRetraction)
+            || run.table.rows.values().any(|copies| *copies < 0)
+            || !(leaves_trace && run.is_fully_audited)
+    }
+
+    /// Whether all rows of a sink come from materializers.
+    fn is_materialized(&self, sink: &SinkOracle) -> bool {
+        let component = self.topology.find(&sink.plan.name).expect("the job has this sink");
+        component.inputs.iter().all(|input| {
+            let sender = self.topology.component(input.from).name.as_str();
+            let mut bolts = self.oracle.stateful_bolts.iter();
+            bolts.any(|bolt| bolt.name == sender && bolt.relation.is_none())
+        })
     }
 
     fn take_broken_keys(&self, rows: &mut Attribution<'_>, sink: &SinkOracle) {
@@ -309,7 +356,7 @@ impl<'a> InputComparison<'a> {
             {
                 // A retraction with another key leaves its row behind.
                 let reach = || self.disturbances(sink).of_unstable_retractions();
-                rows.take_share_within(&cause, reach, |copies| copies.max(0));
+                rows.take_share_within(&cause, reach, |_, copies| copies.max(0));
             }
         }
         let is_broken = |table: usize| self.broken_keys[table].kind.is_some();

@@ -101,14 +101,21 @@ pub fn subtract(found: &RowCounts, expected: &RowCounts) -> RowCounts {
     surplus
 }
 
+/// Returns the columns in which a differing row equals the disturbed one: those of the sink's key,
+/// if it has one, that are never open.
+pub(super) fn identifying_columns(sink: &SinkOracle, meaning: &Meaning) -> Vec<usize> {
+    let (openings, all) = (meaning.openings(), || (0..sink.plan.relation.width()).collect());
+    let mut columns = sink.plan.upsert_key.clone().unwrap_or_else(all);
+    columns.retain(|at| openings.iter().all(|part| part.column != Some(*at)));
+    columns
+}
+
 /// The differing rows of a table, of which each cause takes its own.
 pub(super) struct Attribution<'a> {
     sink: &'a SinkOracle,
     table: &'a FinalTable,
     /// The columns that have other values in each run.
     unstable: BTreeSet<usize>,
-    /// The columns in which a differing row equals the disturbed one: those of the sink's key, if
-    /// it has one, that are never open.
     identifying: Vec<usize>,
     remaining: RowCounts,
     taken: Vec<(DeviationCause, RowCounts)>,
@@ -118,9 +125,7 @@ impl<'a> Attribution<'a> {
     pub(super) fn new(sink: &'a SinkOracle, meaning: &Meaning, table: &'a FinalTable) -> Self {
         use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
         let openings = meaning.openings();
-        let all_columns = || (0..sink.plan.relation.width()).collect();
-        let mut identifying = sink.plan.upsert_key.clone().unwrap_or_else(all_columns);
-        identifying.retain(|at| openings.iter().all(|part| part.column != Some(*at)));
+        let identifying = identifying_columns(sink, meaning);
         let unstable = openings.into_iter().filter(|part| {
             matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
         });
@@ -158,7 +163,7 @@ impl<'a> Attribution<'a> {
         cause: &DeviationCause,
         reach: impl FnOnce() -> Vec<RowPattern>,
     ) {
-        self.take_share_within(cause, reach, |copies| copies);
+        self.take_share_within(cause, reach, |_, copies| copies);
     }
 
     /// As [`Attribution::take_within`]. `share` returns the cause's part of a row's surplus.
@@ -166,11 +171,11 @@ impl<'a> Attribution<'a> {
         &mut self,
         cause: &DeviationCause,
         reach: impl FnOnce() -> Vec<RowPattern>,
-        share: fn(i64) -> i64,
+        share: impl Fn(&Row, i64) -> i64,
     ) {
         if !self.is_done() {
             let reach = PatternIndex::new(&reach(), &self.identifying);
-            self.take(cause, |row, copies| if reach.covers(row) { share(copies) } else { 0 });
+            self.take(cause, |row, copies| if reach.covers(row) { share(row, copies) } else { 0 });
         }
     }
 

@@ -1,15 +1,17 @@
 //! The rows of a sink that each cause can change, from the rows on which it acts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::ReadPartition;
 use stormglass_audit::auditor::LateInput;
+use stormglass_sql::relation::clock_windows::ClockWindows;
 use stormglass_sql::relation::determinism::unstable_columns;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::aggregate::AggregateCall;
-use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::stateless::Step;
 
@@ -26,6 +28,27 @@ pub struct LateInputs {
     pub inputs: Vec<LateInput>,
 }
 
+/// The keys of a bolt that wait for a processing-time timer in the last checkpoint.
+#[derive(Debug)]
+pub struct WaitingKeys {
+    pub bolt: String,
+    pub keys: Vec<Row>,
+}
+
+/// Positions in the topic, by the name of the spout.
+pub type RecordsBySpout = BTreeMap<String, BTreeSet<Root>>;
+
+/// The way in which a retraction that differs from its row shows in the output of an operator.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RetractionTrace {
+    /// None can differ, or the audit of an operator has reported it.
+    Reported,
+    /// The output has a retraction without a row.
+    InOutput,
+    /// A filter, join or argument can have absorbed the difference.
+    Lost,
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Disturbances<'a> {
     pub(super) oracle: &'a JobOracle,
@@ -33,11 +56,21 @@ pub(super) struct Disturbances<'a> {
     pub(super) query: &'a Relation,
 }
 
-impl Disturbances<'_> {
+impl<'a> Disturbances<'a> {
     /// Returns the rows that any record can change.
     pub(super) fn of_all_records(self) -> Vec<RowPattern> {
+        self.of_records_except(&RecordsBySpout::new())
+    }
+
+    /// Returns the rows that all but the `undisturbed` records can change, with the other events
+    /// of their keys.
+    pub(super) fn of_records_except(self, undisturbed: &RecordsBySpout) -> Vec<RowPattern> {
         reach(self.query, &|part| match &part.operator {
-            Operator::Table(at) => self.table_rows(*at, &|_| true),
+            Operator::Table(at) => {
+                let own = undisturbed.get(&self.oracle.job.tables[*at].name);
+                let keys = self.keys_at(*at, &|root| own.is_none_or(|own| !own.contains(&root)));
+                self.table_rows(*at, &|key| keys.contains(key))
+            }
             Operator::Values(rows) => rows.iter().map(|row| exact(row)).collect(),
             _ => Vec::new(),
         })
@@ -73,22 +106,55 @@ impl Disturbances<'_> {
         if declared.mode == ChangelogMode::Insert {
             return Vec::new();
         }
+        let keys = self.keys_at(table, &|at| gaps.removal(&declared.name, at).is_some());
+        self.of_keys(table, &keys)
+    }
+
+    /// Returns the keys of a table that the records at some positions change.
+    fn keys_at(self, table: usize, has_position: &dyn Fn(Root) -> bool) -> BTreeSet<Row> {
+        let declared = &self.oracle.job.tables[table];
         let own = self.input.iter().filter(|partition| partition.spout == declared.name);
-        let removed =
-            own.flat_map(records).filter(|(_, at)| gaps.removal(&declared.name, *at).is_some());
-        let changes = removed.flat_map(|(record, at)| decode(declared, &record, at));
-        self.of_keys(table, &changes.map(|(_, row)| key_of(declared, &row)).collect())
+        let chosen = own.flat_map(records).filter(|(_, at)| has_position(*at));
+        let changes = chosen.flat_map(|(record, at)| decode(declared, &record, at));
+        changes.map(|(_, row)| key_of(declared, &row)).collect()
+    }
+
+    fn operator_of(self, bolt: &str) -> Option<&'a Relation> {
+        let planned = self.oracle.stateful_bolts.iter().find(|other| other.name == bolt)?;
+        planned.relation.as_ref().filter(|operator| self.query.any(&|part| part == *operator))
+    }
+
+    pub(super) fn of_waiting_keys(self, waiting: &WaitingKeys) -> Vec<RowPattern> {
+        let Some(operator) = self.operator_of(&waiting.bolt) else { return self.of_all_records() };
+        reach(self.query, &|part| match part == operator {
+            true => Disturbances { query: operator, ..self }.outputs_of_keys(&waiting.keys),
+            false => Vec::new(),
+        })
+    }
+
+    /// Returns the outputs of the last operator for some keys of its bolt. Only the keys of
+    /// patterns and windows are told apart.
+    fn outputs_of_keys(self, keys: &[Row]) -> Vec<RowPattern> {
+        if let Operator::Match(..) = self.query.operator {
+            // The first field is the kind of the change.
+            return keys.iter().map(|key| exact(&key[1..])).collect();
+        }
+        let windows = ClockWindows::find(self.query).filter(|found| !found.partition.is_empty());
+        let Some(windows) = windows else { return self.of_all_records() };
+        let keys = BTreeSet::from_iter(keys);
+        let mut rows = Disturbances { query: windows.input, ..self }.of_all_records();
+        rows.retain(|row| {
+            let key: Option<Row> = windows.partition.iter().map(|at| row[*at].clone()).collect();
+            key.is_none_or(|key| keys.contains(&key))
+        });
+        reach(self.query, &|part| if part == windows.input { rows.clone() } else { Vec::new() })
     }
 
     /// Returns `None` if a bolt is no operator of the query.
     pub(super) fn of_late_inputs(self, late: &[LateInputs]) -> Option<Vec<RowPattern>> {
         let mut rows = Vec::new();
         for LateInputs { bolt, inputs } in late {
-            let planned = self.oracle.stateful_bolts.iter().find(|other| other.name == *bolt)?;
-            let operator = planned.relation.as_ref()?;
-            if !self.query.any(&|part| part == operator) {
-                return None;
-            }
+            let operator = self.operator_of(bolt)?;
             // The first field is the kind of the change.
             let outputs =
                 |input: &LateInput| outputs_of_bolt(operator, input.side.into(), &input.tuple[1..]);
@@ -106,6 +172,23 @@ impl Disturbances<'_> {
             true => Disturbances { query, ..self }.retractable_rows(),
             false => Vec::new(),
         })
+    }
+
+    pub(super) fn retraction_trace(self, part: &Relation) -> RetractionTrace {
+        use RetractionTrace::{InOutput, Lost, Reported};
+        let inputs = part.inputs.iter().map(|input| self.retraction_trace(input));
+        let before = inputs.max().unwrap_or(Reported);
+        let is_updating_group =
+            matches!(part.operator, Operator::Group { .. }) && !has_window(&part.columns);
+        if self.is_unstable(part) {
+            if passes_each_change(part) { before.max(InOutput) } else { Lost }
+        } else if before != InOutput || passes_each_change(part) {
+            before
+        } else if is_updating_group {
+            Reported
+        } else {
+            Lost
+        }
     }
 
     fn retractable_rows(self) -> Vec<RowPattern> {
@@ -157,5 +240,15 @@ impl Disturbances<'_> {
         };
         let rows = self.changes(table).into_iter().map(|(_, row)| row);
         rows.filter(|row| has_key(&key_of(declared, row))).map(pattern).collect()
+    }
+}
+
+fn passes_each_change(part: &Relation) -> bool {
+    match &part.operator {
+        Operator::Step(Step::Enforce(constraints)) => !constraints.drops_nulls,
+        Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Format(..))
+        | Operator::Table(_)
+        | Operator::Union => true,
+        _ => false,
     }
 }

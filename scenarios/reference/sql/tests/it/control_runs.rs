@@ -11,6 +11,7 @@ use stormglass_sql_reference::meaning::RowCounts;
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_sql_reference::run_oracle::comparison::{InputComparison, Processing, SinkRun};
 use stormglass_sql_reference::run_oracle::deviations::{DeviationCause, FinalTable};
+use stormglass_sql_reference::run_oracle::disturbances::RecordsBySpout;
 use stormglass_sql_reference::schedule::BoltRule;
 use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
@@ -37,7 +38,9 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
         table: FinalTable { rows: copies(3, 1), ..FinalTable::default() },
         rules: vec![BoltRule { bolt: "t".into(), applied }],
         late_inputs: None,
-        lacks_last_timers: false,
+        is_fully_audited: true,
+        exact_records: RecordsBySpout::new(),
+        last_timers: Vec::new(),
         processing: Processing::ExactlyOnce,
     };
     let sink = &oracle.sinks[0];

@@ -1,6 +1,7 @@
 //! A cause takes only the rows that it can change.
 
 use stormglass_api::component::Record;
+use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::LateInput;
@@ -8,12 +9,12 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{PlannedJob, Script, SqlPlan};
-use stormglass_sql_reference::meaning::ClockRange;
+use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::naive::SinkQuery;
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_sql_reference::run_oracle::comparison::{InputComparison, Processing, SinkRun};
 use stormglass_sql_reference::run_oracle::deviations::FinalTable;
-use stormglass_sql_reference::run_oracle::disturbances::LateInputs;
+use stormglass_sql_reference::run_oracle::disturbances::{LateInputs, RecordsBySpout, WaitingKeys};
 use stormglass_sql_reference::schedule::BoltRule;
 use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
@@ -38,7 +39,9 @@ fn run_without_rows() -> SinkRun {
         rules: Vec::new(),
         late_inputs: None,
         processing: Processing::ExactlyOnce,
-        lacks_last_timers: false,
+        is_fully_audited: true,
+        exact_records: RecordsBySpout::new(),
+        last_timers: Vec::new(),
     }
 }
 
@@ -73,12 +76,15 @@ fn a_late_row_takes_only_its_partition() {
 }
 
 #[test]
-fn random_numbers_take_only_groups_with_a_retraction() {
-    let query = "SELECT k, MAX(v + RAND_INTEGER(9)) FROM t GROUP BY k";
-    let planned = script("k INT, v INT", "debezium-json", query);
+fn random_numbers_take_only_groups_with_a_retraction_after_one_has_missed() {
+    let query = "SELECT k, MAX(r) FROM (SELECT k, v + RAND_INTEGER(9) AS r FROM t) GROUP BY k";
+    let planned = || script("k INT, v INT", "debezium-json", query);
     let update = r#"{"op":"u","before":{"k":1,"v":1},"after":{"k":1,"v":2}}"#;
-    let found = causes(planned, &[INSERTS[0], INSERTS[1], update], &run_without_rows());
-    assert_eq!(found, ["non-deterministic 1", "unexplained 2"]);
+    let (records, mut run) = ([INSERTS[0], INSERTS[1], update], run_without_rows());
+    assert_eq!(causes(planned(), &records, &run), ["unexplained 1", "unexplained 2"]);
+    let applied = AppliedRule { rule: Rule::UnknownRetraction, side: 0 };
+    run.rules.push(BoltRule { bolt: "group".into(), applied });
+    assert_eq!(causes(planned(), &records, &run), ["non-deterministic 1", "unexplained 2"]);
 }
 
 #[test]
@@ -96,6 +102,48 @@ fn replays_invent_no_key() {
     run.table.rows.insert(vec![Value::Int(9), Value::Int(1)], 1);
     let found = causes(script("k INT", "csv", COUNTS), &["1"], &run);
     assert_eq!(found, ["inexact-processing 1", "unexplained 9"]);
+}
+
+fn second_record() -> RecordsBySpout {
+    [("t".to_string(), [Root::new(Partition(0), 1)].into())].into()
+}
+
+#[test]
+fn replays_and_losses_take_no_row_of_an_exact_record() {
+    let twice = RowCounts::from([1, 2].map(|key| (vec![Value::Int(key)], 2)));
+    for (processing, query, rows) in [
+        (Processing::Inexact, COUNTS, RowCounts::new()),
+        (Processing::LosesRows, "SELECT k FROM t", RowCounts::new()),
+        (Processing::RepeatsRows, "SELECT k FROM t", twice),
+    ] {
+        let mut run = SinkRun { processing, exact_records: second_record(), ..run_without_rows() };
+        run.table.rows = rows;
+        let found = causes(script("k INT", "csv", query), &["1", "2"], &run);
+        assert_eq!(found, ["inexact-processing 1", "unexplained 2"], "{processing:?}");
+    }
+}
+
+#[test]
+fn a_removed_record_disturbs_only_its_group() {
+    let topology = with_reference(script("k INT", "csv", COUNTS)).build().unwrap();
+    let oracle = JobOracle::of(&topology).unwrap();
+    let comparison =
+        InputComparison::new(oracle, &topology, input(&["1", "2"]), ReadOrder::ByPartition);
+    let (sink, row) = (&oracle.sinks[0], |key| (vec![Value::Int(key), Value::Int(7)], 1));
+    let (meaning, stale) = (comparison.meaning(sink).unwrap(), RowCounts::from([row(1), row(2)]));
+    let found = comparison.disturbed_rows(sink, &meaning, &second_record(), stale);
+    assert_eq!(found, RowCounts::from([row(1)]));
+}
+
+#[test]
+fn a_last_timer_takes_only_its_key() {
+    let query = "SELECT k, v FROM t MATCH_RECOGNIZE
+        (PARTITION BY k ORDER BY pt MEASURES A.k AS v PATTERN (A) DEFINE A AS TRUE)";
+    let planned = script("k INT, pt AS PROCTIME()", "csv", query);
+    let bolt = planned.stateful_bolts[0].name.clone();
+    let last_timers = vec![WaitingKeys { bolt, keys: vec![vec![Value::Int(0), Value::Int(1)]] }];
+    let found = causes(planned, &["1", "2"], &SinkRun { last_timers, ..run_without_rows() });
+    assert_eq!(found, ["uncommitted-timers 1", "unexplained 2"]);
 }
 
 #[test]
