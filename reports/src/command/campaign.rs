@@ -148,7 +148,9 @@ impl Subject for Job {
     }
 
     fn run(&self, seed: u64) -> Result<RunRow, CommandError> {
-        Ok(row::run_row(&self.setup(seed)?.run(), &self.scenario, &self.registry))
+        let setup = self.setup(seed)?;
+        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+        Ok(row::run_row(&setup.run(), &scenario, &topology))
     }
 
     fn rerun(&self, seed: u64) -> Result<Box<dyn FailedRun>, CommandError> {

@@ -200,10 +200,14 @@ impl Relation {
 
     /// Returns the indices of the tables that the tree reads.
     pub fn scanned_tables(&self) -> std::collections::BTreeSet<usize> {
-        match self.operator {
-            Operator::Table(at) => [at].into(),
-            _ => self.inputs.iter().flat_map(Relation::scanned_tables).collect(),
+        let (mut tables, mut unvisited) = (std::collections::BTreeSet::new(), vec![self]);
+        while let Some(relation) = unvisited.pop() {
+            match relation.operator {
+                Operator::Table(at) => _ = tables.insert(at),
+                _ => unvisited.extend(&relation.inputs),
+            }
         }
+        tables
     }
 
     /// Whether any operator in the tree may wait for the watermark.

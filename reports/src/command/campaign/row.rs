@@ -1,16 +1,14 @@
 //! The row of a stream job's run.
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
-use stormglass_generators::DrawScenario;
 use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_studies::failure::signature::signature;
-use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Skipped;
 
 use crate::text::describe_proof;
@@ -88,12 +86,9 @@ pub(super) struct EffectiveFault(
     pub(super) Vec<Phase>,
 );
 
-/// Returns the row of a run. `scenario` is as written, before a seed drew its alternatives.
-pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Registry) -> RunRow {
-    // Drawing takes time, and most rows have no sentence.
-    let drawn = LazyCell::new(|| scenario.drawn(outcome.seed));
-    let topology = LazyCell::new(|| drawn.topology(registry).expect("it has run"));
-    let names = || Names::new(&drawn, &topology);
+/// Returns the row of a run. `scenario` is the one that the seed drew.
+pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
+    let names = || Names::new(scenario, topology);
     let verdict = match &outcome.verdict {
         Verdict::Holds => RowVerdict::Holds,
         Verdict::Broken { violations } => RowVerdict::Broken {

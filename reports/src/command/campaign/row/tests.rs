@@ -25,7 +25,7 @@ fn broken_run() -> (Setup, RunOutcome) {
 #[test]
 fn a_row_is_read_as_it_was_written() {
     let (setup, outcome) = broken_run();
-    let row = run_row(&outcome, &setup.scenario, &Registry::default());
+    let row = run_row(&outcome, &setup.scenario, &setup.topology);
     let to_line = |row: &RunRow| serde_json::to_string(row).unwrap() + "\n";
     let line = to_line(&row);
     assert_eq!(line.matches('\n').count(), 1);
@@ -49,7 +49,7 @@ fn a_row_is_read_as_it_was_written() {
 fn a_signature_has_invariant_component_and_phase() {
     let (setup, mut outcome) = broken_run();
     let signature = |outcome: &RunOutcome| {
-        run_row(outcome, &setup.scenario, &Registry::default()).failure().unwrap().clone()
+        run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
     };
     let first = signature(&outcome);
     assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));

@@ -265,20 +265,30 @@ impl FlinkOption {
 /// Returns the keys of each option of a release, in the order in which Flink tries them. The
 /// current key is the first. Without a release, these are the options of 2.3.
 pub fn keys_in(version: FlinkVersion) -> impl Iterator<Item = std::str::Split<'static, char>> {
-    // A line starts with the major release that has the option, or with `*` for both.
+    NAMES.lines().filter_map(move |line| keys_of_line(line, version))
+}
+
+/// A line starts with the major release that has the option, or with `*` for both.
+const NAMES: &str = include_str!("names.txt");
+
+fn keys_of_line(line: &str, version: FlinkVersion) -> Option<std::str::Split<'_, char>> {
     let own = if version == FlinkVersion::V1_20 { "1 " } else { "2 " };
-    include_str!("names.txt").lines().filter_map(move |line| {
-        Some(line.strip_prefix("* ").or(line.strip_prefix(own))?.split(' '))
+    Some(line.strip_prefix("* ").or(line.strip_prefix(own))?.split(' '))
+}
+
+/// Returns the current key of each option of a release that has this key.
+fn current_keys_in(version: FlinkVersion, key: &str) -> impl Iterator<Item = &'static str> {
+    // Searching the text is much faster than splitting each line.
+    NAMES.match_indices(key).filter_map(move |(at, _)| {
+        let line = NAMES[NAMES[..at].rfind('\n')? + 1..].lines().next()?;
+        keys_of_line(line, version).filter(|keys| keys.clone().any(|known| known == key))?.next()
     })
 }
 
 /// Returns the option with this current or deprecated key.
 pub fn find(key: &str) -> Option<&'static FlinkOption> {
     let current = |key: &str| OPTIONS.iter().find(|option| option.key == key);
-    current(key).or_else(|| {
-        let renamed = keys_in(FlinkVersion::Any).filter(|keys| keys.clone().any(|old| old == key));
-        renamed.filter_map(|mut keys| keys.next()).find_map(current)
-    })
+    current(key).or_else(|| current_keys_in(FlinkVersion::Any, key).find_map(current))
 }
 
 fn keys_of_all_releases() -> impl Iterator<Item = std::str::Split<'static, char>> {
@@ -287,7 +297,7 @@ fn keys_of_all_releases() -> impl Iterator<Item = std::str::Split<'static, char>
 
 /// Returns the newest key of any option of Flink, simulated or not.
 pub fn current_key(key: &str) -> Option<&'static str> {
-    keys_of_all_releases().find(|keys| keys.clone().any(|known| known == key))?.next()
+    current_keys_in(FlinkVersion::V2_3, key).chain(current_keys_in(FlinkVersion::V1_20, key)).next()
 }
 
 pub fn has_open_prefix(key: &str) -> bool {
