@@ -129,6 +129,19 @@ fn a_replay_in_another_order_leaves_a_row_of_a_join() {
     assert_eq!(page.matches("sources or partitions in another order").count(), 1, "{page}");
 }
 
+#[test]
+fn the_log_of_a_database_is_replayed_in_its_order() {
+    let folder = Folder::new("check-log-order");
+    let script = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, k INT NOT NULL)
+            WITH ('connector' = 'mysql-cdc');
+        CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, n BIGINT) WITH ('connector' = 'jdbc');
+        INSERT INTO o SELECT k, COUNT(*) FROM t GROUP BY k HAVING COUNT(*) > 1";
+    folder.write("job.sql", script);
+    assert_prints(&folder, "check job.sql --seeds 150", 0, "clear");
+    folder.write("job.sql", &script.replace("'mysql-cdc'", "'kafka', 'format' = 'debezium-json'"));
+    assert_prints(&folder, "check job.sql --seeds 150", 1, "hazard: recovery in o");
+}
+
 /// FLINK-20370: the changes of a boat pass different tasks of the join.
 #[test]
 fn racing_tasks_need_a_materializer() {

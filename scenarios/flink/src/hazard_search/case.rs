@@ -133,11 +133,13 @@ impl Case {
     }
 
     /// `timer_wait` is the time after the last record in which timers in processing time fire.
+    /// A replay keeps the order within each of the `ordered_tables`.
     pub(super) fn render(
         &self,
         script: &Script,
         source: &HistorySource<'_>,
         timer_wait: Option<Span>,
+        ordered_tables: &BTreeSet<usize>,
     ) -> Result<CaseInput, ComponentError> {
         let (job, arrivals) = (&script.job, self.arrivals());
         let mut writers = Vec::from_iter((0..job.tables.len()).map(|at| TopicWriter::new(job, at)));
@@ -176,7 +178,9 @@ impl Case {
                     false => steps.push(InputStep { clock, records, holds_watermarks, ended, end }),
                 }
             }
-            origins.resize(steps.len() - 1, StepOrigin { event, is_marked: *is_marked });
+            let has_ordered_table = ordered_tables.contains(&event.table);
+            let origin = StepOrigin { event, is_marked: *is_marked, has_ordered_table };
+            origins.resize(steps.len() - 1, origin);
         }
         if self.trial == CheckTrial::ReplayOrder {
             let streamed = steps.split_off(1);
@@ -212,6 +216,13 @@ impl Case {
 struct StepOrigin<'a> {
     event: &'a TableEvent,
     is_marked: bool,
+    has_ordered_table: bool,
+}
+
+impl StepOrigin<'_> {
+    fn can_overtake(self, earlier: &TableEvent) -> bool {
+        earlier.table != self.event.table || !self.has_ordered_table && earlier.id != self.event.id
+    }
 }
 
 /// Adds for each marked step a failed attempt that reads its records early.
@@ -233,11 +244,9 @@ fn with_failed_attempts(steps: &[InputStep], origins: &[StepOrigin<'_>]) -> Vec<
 }
 
 /// Returns the step before which the step `ahead` is read early: the last delete, which can take
-/// away a partner, or else the previous step. The changes of one row stay in order.
+/// away a partner, or else the previous step.
 fn first_overtaken(origins: &[StepOrigin<'_>], ahead: usize) -> Option<usize> {
-    let own = origins[ahead].event;
-    let is_other_row = |other: &TableEvent| other.table != own.table || other.id != own.id;
-    let earlier = (0..ahead).rev().take_while(|at| is_other_row(origins[*at].event));
+    let earlier = (0..ahead).rev().take_while(|at| origins[ahead].can_overtake(origins[*at].event));
     earlier.min_by_key(|at| !origins[*at].event.deletes)
 }
 

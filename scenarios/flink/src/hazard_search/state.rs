@@ -1,5 +1,7 @@
 //! Measures the state of each operator on generated rows.
 
+use std::collections::BTreeSet;
+
 use stormglass_flink_rules::{StateGrowth, state_growth};
 use stormglass_generated_rows::history::HistorySource;
 use stormglass_sim::settings::SettingsError;
@@ -48,8 +50,8 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
     let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
     let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
     let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
-    let steps =
-        case.render(script, &source, script.processing_window()).unwrap_or_default().schedule.steps;
+    let input = case.render(script, &source, script.processing_window(), &BTreeSet::new());
+    let steps = input.unwrap_or_default().schedule.steps;
     let topology = planned.build()?;
     let mut job = ScheduleDriver::new(&script.job, &topology);
     let states = state_growth(&planned);

@@ -14,6 +14,7 @@ use stormglass_sim::time::Span;
 use stormglass_sql::Script;
 use stormglass_sql::job::Insert;
 use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, RowCounts};
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_sql_reference::schedule::{BoltRule, ScheduleResult};
@@ -105,14 +106,30 @@ impl<'a> Subject<'a> {
     }
 
     pub(super) fn depends_on_replay_order(&self) -> bool {
+        let mut streamed = self.sink.relation.scanned_tables();
+        streamed.retain(|at| self.script.job.is_streamed(*at));
+        let has_one_order = streamed.len() == 1 && streamed.is_subset(&self.ordered_tables());
         self.sink.replay_can_differ
             && self.sink.upsert_key.is_some()
             && !self.is_transactional()
             && self.source.streams_several_rows()
+            && !has_one_order
+    }
+
+    /// Returns the tables whose changes have the same order in each attempt. The log of a database
+    /// has no partitions, so only the tasks of an earlier operator can reorder it.
+    fn ordered_tables(&self) -> BTreeSet<usize> {
+        if self.operators.len() > 1 && self.insert().settings.parallelism != Some(1) {
+            return BTreeSet::new();
+        }
+        let tables = &self.script.job.tables;
+        let is_log = |at: &usize| tables[*at].description.connector == TableConnector::Cdc;
+        (0..tables.len()).filter(is_log).collect()
     }
 
     pub(super) fn render(&self, case: &Case) -> Result<CaseInput, Void> {
-        case.render(self.script, &self.source, self.timer_wait()).map_err(Void::Fails)
+        case.render(self.script, &self.source, self.timer_wait(), &self.ordered_tables())
+            .map_err(Void::Fails)
     }
 
     /// Returns the time in which windows, joins and patterns in processing time emit their rows.
