@@ -7,13 +7,6 @@ CREATE TABLE boats (id INT PRIMARY KEY NOT ENFORCED, dock INT) WITH ('changelog-
 CREATE TABLE docks (id INT PRIMARY KEY NOT ENFORCED, side INT) WITH ('changelog-mode' = 'upsert');
 CREATE TABLE places (boat INT PRIMARY KEY NOT ENFORCED, side INT);
 INSERT INTO places SELECT b.id, d.side FROM boats b JOIN docks d ON b.dock = d.id";
-const TRANSACTIONAL_SUMS: &str = "ALTER TABLE warehouse_stock SET (
-    'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = 'stock');
-DROP TABLE revenue_by_country;
-CREATE TABLE revenue_by_country (country STRING PRIMARY KEY NOT ENFORCED, n BIGINT, total DECIMAL)
-WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', 'value.format' = 'json', 'topic' = 'r',
-    'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = 'revenue');
-CREATE VIEW";
 const NO_MATERIALIZER: &str = "SET 'table.exec.sink.upsert-materialize' = 'NONE';";
 
 #[track_caller]
@@ -149,7 +142,8 @@ fn racing_tasks_need_a_materializer() {
     folder.write("job.sql", &format!("{NO_MATERIALIZER}{BOATS}"));
     assert_prints(&folder, "check job.sql", 1, "one task is faster");
     folder.write("job.sql", BOATS);
-    assert_prints(&folder, "check job.sql --allow recovery", 0, "clear");
+    // A materializer does not remove the rows of a failed attempt.
+    assert_prints(&folder, "check job.sql", 1, "hazard: recovery in places\n");
 }
 
 #[test]
@@ -241,10 +235,10 @@ fn each_trial_compares_a_case_or_the_script_is_not_judged() {
 #[test]
 fn a_large_job_that_holds_has_short_reports_that_their_last_lines_repeat() {
     let folder = Folder::new("check-short");
-    // Without transactions, a replay in another order can leave wrong sums.
-    let script = include_str!("cases/marketplace.sql").replace("CREATE VIEW", TRANSACTIONAL_SUMS);
-    folder.write("job.sql", &script);
-    for command in ["check job.sql --seeds 40 --out o", "upgrade job.sql job.sql --native"] {
+    folder.write("job.sql", include_str!("cases/marketplace.sql"));
+    // A replay in another order can leave revenue in the former country of a customer.
+    let check = "check job.sql --seeds 40 --allow recovery --out o";
+    for command in [check, "upgrade job.sql job.sql --native"] {
         let output = folder.shell(&format!("stormglass {command}"));
         let page = &output.out;
         assert!(output.code == Some(0) && page.lines().count() <= 15, "{output:?}");

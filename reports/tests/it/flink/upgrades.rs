@@ -73,7 +73,7 @@ fn a_pause_and_a_drain_harm_an_unchanged_job() {
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
     upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], 0, "the rows equal those");
     upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], 1, "state is expired");
-    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 2, "built with a time to live of 1 h");
+    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "built with a time to live of 1 h");
     let drained = folder.run(&["upgrade", "sales.sql", "sales.sql", "--drain"]);
     assert!(drained.out.contains("state is split"), "{}", drained.out);
 }
@@ -149,7 +149,9 @@ fn restored_keys_are_audited_or_the_upgrade_is_not_judged() {
     let page = upgrade(folder, [&filtered, "a > 0", "a > 50"], &[], 0, "only to new records");
     assert!(!page.contains("not audited"), "{page}");
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
-    let shorter = [expiring.as_str(), "1 h", "10 ms"];
+    // These rows are those of the uninterrupted job, whose audit covers them.
+    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "only to new records\n");
+    let shorter = [expiring.as_str(), "1 h", "1 s"];
     upgrade(folder, shorter, &["--allow", "unaudited:other"], 2, "not judged: rows of `o`");
     upgrade(folder, shorter, &["--allow", "unaudited:o"], 0, "o was not audited");
 }
