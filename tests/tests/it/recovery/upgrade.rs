@@ -168,6 +168,16 @@ fn a_query_that_is_only_written_differently_is_compared() {
 }
 
 #[test]
+fn a_ranking_that_only_moves_in_the_text_is_compared() {
+    let query = "WITH r AS (SELECT *, ROW_NUMBER() OVER (ORDER BY word) AS n FROM words) \
+        SELECT word FROM r WHERE n <= 2";
+    let old = format!("name = 'q', sql = 'CREATE TABLE words (word STRING)', query = '{query}'");
+    let outcome = setup(&old, &format!("query = '  {query}'"), &[], 1).run();
+    assert_holds(&outcome);
+    assert!(outcome.checked(CheckKind::WholeInput), "{:?}", outcome.checks);
+}
+
+#[test]
 fn a_planted_bug_is_found_in_either_job() {
     for (settings, is_new) in
         [(&[][..], true), (&["fault=[{ at = '8s', crash.who = 'worker-1' }]"], false)]

@@ -69,5 +69,8 @@ fn without_location(operator: &Operator) -> Operator {
     {
         *location = 0..0;
     }
+    if let Operator::Over { view_path, .. } | Operator::Rank { view_path, .. } = &mut operator {
+        view_path.clear();
+    }
     operator
 }
