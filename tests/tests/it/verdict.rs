@@ -117,6 +117,22 @@ fn after_repeated_records_the_control_run_checks_the_plan() {
     }
 }
 
+/// The bug leaves records out of a replay. Each step of the operators is right.
+#[test]
+fn replays_excuse_no_row_that_a_bug_has_lost() {
+    let sql = "CREATE TABLE t (k INT); SELECT k, COUNT(*) FROM t GROUP BY k";
+    let records: String = (0..400).map(|n| format!("{}\n", n / 2)).collect();
+    let settings = ["guarantee=at-least-once", "recovery=stateful-bolts"];
+    let mut setup = query(sql, &records, &settings, CRASH, 0);
+    assert_holds(&setup.clone().run());
+    setup.bugs.push(find_engine_bug("offsets-ahead-of-acks").unwrap());
+    let outcome = setup.run();
+    let causes = Vec::from_iter(outcome.results[0].deviations.iter().map(|rows| &rows.cause));
+    assert_eq!(causes, [&DeviationCause::InexactProcessing, &DeviationCause::Unexplained]);
+    let mut findings = outcome.violations().iter().map(|violation| &violation.finding);
+    assert!(findings.any(|finding| matches!(finding, Finding::TableDiffers { .. })));
+}
+
 /// The queue drops the first 60 records.
 #[test]
 fn timed_rows_beside_removed_records_are_required() {

@@ -100,3 +100,98 @@ impl ExactRecords {
         self.read_before_loss.clone_from(&self.read);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stormglass_api::ids::{Attempt, Partition};
+    use stormglass_sim::time::Span;
+    use stormglass_topologies::Registry;
+
+    use super::*;
+    use crate::checkers::tests::{conditions_of, topologies};
+
+    const RECORDS: u64 = 3;
+    const KEEPS_STATE: &str = "checkpoint.mode=at-least-once";
+    const LOSES_STATE: &str = "recovery=acking";
+
+    #[derive(Clone, Copy)]
+    enum Event {
+        /// A task of the first generation reads an offset.
+        Read(u64),
+        Write(u64),
+        Grant,
+        Restore,
+        Expire,
+    }
+    use Event::{Expire, Grant, Read, Restore, Write};
+
+    fn root(offset: u64) -> Root {
+        Root::new(Partition(0), offset)
+    }
+
+    fn observation(event: Event, spout: TaskId, sink: TaskId) -> Observation {
+        let (generation, child, checkpoint) = (Generation(1), Child::ROOT, None);
+        match event {
+            Read(offset) => {
+                let (from, root) = (Sender::BROKER, root(offset));
+                Observation::Executed { task: spout, from, generation, root, child, group: None }
+            }
+            Write(offset) => {
+                let root = root(offset);
+                Observation::Appended { task: sink, generation, root, child, print: 0 }
+            }
+            Grant => Observation::Granted { generation: Generation(2), workers: 1, restore: None },
+            Restore => {
+                Observation::Restored { task: sink, generation, attempt: Attempt(1), checkpoint }
+            }
+            Expire => {
+                let (task, age) = (sink, Span::ZERO);
+                Observation::TransactionExpired { task, generation, checkpoint, records: 1, age }
+            }
+        }
+    }
+
+    fn exact_offsets(setting: &str, history: &[Event]) -> Vec<u64> {
+        let text = "name = 'q'
+            guarantee = 'at-least-once'
+            topology = { name = 'q', sql = 'CREATE TABLE t (word STRING); SELECT * FROM t' }
+            input = { rate = '1/s', partitions = 1, words.count = 3 }";
+        let settings: &[&str] = &[setting];
+        let scenario = Arc::new(Scenario::parse_with(text, "", settings).unwrap());
+        let topology = scenario.topology(&Registry::default()).unwrap();
+        let log = topologies::log(1, RECORDS);
+        let run = RunDescription { scenario, ..conditions_of(&topology, &log) };
+        let (spout, sink) = (topology.spouts().next().unwrap(), topology.sinks().next().unwrap());
+        let mut exact = ExactRecords::new(&run).unwrap();
+        for event in history {
+            exact.on_observation(&observation(*event, spout.first_task, sink.first_task));
+        }
+        (0..RECORDS).filter(|offset| exact.contains(spout.id, root(*offset))).collect()
+    }
+
+    #[test]
+    fn an_exact_record_is_read_once_and_not_written_again() {
+        for setting in [KEEPS_STATE, LOSES_STATE] {
+            assert_eq!(exact_offsets(setting, &[Read(0), Read(1), Read(0)]), [1]);
+            let writes = [Read(0), Read(1), Write(0), Write(1), Write(1)];
+            assert_eq!(exact_offsets(setting, &writes), [0]);
+        }
+    }
+
+    #[test]
+    fn a_restart_loses_earlier_records_only_with_the_state() {
+        let history = [Read(0), Restore, Read(1)];
+        assert_eq!(exact_offsets(KEEPS_STATE, &history), [0, 1]);
+        assert_eq!(exact_offsets(LOSES_STATE, &history), [1]);
+    }
+
+    #[test]
+    fn a_replaced_task_can_lose_its_records() {
+        assert_eq!(exact_offsets(LOSES_STATE, &[Read(0), Grant, Read(1)]), [0]);
+    }
+
+    #[test]
+    fn an_expired_transaction_loses_earlier_records() {
+        assert_eq!(exact_offsets(KEEPS_STATE, &[Read(0), Expire, Read(1)]), [1]);
+    }
+}
