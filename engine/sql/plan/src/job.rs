@@ -125,11 +125,9 @@ impl Job {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 
-    /// Whether totals or unmatched rows in batch mode wait for the end of a table.
+    /// Whether an operator in batch mode can wait for the end of a table.
     pub fn awaits_end(&self, table: usize) -> bool {
-        let waits = |part: &Relation| {
-            (part.has_totals() || part.emits_unmatched_rows()) && is_streamed(part, table)
-        };
+        let waits = |part: &Relation| part.can_await_end() && is_streamed(part, table);
         self.inserts.iter().any(|insert| insert.settings.is_batch && insert.relation.any(&waits))
     }
 

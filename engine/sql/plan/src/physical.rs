@@ -6,6 +6,7 @@
 //! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
 //! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
 //! [`stages`] names the fields that each component emits, and `origins` its part of the script.
+//! In `batch` mode, rows that could change wait for the end of the input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use crate::relation::{Operator, Relation};
 use crate::settings::{ScriptNote, ScriptNoteKind};
 
 mod aggregates;
+mod batch;
 mod bolts;
 mod explain;
 pub mod facts;
@@ -123,8 +125,7 @@ pub fn trace(job: &Job) -> Vec<(Vec<TracedOperator>, Option<String>)> {
 
 /// Returns the properties of the changes of a part of an insert's query, if it can be planned.
 pub fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<ChangelogTraits> {
-    let mut planner = PhysicalPlanner { is_probe: true, ..PhysicalPlanner::new("", job, insert) };
-    let stream = planner.plan(part, &[]);
+    let stream = PhysicalPlanner::probe(job, insert).plan(part, &[]);
     stream.ok().map(|stream| stream.changes)
 }
 
@@ -172,6 +173,10 @@ impl<'a> PhysicalPlanner<'a> {
             explanation: None,
             traced: None,
         }
+    }
+
+    fn probe(job: &'a Job, insert: &'a Insert) -> Self {
+        PhysicalPlanner { is_probe: true, ..PhysicalPlanner::new("", job, insert) }
     }
 
     /// Records that a bolt keeps state. See [`StatefulBolt::interval`].
@@ -237,6 +242,14 @@ impl<'a> PhysicalPlanner<'a> {
 
     /// Adds the components that compute a relation, followed by `steps`.
     fn plan(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        if self.needs_final_rows(relation) {
+            return self.plan_final_rows(relation, steps);
+        }
+        self.plan_changes(relation, steps)
+    }
+
+    /// As [`Self::plan`], but passes on each change that the last operator emits.
+    fn plan_changes(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let is_step = matches!(relation.operator, Operator::Step(_));
         let line = if is_step { None } else { self.begin_line() };
         let stream = self.plan_operator(relation, steps)?;
@@ -271,8 +284,8 @@ impl<'a> PhysicalPlanner<'a> {
                 Ok(stream)
             }
             Operator::Union => self.plan_union(relation, steps),
-            Operator::Group { .. } if self.insert.settings.is_batch && relation.has_totals() => {
-                self.plan_batch_totals(relation, steps)
+            Operator::Group { keys, .. } if self.is_final_group(relation, keys) => {
+                self.plan_final_group(relation, steps)
             }
             Operator::Group { .. } => self.plan_group(relation, steps),
             Operator::Over { .. } => self.plan_over(relation, steps),

@@ -1,7 +1,7 @@
 //! The logical plan: a tree of relational operators.
 //!
 //! Two rewrites apply to it: `filters` move towards the tables, and `pruning` drops unread columns.
-//! In batch mode, `totals` get a row for an empty input.
+//! In batch mode, `totals` get a row for an empty input, and `final_rows` wait for its end.
 //! The other modules derive its properties, find its windows, and compute its `constants`.
 
 use std::sync::Arc;
@@ -26,6 +26,7 @@ pub mod clock_windows;
 pub mod constants;
 pub mod determinism;
 mod filters;
+mod final_rows;
 pub mod pruning;
 pub mod slicing;
 pub(crate) mod totals;
@@ -190,12 +191,6 @@ impl Relation {
             view_path.insert(0, position);
         }
         self.inputs.iter_mut().for_each(|input| input.extend_view_paths(position));
-    }
-
-    /// Whether this is an outer or anti join, and not a temporal one.
-    pub(crate) fn emits_unmatched_rows(&self) -> bool {
-        let Operator::Join { join_type, as_of: None, .. } = &self.operator else { return false };
-        !matches!(join_type, JoinType::Inner | JoinType::Semi)
     }
 
     /// Returns the indices of the tables that the tree reads.

@@ -320,8 +320,7 @@ impl Job {
             kind: ScriptNoteKind::StandIn,
             location: location.clone(),
             text: format!(
-                "the batch job runs as a stream: `{sink}` receives the changes that lead to its \
-                 final rows"
+                "the batch job runs as a stream: `{sink}` can receive rows before its end"
             ),
             ignored: None,
             topic: NoteTopic::Other,

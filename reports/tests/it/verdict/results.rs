@@ -215,6 +215,23 @@ fn a_join_in_batch_mode_emits_no_row_that_a_later_partner_retracts() {
 }
 
 #[test]
+fn aggregates_and_rankings_in_batch_mode_emit_only_final_rows() {
+    for (query, rows) in [
+        ("SELECT 100 / (COUNT(*) - 1) FROM t GROUP BY k", 1),
+        ("SELECT COUNT(*) FROM (SELECT COUNT(*) c FROM t GROUP BY k) GROUP BY c", 1),
+        ("SELECT 6 / (v - 1) FROM (SELECT v FROM t ORDER BY v DESC LIMIT 2)", 2),
+        ("SELECT RANK() OVER (PARTITION BY k ORDER BY v DESC) FROM t", 3),
+        ("SELECT v FROM t EXCEPT SELECT v - 1 FROM t", 1),
+    ] {
+        let folder =
+            insert("batch_rows", "SET execution.runtime-mode = batch;", "(n BIGINT)", query);
+        add_records(&folder, [1, 2, 3].map(|v| json!({ "k": 1, "v": v })), "");
+        expect(&folder, "job.toml --rows o.jsonl", 0, MEANS);
+        assert_eq!(folder.read("o.jsonl").lines().count(), rows, "{query}");
+    }
+}
+
+#[test]
 fn check_ends_the_input_of_a_total_in_batch_mode() {
     let (sink, query) = ("(n BIGINT) WITH ('connector' = 'print')", "SELECT COUNT(*) FROM t");
     let folder = insert("checked_total", "SET execution.runtime-mode = batch;", sink, query);

@@ -2,8 +2,6 @@
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
-use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::over::{OverTime, OverValue};
@@ -24,20 +22,6 @@ use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::find_slicing;
 use crate::relation::{Operator, Relation};
-
-/// An event time that only the watermark at the end of the input reaches.
-const AFTER_ALL_ROWS: i64 = i64::MAX / 2;
-
-/// Returns the step that appends the end of a window over the whole input.
-pub(super) fn append_end_of_input() -> Step {
-    Step::Extend(vec![Expression::literal(AFTER_ALL_ROWS, SqlType::BigInt)])
-}
-
-/// Returns an aggregate that emits once. `end` is the column from [`append_end_of_input`].
-fn final_aggregate(keys: &[usize], calls: Accumulators, end: usize) -> GroupAggregate {
-    let (keys, window_end) = (keys.to_vec(), Some(end));
-    GroupAggregate { keys, calls, window_end, zone: None, ttl: None, is_two_phase: false }
-}
 
 /// Returns the window-end column, if `among` contains both the start and the end of a window.
 pub(super) fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
@@ -110,49 +94,6 @@ impl PhysicalPlanner<'_> {
         let name =
             self.add_bolt("group", operator, &[input.by(&routing)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
-    }
-
-    /// Plans an aggregate as one window that closes at the end of the input.
-    pub(super) fn plan_batch_totals(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Group { keys, calls, .. } = &relation.operator else {
-            unreachable!("the relation is a group");
-        };
-        let child = &relation.inputs[0];
-        let input = self.plan(child, &[append_end_of_input()])?;
-        self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
-        let has_retractions = input.changes.has_updates;
-        let calls = Accumulators { calls: calls.clone().into(), has_retractions };
-        let group = final_aggregate(keys, calls, child.width());
-        let name =
-            self.add_bolt("group", group.into(), &[input.by(keys)], &relation.columns, steps);
-        let mut changes = ChangelogTraits::inserts(relation.width()).following_watermark(false);
-        changes.key = Some((0..keys.len()).collect());
-        Ok(Stream::new(name, input.delay, changes, steps))
-    }
-
-    /// Counts the copies of each row, and emits those that are left at the end of the input. The
-    /// rows of `input` have these `columns`, and that from [`append_end_of_input`].
-    pub(super) fn add_final_rows(
-        &mut self,
-        input: &Stream,
-        columns: &[Column],
-        steps: &[Step],
-    ) -> Stream {
-        let width = columns.len();
-        let keys = Vec::from_iter(0..width);
-        let one = Expression::literal(1_i64, SqlType::BigInt);
-        let count = AggregateCall::new(Aggregate::Count, one, SqlType::BigInt);
-        let calls = Accumulators { calls: vec![count].into(), has_retractions: true };
-        let group = final_aggregate(&keys, calls, width);
-        let counted = [columns, &[Column::new("", SqlType::BigInt)]].concat();
-        let copies = [
-            Step::Repeat(Expression::column(width, SqlType::BigInt)),
-            Step::Project(Expression::columns(columns)),
-        ];
-        let all_steps = [&copies[..], steps].concat();
-        let name = self.add_bolt("final", group.into(), &[input.by(&keys)], &counted, &all_steps);
-        let changes = ChangelogTraits::inserts(width).following_watermark(false);
-        Stream::new(name, input.delay, changes, steps)
     }
 
     /// Plans the input of an aggregate, in slices if it has windows that allow that.

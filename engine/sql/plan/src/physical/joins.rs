@@ -14,7 +14,6 @@ use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
-use super::aggregates::append_end_of_input;
 use super::facts::StateContent;
 use super::join_conditions::{IntervalBounds, JoinConditions};
 use super::retention::expiring;
@@ -117,10 +116,8 @@ impl PhysicalPlanner<'_> {
         let [(left, left_keys), (right, right_keys)] = [0, 1]
             .map(|side| relation.inputs[side].clone().with_keys(conditions.keys[side].clone()));
 
-        let needs_final_rows = self.insert.settings.is_batch && relation.emits_unmatched_rows();
         // A join passes its consumer's need for upserts on to its inputs.
-        let takes_upserts = drops_update_before(steps) && !needs_final_rows;
-        let needs = Vec::from_iter(takes_upserts.then_some(Step::DropUpdateBefore));
+        let needs = Vec::from_iter(drops_update_before(steps).then_some(Step::DropUpdateBefore));
         let streams = match as_of {
             Some(_) => [self.plan(&left, &needs)?, self.plan_versions(&right, &[])?],
             None => [self.plan(&left, &needs)?, self.plan(&right, &needs)?],
@@ -157,10 +154,7 @@ impl PhysicalPlanner<'_> {
             on: Expression::conjunction(residual.collect()),
             widths: [left.width(), right.width()],
         };
-        // Joins in windows and intervals never retract an unmatched row.
-        let awaits_end = needs_final_rows && window_ends.is_none() && interval.is_none();
-        let own_steps = if awaits_end { vec![append_end_of_input()] } else { steps.to_vec() };
-        let all_steps = removal.into_iter().chain(own_steps.clone()).collect();
+        let all_steps = removal.into_iter().chain(steps.to_vec()).collect();
         let sides = PlannedSides {
             relation,
             join_type,
@@ -185,12 +179,7 @@ impl PhysicalPlanner<'_> {
         let changes = ChangelogTraits::inserts(relation.width())
             .with_updates(bolt.has_updates)
             .following_watermark(bolt.follows_watermark);
-        let joined = Stream::new(bolt.name, delay, changes, &own_steps);
-        if !awaits_end {
-            return Ok(joined);
-        }
-        self.add_emitter(&joined.emitters[0], relation, &own_steps);
-        Ok(self.add_final_rows(&joined, &relation.columns, steps))
+        Ok(Stream::new(bolt.name, delay, changes, steps))
     }
 
     fn add_join_bolt(

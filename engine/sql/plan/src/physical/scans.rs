@@ -129,7 +129,7 @@ impl PhysicalPlanner<'_> {
                 Ok(self.plan_scan(*at, steps))
             }
             Operator::Step(step) => self.plan_versions(&relation.inputs[0], &prepend(step, steps)),
-            _ => self.plan(relation, steps),
+            _ => self.plan_changes(relation, steps),
         }
     }
 
