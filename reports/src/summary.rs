@@ -93,17 +93,13 @@ impl Report<'_> {
 
     /// Returns the verdict as one sentence, with its style.
     pub fn verdict_sentence(&self) -> (Style, String) {
-        let RunOutcome { verdict, flow, warnings, upgrade, .. } = self.outcome;
+        let RunOutcome { verdict, warnings, .. } = self.outcome;
         let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
         match verdict {
             Verdict::Holds if warnings.iter().any(is_upgrade_damage) => {
                 (Style::Yellow, "the upgrade leaves wrong state, which is allowed".into())
             }
-            Verdict::Holds => {
-                let records = count(flow.records + upgrade.as_ref().map_or(0, |old| old.records));
-                let checked = format!("{}, {records} records checked", self.scenario.guarantee);
-                (Style::Green, format!("{checked}, {}", self.claim()))
-            }
+            Verdict::Holds => (Style::Green, self.claim()),
             Verdict::Broken { violations } if self.misses_thresholds() => {
                 let names = self.names();
                 let missed = violations.iter().map(|missed| names.finding(&missed.finding));

@@ -416,6 +416,9 @@ pub struct InputFacts {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scale: Option<u64>,
     pub records: u64,
+    /// Number of records that queues have removed, and that therefore need no effect.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub removed: u64,
     /// Time until the last record arrives.
     #[serde(rename = "duration_ns", serialize_with = "span")]
     pub duration: Span,

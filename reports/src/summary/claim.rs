@@ -7,6 +7,7 @@ use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_verdict::checks::{CheckKind, Skipped};
 
 use super::{Report, is_damage};
+use crate::text::unjudged::removed_records;
 use crate::text::words::{count, plural};
 
 /// The rows of all sinks that differ for one cause.
@@ -19,9 +20,24 @@ struct CauseTotal<'a> {
 impl Report<'_> {
     /// Returns the strongest statement that the checks support, for a run that holds.
     pub(super) fn claim(&self) -> String {
-        let mut claim = self.delivery_claim().to_string();
-        claim.extend(self.result_claim().map(|result| format!(", and {result}")));
+        let guarantee = self.scenario.guarantee;
+        let mut claim =
+            format!("{guarantee}, {}, {}", self.checked_records(), self.delivery_claim());
+        let limit = if self.outcome.input.removed > 0 { ", given the removal" } else { "" };
+        claim.extend(self.result_claim().map(|result| format!(", and {result}{limit}")));
         [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
+    }
+
+    fn checked_records(&self) -> String {
+        let RunOutcome { flow, input, upgrade, .. } = self.outcome;
+        let reached = flow.records + upgrade.as_ref().map_or(0, |old| old.records);
+        match removed_records(self.outcome) {
+            Some(removal) => {
+                let others = reached.min(input.records.saturating_sub(input.removed));
+                format!("but {removal}; {} checked", plural(others, "other record"))
+            }
+            None => format!("{} records checked", count(reached)),
+        }
     }
 
     fn delivery_claim(&self) -> &'static str {
@@ -155,8 +171,7 @@ impl Report<'_> {
         let open: u64 = results.iter().map(|result| result.open_cells).sum();
         let has_gap = |why| results.iter().any(|result| result.gap.as_ref() == Some(why));
         let subject = if has_gap(&Skipped::InputRemoved) {
-            caveats.push("a queue has removed records".into());
-            "that and the query leave"
+            "removed records and the query leave"
         } else if has_gap(&Skipped::Endless) {
             "the endless input and the query leave"
         } else {

@@ -13,6 +13,15 @@ use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity,
 use crate::text::script;
 use crate::text::words::{Names, count, instant, plural, span};
 
+/// Says how many records queues have removed, if any.
+pub(crate) fn removed_records(outcome: &RunOutcome) -> Option<String> {
+    let input = &outcome.input;
+    (input.removed > 0).then(|| {
+        let records = plural(input.records, "record");
+        format!("a queue has removed {} of {records}", count(input.removed))
+    })
+}
+
 impl Names<'_> {
     /// Explains why a run is not judged.
     pub fn unjudged_reason(&self, why: &Why) -> String {
@@ -64,8 +73,9 @@ impl Names<'_> {
                 None => ("rows-differ", format!("visible rows differ for a legal cause: {cause}")),
             }
         });
-        let named =
-            of_job.chain(uncompared).chain(allowed).filter(|_| outcome.verdict == Verdict::Holds);
+        let removed = removed_records(outcome).map(|sentence| ("records-removed", sentence));
+        let all = of_job.chain(uncompared).chain(allowed).chain(removed);
+        let named = all.filter(|_| outcome.verdict == Verdict::Holds);
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 

@@ -102,6 +102,7 @@ pub(super) fn outcome(
         input: InputFacts {
             scale: Some(cluster.setup.scenario.effective_scale()).filter(|scale| *scale > 1),
             records: log.len(),
+            removed: observer.checkers.removed_records().len() as u64,
             duration: progress.input_duration,
             partitions: log.partitions.len() as u16,
             digest: cluster.setup.file_digest(),

@@ -151,6 +151,7 @@ impl Coverage for JobCoverage {
             (uncompared, "with a result that was not compared"),
             (allowed, "with an allowed hazard"),
             (runs(&"rows-differ"), "with rows that differ legally"),
+            (runs(&"records-removed"), "with records that a queue has removed"),
         ]
     }
 

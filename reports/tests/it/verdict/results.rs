@@ -355,9 +355,31 @@ fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
          fault = [{{ at = '40%', crash.who = 'worker-of:t' }}]"
     );
     folder.write("job.toml", &scenario);
-    expect(&folder, "job.toml", 0, &format!("{MEANS}; a queue has removed records"));
+    expect(&folder, "job.toml", 0, &format!("{MEANS}, given the removal"));
     let planted = differing_rows(&folder, "job.toml --bug retraction-ignored");
     assert!(planted["unexplained"].as_u64() > Some(0));
+}
+
+/// Writes a job over 20 records, whose worker crashes between two checkpoints.
+fn crashing_job(test: &str, sink: &str, query: &str) -> Folder {
+    let folder = insert(test, "", sink, query);
+    let more = "checkpoint.interval = '4s'\nfault = [{ at = '55%', crash.who = 'worker-of:t' }]";
+    add_records(&folder, (0..20).map(|k| json!({ "k": k })), more);
+    folder
+}
+
+const SHORT_QUEUE: &str = "job.toml --set input.medium=queue --set queue.max-length=1";
+
+#[test]
+fn runs_and_campaigns_count_removed_records() {
+    let folder =
+        crashing_job("removed_count", "(k INT) WITH ('connector' = 'paimon')", "SELECT k FROM t");
+    let page = expect(&folder, &format!("{SHORT_QUEUE} --rows o.jsonl"), 0, "given the removal");
+    let rows = folder.read("o.jsonl").lines().count();
+    let removal = format!("a queue has removed {} of 20 records", 20 - rows);
+    assert!(page.contains(&format!("{removal}; {rows} other records checked")), "{page}");
+    let campaign = folder.shell(&format!("stormglass campaign {SHORT_QUEUE} --seeds 1"));
+    assert!(flat(&campaign.out).contains(&removal), "{}", campaign.out);
 }
 
 #[test]
