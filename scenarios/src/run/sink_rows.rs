@@ -179,8 +179,8 @@ fn row_difference(
         return Ok(None);
     }
     // In sums and changelog streams, a duplicate output changes other rows.
-    let accumulates = matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
-        || rows.changes.iter().any(|change| change.key.is_none() && !change.kind.adds());
+    let accumulates =
+        matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)) || has_retractions(rows);
     let is_allowed =
         duplicates.updates > 0 || duplicates.lost > 0 || duplicates.outputs > 0 && accumulates;
     match guarantee != Guarantee::ExactlyOnce && is_allowed {
@@ -192,13 +192,19 @@ fn row_difference(
     }
 }
 
-/// Returns the table of a SQL sink without the legal effects of replays, which the verdict names.
+fn has_retractions(rows: &SinkRows) -> bool {
+    rows.changes.iter().any(|change| change.key.is_none() && !change.kind.adds())
+}
+
+/// Returns the table of a SQL sink without the copies of rows or changes that replays have added.
 /// `None` if these cannot be told from the other rows.
 fn without_repeated_outputs(
     rows: &SinkRows,
     result: &ResultFacts,
 ) -> Option<BTreeMap<PublishedRow, i64>> {
     let (mut table, fields) = (rows.counts(), Arc::from(&rows.fields[..]));
+    // A repeated change alters other rows. The changes of a removed record are no repeats.
+    let repeats_changes = has_retractions(rows) && result.gap != Some(Skipped::InputRemoved);
     for deviation in &result.deviations {
         match deviation.cause {
             DeviationCause::InexactProcessing => return None,
@@ -206,7 +212,9 @@ fn without_repeated_outputs(
                 for (values, surplus) in &deviation.rows {
                     let row =
                         PublishedRow { values: values[..].into(), fields: Arc::clone(&fields) };
-                    *table.entry(row).or_default() -= surplus;
+                    let copies = table.entry(row).or_default();
+                    let repeats = (*copies - 1).min(*surplus).max(0);
+                    *copies -= if repeats_changes { *surplus } else { repeats };
                 }
             }
             _ => {}

@@ -383,6 +383,23 @@ fn runs_and_campaigns_count_removed_records() {
 }
 
 #[test]
+fn expected_rows_may_leave_out_only_repeats() {
+    let plain = "(k INT) WITH ('connector' = 'print')";
+    for sink in [plain, &format!("(k INT PRIMARY KEY NOT ENFORCED) {JDBC}")] {
+        let folder = crashing_job("only_repeats", sink, "SELECT k FROM t");
+        expect(&folder, "job.toml --expect o=t.jsonl", 0, "expected-rows of o");
+        let lasting = crashing_job(
+            "lasting_rows",
+            "(k INT) WITH ('connector' = 'paimon')",
+            "SELECT k FROM t",
+        );
+        expect(&lasting, &format!("{SHORT_QUEUE} --rows o.jsonl --final"), 0, MEANS);
+        folder.write("o.jsonl", &lasting.read("o.jsonl"));
+        expect(&folder, &format!("{SHORT_QUEUE} --expect o=o.jsonl"), 1, "unexpected");
+    }
+}
+
+#[test]
 fn expected_rows_are_compared_by_value() {
     let query = "SELECT TIMESTAMP '2026-01-01 08:05:00.000', TIME '08:05:00', SUM(price),
         ARRAY[CAST(1.5 AS DECIMAL(4, 2))], TO_TIMESTAMP_LTZ(0, 3) FROM t";
