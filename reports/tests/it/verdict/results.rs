@@ -400,6 +400,20 @@ fn expected_rows_may_leave_out_only_repeats() {
 }
 
 #[test]
+fn the_rows_of_a_lost_attempt_are_judged_alike_in_both_checkpoint_modes() {
+    let sink = format!("(id INT PRIMARY KEY NOT ENFORCED, k INT) {JDBC}");
+    for (query, code, text) in [
+        ("SELECT RAND_INTEGER(1000000000), k FROM t", 1, "hazard: recovery leaves"),
+        ("SELECT k, k FROM t WHERE NOW() < TO_TIMESTAMP_LTZ(1767225612000, 3)", 0, "holds"),
+    ] {
+        let folder = crashing_job("lost_attempt", &sink, query);
+        for mode in ["exactly-once", "at-least-once"] {
+            expect(&folder, &format!("job.toml --set checkpoint.mode={mode}"), code, text);
+        }
+    }
+}
+
+#[test]
 fn expected_rows_are_compared_by_value() {
     let query = "SELECT TIMESTAMP '2026-01-01 08:05:00.000', TIME '08:05:00', SUM(price),
         ARRAY[CAST(1.5 AS DECIMAL(4, 2))], TO_TIMESTAMP_LTZ(0, 3) FROM t";

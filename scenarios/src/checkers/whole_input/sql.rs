@@ -10,7 +10,9 @@ use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_format::budget::Name;
 use stormglass_reference::results::SinkResults;
 use stormglass_sql_reference::meaning::{Meaning, RowCounts};
-use stormglass_sql_reference::run_oracle::comparison::{InputComparison, PlanCheck, SinkRun};
+use stormglass_sql_reference::run_oracle::comparison::{
+    InputComparison, PlanCheck, Processing, SinkRun, split_off_orphans,
+};
 use stormglass_sql_reference::run_oracle::deviations::{
     Deviation, DeviationCause, FinalTable, subtract,
 };
@@ -167,7 +169,7 @@ impl<'a> SqlCheck<'a> {
         replaced.retain(|new| deviations.iter().all(|known| known.cause != new.cause));
         deviations.extend(replaced);
         if replayed.is_some() {
-            let rows = self.replayed_rows(sink, meaning, seen, &run.table.rows);
+            let rows = self.replayed_rows(sink, oracle, meaning, seen, &run.table.rows);
             deviations.extend(self.explain_replayed(sink, oracle, meaning, rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
@@ -207,7 +209,8 @@ impl<'a> SqlCheck<'a> {
             results.iter().find(|result| result.sink == oracle.plan.name)
         };
         let without_expiry = || {
-            Some(second_run()?.deviations.iter().filter(|it| arises_in_job(it)).cloned().collect())
+            let all = second_run()?.deviations.iter();
+            Some(all.filter(|it| arises_in_job(it, run.processing)).cloned().collect())
         };
         let mut found = self.whole.deviations(oracle, meaning, run, without_expiry, control);
         let has_expiry = found.iter().any(|it| it.hazard() == Some(HazardKind::Ttl));
@@ -215,18 +218,35 @@ impl<'a> SqlCheck<'a> {
             let table = || second_run()?.open_table.as_ref();
             found.extend(self.whole.expiry_in_open_cells(oracle, run, table));
         }
-        found
+        if !self.promises_right_table(sink) {
+            return found;
+        }
+        let split = |deviation| split_off_orphans(oracle, meaning, &run.table.rows, deviation);
+        found.into_iter().flat_map(split).collect()
+    }
+
+    /// Whether this is the upsert sink of a script, in which a replay should leave no trace.
+    fn promises_right_table(&self, sink: &Component) -> bool {
+        matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
+            && self.run.scenario.origin.script().is_some()
     }
 
     /// Returns the visible rows that the oracle's table, which is `lasting`, does not account for.
     fn replayed_rows(
         &self,
         sink: &Component,
+        oracle: &SinkOracle,
         meaning: &Meaning,
         seen: &RowCounts,
         lasting: &RowCounts,
     ) -> RowCounts {
         let mut rows = subtract(seen, lasting);
+        if self.whole.can_mix_attempts(oracle)
+            && rows.values().all(|copies| *copies > 0)
+            && meaning.difference(lasting).is_empty()
+        {
+            return meaning.difference(seen);
+        }
         if self.run.follows_timers(sink) {
             // The oracle has missed the last timers, so only the meaning can judge recent rows.
             let recent = (self.run.end.rows_since_restart)(sink);
@@ -277,8 +297,7 @@ impl<'a> SqlCheck<'a> {
         dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }
 
-    /// The upsert sink of a script promises a right table also after a replay, except for the rows
-    /// of removed records, which are not replayed.
+    /// The rows of removed records are legal in any sink, because no replay can correct them.
     fn explain_replayed(
         &self,
         sink: &Component,
@@ -286,8 +305,7 @@ impl<'a> SqlCheck<'a> {
         meaning: &Meaning,
         rows: RowCounts,
     ) -> Vec<Deviation> {
-        let takes_upserts = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
-        let legal = if !takes_upserts || self.run.scenario.origin.script().is_none() {
+        let legal = if !self.promises_right_table(sink) {
             rows.clone()
         } else if self.run.gaps(sink).removed.is_empty() {
             RowCounts::new()
@@ -356,10 +374,13 @@ impl<'a> SqlCheck<'a> {
 }
 
 /// Whether a deviation is part of the difference between the job's own table and the meaning.
-fn arises_in_job(deviation: &Deviation) -> bool {
-    use HazardKind::{Recovery, SinkKey, SourceKey};
-    !matches!(deviation.cause, DeviationCause::RepeatedOutputs | DeviationCause::DroppedUpdates)
-        && !matches!(deviation.hazard(), Some(Recovery | SinkKey | SourceKey))
+fn arises_in_job(deviation: &Deviation, processing: Processing) -> bool {
+    use DeviationCause::{DroppedUpdates, RepeatedOutputs};
+    match deviation.hazard() {
+        Some(HazardKind::Recovery) => processing != Processing::ExactlyOnce,
+        Some(HazardKind::SinkKey | HazardKind::SourceKey) => false,
+        _ => !matches!(deviation.cause, RepeatedOutputs | DroppedUpdates),
+    }
 }
 
 fn example(deviation: &Deviation) -> Option<OutputRow> {

@@ -19,6 +19,7 @@ use stormglass_sql_operators::stateless::Step;
 
 use super::deviations::{
     Attribution, Deviation, DeviationCause, FinalTable, identifying_columns, stable_part, subtract,
+    unstable_columns, withdraw,
 };
 use super::disturbances::{Disturbances, LateInputs, RecordsBySpout, RetractionTrace, WaitingKeys};
 use super::reach::PatternIndex;
@@ -213,6 +214,15 @@ impl<'a> InputComparison<'a> {
         let reach = PatternIndex::new(&patterns, &identifying_columns(sink, meaning));
         rows.retain(|row, _| reach.covers(row));
         rows
+    }
+
+    /// Whether each attempt decides anew on each single row of an upsert sink. Rows of several
+    /// attempts can then form a right table, and the meaning tells whether they do.
+    pub fn can_mix_attempts(&self, sink: &SinkOracle) -> bool {
+        sink.upsert_key().is_some()
+            && !sink.plan.has_updates
+            && sink.hazard(HazardKind::Recovery).is_some()
+            && self.disturbances(sink).is_unstable_by_row()
     }
 
     fn disturbances<'s>(&'s self, sink: &'s SinkOracle) -> Disturbances<'s> {
@@ -461,6 +471,31 @@ impl<'a> InputComparison<'a> {
         let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);
         deviation.filter(|_| !intended.difference(found).is_empty())
     }
+}
+
+/// Moves the rows that a replay has repeated under another unstable key from inexact processing to
+/// the hazard `recovery`: exactly-once state would leave them too.
+pub fn split_off_orphans(
+    sink: &SinkOracle,
+    meaning: &Meaning,
+    found: &RowCounts,
+    deviation: Deviation,
+) -> Vec<Deviation> {
+    let is_unstable = |key: &[usize]| unstable_columns(meaning).iter().any(|at| key.contains(at));
+    let applies = deviation.cause == DeviationCause::InexactProcessing
+        && sink.hazard(HazardKind::NonDeterministic).is_none()
+        && sink.upsert_key().is_some_and(is_unstable);
+    let Some(hazard) = planned(sink, HazardKind::Recovery).filter(|_| applies) else {
+        return vec![deviation];
+    };
+    let foreign = foreign_rows(meaning, found);
+    let mut excess = deviation.rows.values().sum::<i64>().max(0);
+    let mut orphans = deviation.rows.clone();
+    orphans.retain(|row, copies| {
+        *copies > 0 && !foreign.contains_key(row) && withdraw(&mut excess, *copies) > 0
+    });
+    let rest = Deviation::new(sink, deviation.cause, subtract(&deviation.rows, &orphans));
+    rest.into_iter().chain(Deviation::new(sink, hazard, orphans)).collect()
 }
 
 fn example_table(meaning: &Meaning) -> RowCounts {

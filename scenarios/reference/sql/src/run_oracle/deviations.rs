@@ -110,11 +110,19 @@ pub(super) fn identifying_columns(sink: &SinkOracle, meaning: &Meaning) -> Vec<u
     columns
 }
 
+/// Returns the columns that have other values in each run.
+pub(super) fn unstable_columns(meaning: &Meaning) -> BTreeSet<usize> {
+    use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
+    let unstable = meaning.openings().into_iter().filter(|part| {
+        matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
+    });
+    unstable.filter_map(|part| part.column).collect()
+}
+
 /// The differing rows of a table, of which each cause takes its own.
 pub(super) struct Attribution<'a> {
     sink: &'a SinkOracle,
     table: &'a FinalTable,
-    /// The columns that have other values in each run.
     unstable: BTreeSet<usize>,
     identifying: Vec<usize>,
     remaining: RowCounts,
@@ -123,13 +131,8 @@ pub(super) struct Attribution<'a> {
 
 impl<'a> Attribution<'a> {
     pub(super) fn new(sink: &'a SinkOracle, meaning: &Meaning, table: &'a FinalTable) -> Self {
-        use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
-        let openings = meaning.openings();
         let identifying = identifying_columns(sink, meaning);
-        let unstable = openings.into_iter().filter(|part| {
-            matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
-        });
-        let unstable = unstable.filter_map(|part| part.column).collect();
+        let unstable = unstable_columns(meaning);
         let remaining = meaning.difference(&table.rows);
         Attribution { sink, table, unstable, identifying, remaining, taken: Vec::new() }
     }
@@ -223,7 +226,7 @@ impl<'a> Attribution<'a> {
 }
 
 /// Subtracts at most `wanted` from `available`, and returns that amount.
-fn withdraw(available: &mut i64, wanted: i64) -> i64 {
+pub(super) fn withdraw(available: &mut i64, wanted: i64) -> i64 {
     let amount = wanted.min(*available);
     *available -= amount;
     amount

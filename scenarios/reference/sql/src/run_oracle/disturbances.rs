@@ -191,6 +191,16 @@ impl<'a> Disturbances<'a> {
         }
     }
 
+    /// Whether the query has unstable values, and none passes an operator with state.
+    pub(super) fn is_unstable_by_row(self) -> bool {
+        use Operator::{LookupJoin, Step, Table, Union};
+        let varies = |tree: &Relation| tree.any(&|part| self.is_unstable(part));
+        let combines_unstable_rows = |part: &Relation| {
+            !matches!(part.operator, Table(_) | Step(_) | Union | LookupJoin { .. }) && varies(part)
+        };
+        varies(self.query) && !self.query.any(&combines_unstable_rows)
+    }
+
     fn retractable_rows(self) -> Vec<RowPattern> {
         reach(self.query, &|query| match query.operator {
             Operator::Table(at) => Disturbances { query, ..self }.of_updates(at),
