@@ -24,6 +24,7 @@ pub mod words;
 
 pub use topic::describe_topic;
 pub use unjudged::describe_proof;
+pub(crate) use unjudged::removed_records;
 
 pub fn describe_detection(detection: BugEvidence<'_>) -> String {
     match detection {

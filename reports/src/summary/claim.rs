@@ -7,7 +7,7 @@ use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_verdict::checks::{CheckKind, Skipped};
 
 use super::{Report, is_damage};
-use crate::text::unjudged::removed_records;
+use crate::text::removed_records;
 use crate::text::words::{count, plural};
 
 /// The rows of all sinks that differ for one cause.
