@@ -20,6 +20,10 @@ fn main() {
         if let Some(violation) = outcome.violations().first() {
             return println!("{seed} broken {}", violation.finding.name());
         }
-        println!("{seed} {} {}", outcome.verdict.name(), outcome.digest);
+        let counts = outcome.audit_counts();
+        let is_audited =
+            outcome.unjudged().is_none() && counts.sinks > 0 && counts.unaudited_sinks == 0;
+        let audit = if is_audited { " audited" } else { "" };
+        println!("{seed} {} {}{audit}", outcome.verdict.name(), outcome.digest);
     }
 }

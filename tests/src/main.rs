@@ -22,8 +22,8 @@ struct Arguments {
     /// Seed of the sample.
     #[arg(required_unless_present = "coverage")]
     sample: Option<u64>,
-    /// Instead, print the share of the same code that the seeds execute. It needs `llvm-profdata`
-    /// and `llvm-cov` of the compiler's version of LLVM.
+    /// Instead, print the share of the same code that runs with an audited result execute. It needs
+    /// `llvm-profdata` and `llvm-cov` of the compiler's version of LLVM.
     #[arg(long, conflicts_with = "sample")]
     coverage: bool,
     /// Number of mutants to draw. Those that do not compile are left out.
@@ -40,21 +40,25 @@ const EXCLUDED: &[&str] = &[
     "benches",
     "examples",
     "bugs",
-    "api/src/harness",
     "explain",
-    "sql/src/syntax",
-    "sql/src/upgrade",
-    "sql/src/state_fields",
-    "sql/src/check",
-    "sql/src/oracle",
-    "sql/src/generate",
-    "sql/src/dice",
-    "sql/src/steps",
-    "sql/src/select",
-    "sql/src/growth",
-    "sql/src/defects",
-    "sql/src/hazards",
+    "api/src/test_driver",
+    "sql/syntax",
+    "physical/state_fields",
 ];
+
+/// The parts of the engine. A file belongs to the first that has a piece of its path.
+const AREAS: &[(&str, &[&str])] = &[
+    ("SQL", &["engine/sql/"]),
+    ("other operators", &["engine/api/"]),
+    ("connectors", &["/connector"]),
+    ("recovery", &["recovery", "checkpoint", "snapshot", "store", "state", "micro_batches"]),
+    ("runtime", &["engine/"]),
+];
+
+fn area(path: &str) -> &'static str {
+    let found = AREAS.iter().find(|(_, pieces)| pieces.iter().any(|piece| path.contains(piece)));
+    found.expect("the last area has all of the engine").0
+}
 
 fn is_in_scope(path: &str) -> bool {
     let module = path.replace(".rs", "/");
@@ -132,8 +136,7 @@ impl Tree {
         for (path, bytes) in &self.files {
             let (mut bytes, target) = (bytes.clone(), self.copy.join(path));
             for (number, (_, mutant)) in sample.iter().rev().filter(|(_, entry)| entry.0 == *path) {
-                let code =
-                    mutant.switched(self.text(path), &format!("stormglass_sim::mutant({number})"));
+                let code = mutant.switched(&format!("stormglass_sim::mutant({number})"));
                 bytes.splice(mutant.bytes.clone(), code.into_bytes());
             }
             if path == "sim/src/lib.rs" {
@@ -147,10 +150,12 @@ impl Tree {
         Ok(())
     }
 
-    /// Returns the command that builds the program `verdicts` of the copy into a folder.
-    fn cargo(&self, folder: &str) -> Command {
+    /// Returns a command of Cargo for the program `verdicts` of the copy, with a target folder.
+    fn cargo(&self, command: &str, folder: &str) -> Command {
         let mut cargo = Command::new("cargo");
-        cargo.args("build --release -p stormglass-scenarios --example verdicts".split(' '));
+        cargo
+            .arg(command)
+            .args("--release --keep-going -p stormglass-scenarios --example verdicts".split(' '));
         cargo.args(["--target-dir", folder, "--message-format", "short", "--color", "never"]);
         // More optimisation would take longer than all runs.
         for setting in ["opt-level=1", "lto='off'", "incremental=true", "codegen-units=64"] {
@@ -160,15 +165,16 @@ impl Tree {
         cargo
     }
 
-    /// Prints the share of regions that the seeds execute, by folder.
+    /// Prints the share of regions that are executed by runs with an audited result, by folder.
     fn print_coverage(&self, seeds: u64) -> Fallible<()> {
         eprintln!("building with coverage in {}", self.copy.display());
         self.write(&Sample::new(), 0)?;
-        execute(self.cargo("covered").env("RUSTFLAGS", "-Cinstrument-coverage"))?;
+        execute(self.cargo("build", "covered").env("RUSTFLAGS", "-Cinstrument-coverage"))?;
         eprintln!("running {seeds} seeds");
         let jobs = std::thread::available_parallelism()?;
         let script = format!(
-            "set -e; rm -f *.profraw; seq 0 $(({seeds} - 1)) | xargs -P{jobs} -n5 ./verdicts
+            "set -e; rm -f *.profraw; seq 0 $(({seeds} - 1)) | xargs -P{jobs} -I@ sh -c \
+            'LLVM_PROFILE_FILE=@.profraw ./verdicts @ | grep audited$ || rm @.profraw'
             llvm-profdata merge -o merged *.profraw
             llvm-cov export verdicts -instr-profile merged -skip-functions > regions.json"
         );
@@ -221,9 +227,9 @@ impl Tree {
         loop {
             eprintln!("building {} mutants in {}", sample.len(), self.copy.display());
             self.write(sample, count)?;
-            let built = self.cargo("target").output()?;
+            let built = self.cargo("check", "target").output()?;
             if built.status.success() {
-                return Ok(());
+                return execute(&mut self.cargo("build", "target"));
             }
             let log = String::from_utf8(built.stderr)?;
             let nearest = |error: &str| {
@@ -288,20 +294,22 @@ fn measure(Arguments { sample, count, seeds, .. }: Arguments) -> Fallible<()> {
             Next::Continue
         },
     )?;
-    if let Some(how) = clean.iter().find_map(failure) {
-        return Err(format!("`general` fails without a mutant: {how}").into());
+    for how in clean.iter().filter_map(failure) {
+        println!("left out, because it fails without a mutant: {how}");
     }
     let per_seed = start.elapsed() * jobs as u32 / seeds.max(1) as u32;
     let hunt = |number: u64| {
         let mark = format!("reached {number}\n");
-        let reaches =
-            |seed: &u64| String::from_utf8_lossy(&clean[*seed as usize].stderr).contains(&mark);
+        let reaches = |seed: &u64| {
+            let run = &clean[*seed as usize];
+            failure(run).is_none() && String::from_utf8_lossy(&run.stderr).contains(&mark)
+        };
         let reaching = Vec::from_iter((0..seeds).filter(reaches));
         let limit = Duration::from_secs(30) + per_seed * 4 * reaching.len() as u32;
         tree.run(number as usize, &reaching, limit).map(|run| (number as usize, reaching, run))
     };
     let (mut totals, is_built) =
-        (BTreeMap::new(), |number| sample.contains_key(&(number as usize)));
+        (BTreeMap::<_, BTreeMap<_, u32>>::new(), |number| sample.contains_key(&(number as usize)));
     campaign::run(&hunt, jobs, 1..count as u64 + 1, &is_built, |(number, reaching, run)| {
         let lines = run.stdout.split_inclusive(|byte| *byte == b'\n').zip(&reaching);
         let changed = lines.filter(|(line, seed)| **line != clean[**seed as usize].stdout).count();
@@ -311,7 +319,7 @@ fn measure(Arguments { sample, count, seeds, .. }: Arguments) -> Fallible<()> {
             None if reaching.is_empty() => ("not reached", format!("in {seeds} seeds")),
             None => ("survived", format!("it changes {changed} of {} runs", reaching.len())),
         };
-        let (path, Mutant { kind, line, bytes, replacement }) = &sample[&number];
+        let (path, Mutant { kind, line, bytes, replacement, .. }) = &sample[&number];
         println!("{result}: {path}:{line}: {kind}: {detail}");
         if result != "caught" {
             let flat = |code: &str| Vec::from_iter(code.split_whitespace()).join(" ");
@@ -321,11 +329,15 @@ fn measure(Arguments { sample, count, seeds, .. }: Arguments) -> Fallible<()> {
                 flat(replacement)
             );
         }
-        *totals.entry(result).or_insert(0) += 1;
+        for area in [area(path), "(all)"] {
+            *totals.entry(area).or_default().entry(result).or_default() += 1;
+        }
         Next::Continue
     })?;
-    let totals = Vec::from_iter(totals.iter().map(|(result, count)| format!("{count} {result}")));
-    println!("{} mutants: {}", sample.len(), totals.join(", "));
+    for (area, results) in totals {
+        let counts = Vec::from_iter(results.iter().map(|(name, count)| format!("{count} {name}")));
+        println!("{area}: {} mutants: {}", results.values().sum::<u32>(), counts.join(", "));
+    }
     Ok(())
 }
 

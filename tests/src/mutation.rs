@@ -15,14 +15,17 @@ pub struct Mutant {
     pub line: usize,
     pub bytes: Range<usize>,
     pub replacement: String,
+    /// Code for `bytes` that is changed if [`SWITCH`] is true. A condition evaluates the switch only
+    /// if that changes its value, so that runs without this case need not be repeated.
+    schema: String,
 }
 
+const SWITCH: &str = "MUTANT_SWITCH";
+
 impl Mutant {
-    /// Returns the code for `bytes` of a text, which is changed if the expression `switch` is true.
-    pub fn switched(&self, text: &str, switch: &str) -> String {
-        let original = &text[self.bytes.clone()];
-        let both = format!("if {switch} {{ {} }} else {{ {original} }}", self.replacement);
-        if original.ends_with(';') { both } else { format!("({both})") }
+    /// Returns the code for `bytes`, which is changed if the expression `switch` is true.
+    pub fn switched(&self, switch: &str) -> String {
+        self.schema.replace(SWITCH, switch)
     }
 }
 
@@ -104,13 +107,27 @@ impl<'a> Finder<'a> {
         &self.text[node.span().byte_range()]
     }
 
-    fn add(&mut self, kind: &'static str, nodes: &[impl Spanned], replacement: impl Into<String>) {
+    fn add(&mut self, kind: &'static str, nodes: &[impl Spanned], replacement: &str) {
+        self.add_with_schema(kind, nodes, replacement, |original| {
+            let both = format!("if {SWITCH} {{ {replacement} }} else {{ {original} }}");
+            if original.ends_with(';') { both } else { format!("({both})") }
+        });
+    }
+
+    fn add_with_schema(
+        &mut self,
+        kind: &'static str,
+        nodes: &[impl Spanned],
+        replacement: &str,
+        schema: impl Fn(&str) -> String,
+    ) {
         let (first, last) = (nodes[0].span(), nodes[nodes.len() - 1].span());
         let bytes = first.byte_range().start..last.byte_range().end;
         if !self.text[bytes.clone()].contains(".bug(") {
             self.found.push(Mutant {
                 kind,
                 line: first.start().line,
+                schema: schema(&self.text[bytes.clone()]),
                 bytes,
                 replacement: replacement.into(),
             });
@@ -122,8 +139,21 @@ impl<'a> Finder<'a> {
         match condition {
             Expr::Let(_) => {}
             Expr::Binary(binary) if matches!(binary.op, BinOp::And(_) | BinOp::Or(_)) => {}
-            _ => self.add("condition dropped", &[condition], constant),
+            _ => self.add_with_schema("condition dropped", &[condition], constant, |original| {
+                format!("((({original}) == {constant} || {SWITCH}) == {constant})")
+            }),
         }
+    }
+
+    fn change_comparison(&mut self, binary: &syn::ExprBinary, changed: &str) {
+        let (left, operator, right) =
+            (self.code(&binary.left), self.code(&binary.op), self.code(&binary.right));
+        let replacement = format!("({left}) {changed} {right}");
+        self.add_with_schema("comparison changed", &[binary], &replacement, |_| {
+            let (old, new) = (format!("(*a {operator} *b)"), format!("(*a {changed} *b)"));
+            let value = format!("{old} != ({old} != {new} && {SWITCH})");
+            format!("(match (&({left}), &({right})) {{ (a, b) => {value} }})")
+        });
     }
 
     fn is_test(&self, attributes: &[Attribute]) -> bool {
@@ -170,7 +200,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             self.add("statement dropped", &[effect], "");
         }
         for two in block.stmts.windows(2).filter(|two| two.iter().all(is_effect)) {
-            self.add("effects swapped", two, [self.code(&two[1]), self.code(&two[0])].join(" "));
+            self.add("effects swapped", two, &[self.code(&two[1]), self.code(&two[0])].join(" "));
         }
         visit::visit_block(self, block);
     }
@@ -182,15 +212,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             }
             Expr::If(branch) => self.drop_condition(&branch.cond, "false"),
             Expr::Binary(binary) => {
-                let (left, operator, right) =
-                    (self.code(&binary.left), self.code(&binary.op), self.code(&binary.right));
+                let (operator, right) = (self.code(&binary.op), self.code(&binary.right));
                 let comparisons = ["<", "<=", ">", ">=", "==", "!="];
                 if let Some(at) = comparisons.iter().position(|other| *other == operator) {
-                    self.add(
-                        "comparison changed",
-                        &[binary],
-                        format!("({left}) {} {right}", comparisons[at ^ 1]),
-                    );
+                    self.change_comparison(binary, comparisons[at ^ 1]);
                 } else if matches!(operator, "&&" | "||") {
                     let neutral = (operator == "&&").to_string();
                     [&binary.left, &binary.right]
@@ -199,7 +224,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 } else if matches!(operator, "+" | "-" | "+=" | "-=")
                     && let Ok(number) = right.parse::<u64>()
                 {
-                    self.add("off by one", &[&binary.right], (number + 1).to_string());
+                    self.add("off by one", &[&binary.right], &(number + 1).to_string());
                 }
             }
             _ => {}
@@ -238,7 +263,7 @@ mod tests {
         assert_eq!(Vec::from_iter(changes), expected);
         for mutant in &all {
             let mut changed = text.to_string();
-            changed.replace_range(mutant.bytes.clone(), &mutant.switched(text, "on()"));
+            changed.replace_range(mutant.bytes.clone(), &mutant.switched("on()"));
             assert!(syn::parse_file(&changed).is_ok(), "{changed}");
         }
     }
