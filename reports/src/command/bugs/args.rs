@@ -16,7 +16,7 @@ pub struct BugsArgs {
     #[arg(value_name = "NAME")]
     pub bugs: Vec<String>,
     /// Run the scenario that targets each bug, instead of the general catalog
-    #[arg(long, conflicts_with_all = ["random", "aimed", "blocks", "resume"])]
+    #[arg(long, conflicts_with_all = ["random", "aimed", "blocks", "resume", "scenario"])]
     #[arg(help_heading = "Search")]
     pub directed: bool,
     /// Seeds of --directed: N, A..B, A..=B or commit:HASH+N
@@ -26,6 +26,9 @@ pub struct BugsArgs {
     /// Maximum number of random seeds from each starting point
     #[arg(long, value_name = "N", default_value = "1000", help_heading = "Search")]
     pub random: u64,
+    /// Take all random seeds from this shipped scenario, such as `general`
+    #[arg(long, value_name = "NAME", help_heading = "Search")]
+    pub scenario: Option<String>,
     /// Number of starting points
     #[arg(long, value_name = "N", default_value = "5", help_heading = "Search")]
     pub blocks: u64,

@@ -57,7 +57,10 @@ impl Block {
 
 pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
     let bugs = select_bugs(&args.bugs)?;
-    let random = SearchCorpus::load(CorpusKind::Random)?;
+    let random = match &args.scenario {
+        Some(name) => SearchCorpus::of_scenario(name)?,
+        None => SearchCorpus::load(CorpusKind::Random)?,
+    };
     let aimed = SearchCorpus::load(CorpusKind::Aimed)?;
     let names = bugs.iter().map(|bug| bug.name.to_string()).collect();
     let scenarios = random.names().map(str::to_string).collect();

@@ -83,6 +83,15 @@ impl SearchCorpus {
         Ok(SearchCorpus { kind, scenarios, registry: Registry::default() })
     }
 
+    /// Returns the seeds of one shipped scenario as a random corpus.
+    ///
+    /// # Errors
+    /// If no scenario has this name.
+    pub fn of_scenario(name: &str) -> Result<SearchCorpus, Diagnostic> {
+        let scenarios = vec![Arc::new(catalog::load(name, &[""; 0])?)];
+        Ok(SearchCorpus { kind: CorpusKind::Random, scenarios, registry: Registry::default() })
+    }
+
     pub fn scenario(&self, seed: u64) -> &Arc<Scenario> {
         &self.scenarios[(seed % self.scenarios.len() as u64) as usize]
     }
@@ -108,11 +117,11 @@ impl SearchCorpus {
         topology: &str,
         registry: &Registry,
     ) -> Option<Setup> {
-        let scenario = self.scenario(seed);
+        let scenario = self.scenario(seed).drawn(seed);
         if scenario.topology.name != "word-count" {
             return None;
         }
-        let mut buggy = Scenario::clone(&scenario.drawn(seed));
+        let mut buggy = Scenario::clone(&scenario);
         buggy.topology.name = topology.to_string();
         Setup::new(&Arc::new(buggy), registry, &catalog::file, seed).ok()
     }
