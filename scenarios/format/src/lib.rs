@@ -34,3 +34,5 @@ mod unsimulated;
 mod validation;
 pub mod vertices;
 pub mod yaml;
+
+pub use validation::PlanCache;

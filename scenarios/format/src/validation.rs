@@ -40,6 +40,8 @@ mod trigger;
 mod vertices;
 mod wire;
 
+pub use topology::PlanCache;
+
 impl Scenario {
     /// Reads a scenario from TOML.
     ///

@@ -106,7 +106,7 @@ impl ScenarioScript {
         let sources = self.script.sources();
         let table = sources.iter().find(|table| table.name == name);
         let table = table.or_else(|| sources.iter().find(|table| table.declared_name == name))?;
-        self.topics().into_iter().find(|first| first.storage == table.storage)
+        sources.iter().copied().find(|first| first.storage == table.storage)
     }
 
     /// Returns the table whose topic has the settings at `key`: `input` or `topics.NAME`.

@@ -1,5 +1,6 @@
 //! Builds the topology of a scenario, and checks the scenario's settings against its components.
 
+use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -17,6 +18,13 @@ use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     Guarantee, Operation, RecoveryMechanism, Scenario, ScenarioScript, TriggerSpec,
 };
+
+/// The planned SQL of scenarios, for [`Scenario::topology_to_inspect`].
+#[derive(Default)]
+pub struct PlanCache(RefCell<Vec<(Scenario, TopologyBuilder)>>);
+
+/// Returns the components of a scenario before its settings apply, as [`Scenario::builder`] does.
+type Planner<'a> = dyn Fn(&Scenario, Option<&Script>) -> Result<TopologyBuilder, Diagnostic> + 'a;
 
 impl Scenario {
     /// Builds the topology with the scenario's settings and parallelism. With an upgrade, this is
@@ -38,21 +46,72 @@ impl Scenario {
         registry: &Registry,
         loaded: Option<&Script>,
     ) -> Result<Arc<Topology>, Diagnostic> {
-        let initial = self.initial_topology(registry, loaded)?;
+        self.last_topology(registry, loaded, &|job, loaded| job.builder(registry, loaded))
+    }
+
+    /// Like [`Scenario::topology`], but plans the same SQL only once. Do not run the result: its
+    /// operators share their caches with those of other results.
+    ///
+    /// # Errors
+    /// As [`Scenario::topology`].
+    pub fn topology_to_inspect(
+        &self,
+        registry: &Registry,
+        plans: &PlanCache,
+    ) -> Result<Arc<Topology>, Diagnostic> {
+        self.last_topology(registry, None, &|job, _| {
+            if job.origin.script().is_none() && job.topology.sql.is_none() {
+                return job.builder(registry, None);
+            }
+            let mut plans = plans.0.borrow_mut();
+            if let Some((_, builder)) = plans.iter().find(|(other, _)| job.has_plan_of(other)) {
+                return Ok(builder.clone());
+            }
+            let builder = job.builder(registry, None)?;
+            plans.push((job.clone(), builder.clone()));
+            Ok(builder)
+        })
+    }
+
+    /// Compares all that [`Scenario::script_topology`] and [`Scenario::sql_topology`] read.
+    fn has_plan_of(&self, other: &Scenario) -> bool {
+        let (ours, theirs) = (&self.topology, &other.topology);
+        let upserts = |job: &Scenario| {
+            matches!(job.topology.sinks.get("publish"), Some(Delivery::Idempotent))
+        };
+        let mut topics = self.topics.keys().map(String::as_str).chain(["input"]);
+        self.origin.script().map(std::ptr::from_ref)
+            == other.origin.script().map(std::ptr::from_ref)
+            && (&ours.name, &ours.sql, &ours.query) == (&theirs.name, &theirs.sql, &theirs.query)
+            && ours.settings.is_absent() == theirs.settings.is_absent()
+            && upserts(self) == upserts(other)
+            && self.topics.keys().eq(other.topics.keys())
+            && topics.all(|topic| self.format_of(topic) == other.format_of(topic))
+    }
+
+    fn last_topology(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+        plan: &Planner<'_>,
+    ) -> Result<Arc<Topology>, Diagnostic> {
+        let initial = self.build_topology(registry, plan(self, loaded)?)?;
         let Some(index) = self.operations.iter().position(|spec| spec.operation.is_upgrade())
         else {
             return Ok(initial);
         };
-        let upgraded = self.after(&self.operations[index].operation, registry);
-        upgraded.and_then(|new| new.initial_topology(registry, loaded)).map_err(|problem| {
-            let path = format!("operation.{}.upgrade", index + 1);
-            let message = format!("after the upgrade: {}", problem.message);
-            Diagnostic { help: problem.help, ..self.origin.error_at_value(&path, message) }
-        })
+        let upgraded = self.after(&self.operations[index].operation, plan);
+        upgraded.and_then(|new| new.build_topology(registry, plan(&new, loaded)?)).map_err(
+            |problem| {
+                let path = format!("operation.{}.upgrade", index + 1);
+                let message = format!("after the upgrade: {}", problem.message);
+                Diagnostic { help: problem.help, ..self.origin.error_at_value(&path, message) }
+            },
+        )
     }
 
     /// Returns the scenario of the job that an upgrade starts.
-    fn after(&self, upgrade: &Operation, registry: &Registry) -> Result<Scenario, Diagnostic> {
+    fn after(&self, upgrade: &Operation, plan: &Planner<'_>) -> Result<Scenario, Diagnostic> {
         let mut new = Scenario { operations: Vec::new(), ..self.clone() };
         let Operation::Upgrade { name, settings, sql, query, parallelism, .. } = upgrade else {
             return Ok(new);
@@ -68,7 +127,7 @@ impl Scenario {
         choice.sql = sql.clone().or(choice.sql.take());
         choice.query = query.clone().or(choice.query.take());
         // Keys of removed components apply to the old job only.
-        let builder = new.builder(registry, None)?;
+        let builder = plan(&new, None)?;
         let exists = |name: &String| builder.component_names().any(|known| known == name);
         let choice = &mut new.topology;
         choice.parallelism.retain(|name, _| exists(name));
@@ -115,8 +174,15 @@ impl Scenario {
         registry: &Registry,
         loaded: Option<&Script>,
     ) -> Result<Arc<Topology>, Diagnostic> {
+        self.build_topology(registry, self.builder(registry, loaded)?)
+    }
+
+    fn build_topology(
+        &self,
+        registry: &Registry,
+        mut builder: TopologyBuilder,
+    ) -> Result<Arc<Topology>, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
-        let mut builder = self.builder(registry, loaded)?;
         self.configure_components(&mut builder)?;
         if let Some(groups) = choice.max_parallelism {
             builder.max_parallelism(groups);
