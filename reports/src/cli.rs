@@ -27,6 +27,7 @@ use crate::command::panics;
 pub use crate::command::pin::PinArgs;
 pub use crate::command::query_state::QueryStateArgs;
 pub use crate::command::reference::UpdateReferenceArgs;
+pub use crate::command::reference::pairs::UpdatePairsArgs;
 pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
@@ -180,6 +181,8 @@ pub enum CliCommand {
     SelfTest(BugsArgs),
     /// Refresh the generated parts of the guide
     UpdateReference(UpdateReferenceArgs),
+    /// Refresh the covering array of generated jobs
+    UpdatePairs(UpdatePairsArgs),
 }
 
 /// Returns the whole command line of a program with this name, to generate documents from it.
@@ -342,6 +345,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
         CliCommand::SelfTest(args) => command::bugs::bugs(args),
         CliCommand::UpdateReference(args) => command::reference::update(args),
+        CliCommand::UpdatePairs(args) => command::reference::pairs::update(args),
         CliCommand::New(args) => command::new::new(args),
         CliCommand::FaultBudget => Ok(command::budget::budget()),
         CliCommand::List(args) => Ok(command::list::list(args)),

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use stormglass::text::words::{Names, instant};
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
-use stormglass_generators::jobs::{Feature, GeneratedJob};
+use stormglass_generators::jobs::{Feature, GeneratedJob, paired_dimensions};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
@@ -20,6 +20,8 @@ use stormglass_verdict::layout::ClusterLayout;
 
 /// Environment variable that selects the seeds, such as `5000` or `17..18`.
 pub const SEEDS: &str = "GENERATED_JOBS";
+/// Limits the time that a probe costs which never fires.
+const MAX_FURTHER_JOBS: u64 = 100;
 
 /// Verdict and description of a run that does not hold.
 #[derive(Clone, Debug)]
@@ -46,9 +48,11 @@ pub struct JobCounts {
     /// Of all jobs, whatever their verdict.
     pub audit: AuditCounts,
     offered: BTreeSet<Feature>,
+    drawn: BTreeSet<Feature>,
     /// Features of the jobs that were judged.
     judged: BTreeSet<Feature>,
-    /// The probes of drawn alternatives, and whether each has fired in a job with its alternative.
+    /// The probes of drawn alternatives, and whether each has fired in a judged job with its
+    /// alternative.
     probes: BTreeMap<(Feature, &'static str), bool>,
 }
 
@@ -72,12 +76,13 @@ impl JobCounts {
     }
 
     /// Runs those jobs of further seeds that have an alternative that was never judged, or whose
-    /// probe is silent, until there is none.
+    /// probe is silent, until there is none or `MAX_FURTHER_JOBS` have run.
     pub fn complete(&mut self, seeds: Range<u64>) {
+        let max_jobs = self.jobs + MAX_FURTHER_JOBS;
         for seed in seeds {
             let silent = self.silent_probes().into_iter().map(|(feature, _)| feature);
             let missing = Vec::from_iter(silent.chain(self.never_judged()));
-            if missing.is_empty() {
+            if missing.is_empty() || self.jobs == max_jobs {
                 return;
             }
             let job = GeneratedJob::draw(seed);
@@ -85,6 +90,17 @@ impl JobCounts {
                 self.add(seed, Some(&job), run_one(seed).1);
             }
         }
+    }
+
+    /// Returns the offered alternatives that appeared in no job.
+    pub fn never_drawn(&self) -> Vec<Feature> {
+        self.offered.difference(&self.drawn).copied().collect()
+    }
+
+    /// Returns the dimensions whose pairs are to be covered, but which no job has.
+    pub fn unknown_paired_dimensions(&self) -> BTreeSet<&'static str> {
+        let drawn = BTreeSet::from_iter(self.drawn.iter().map(|(dimension, _)| *dimension));
+        paired_dimensions().filter(|dimension| !drawn.contains(dimension)).collect()
     }
 
     /// Returns the offered alternatives that appeared in no judged job.
@@ -212,6 +228,7 @@ impl JobCounts {
         if let Some(job) = job {
             self.refused += u64::from(job.refused);
             self.offered.extend(&job.offered);
+            self.drawn.extend(&job.features);
             for probe in &job.probes {
                 *self.probes.entry(*probe).or_default() |=
                     verdict.as_ref().is_ok_and(|outcome| has_fired(probe.1, outcome));

@@ -285,5 +285,12 @@ const DEVELOP: CommandGroup = CommandGroup {
                 arguments: "update-reference reports/guide/reference/*.md",
             }],
         },
+        CommandHelp {
+            name: "update-pairs",
+            examples: &[CommandExample {
+                purpose: "Cover a new alternative, and print the table of pairs",
+                arguments: "update-pairs scenarios/generators/src/jobs/array.txt",
+            }],
+        },
     ],
 };

@@ -5,6 +5,7 @@
 
 mod commands;
 mod markdown;
+pub mod pairs;
 mod scenario_keys;
 mod sql;
 

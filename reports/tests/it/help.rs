@@ -95,7 +95,9 @@ fn the_examples_run() {
     std::fs::create_dir_all(folder.path("reports/guide/reference")).unwrap();
     folder.write("reports/guide/reference/page.md", "# A page\n");
     let cluster = imports::cluster_arguments();
-    for example in HELP.commands().flat_map(|command| command.examples).chain(HELP.examples) {
+    // The search for the covering array takes minutes.
+    let commands = HELP.commands().filter(|command| command.name != "update-pairs");
+    for example in commands.flat_map(|command| command.examples).chain(HELP.examples) {
         let arguments = example.arguments.replace("http://localhost:8081", &cluster);
         let output = folder.shell(&format!("stormglass {arguments}"));
         let code = i32::from(FIND_A_FAILURE.contains(&example.arguments));

@@ -8,27 +8,38 @@
 //! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
 //! so it combines two features as soon as Stormglass accepts them together.
 //!
+//! The first seeds follow a covering array, `array.txt`. Later seeds choose by weight alone.
+//!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
-//! a clause to `query`. A test notices the new alternative, and fails if it never ran.
+//! a clause to `query`. Then run `stormglass update-pairs`. A test fails if the first seeds lack
+//! the alternative, or if no job with it was judged.
 //!
 //! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
 //! `faults` (the other dimensions).
+//!
+//! `choice` makes one choice. `array` searches for the array that covers `pairs`.
 
 use stormglass_sim::draw::RandomStream;
-use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
+pub use self::array::{ARRAY_SEEDS, CoverageGoal, CoveringArray, FIRST_SEEDS, GoalGroup};
+use self::choice::{ArrayRow, Offer, hash};
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
+pub use self::pairs::paired_dimensions;
+use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};
 
+mod array;
+mod choice;
 mod cluster;
 mod connectors;
 mod draft;
 mod faults;
 mod fragment;
+mod pairs;
 mod query;
 mod records;
 mod script;
@@ -55,17 +66,30 @@ impl GeneratedJob {
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
     ) -> Result<GeneratedJob, Diagnostic> {
+        let row = ArrayRow::of_seed(seed);
+        GeneratedJob::draw_with(seed, allowed, overrides, &|offer| row.choose(offer))
+    }
+
+    /// As [`GeneratedJob::try_draw`], but `chooser` makes the choices.
+    fn draw_with(
+        seed: u64,
+        allowed: &dyn Fn(Feature) -> bool,
+        overrides: &[Override],
+        chooser: &dyn Fn(&Offer<'_>) -> usize,
+    ) -> Result<GeneratedJob, Diagnostic> {
+        let plans = PlanCache::default();
         let (registry, mut refused, mut last_refusal) = (Registry::default(), 0, None);
         for attempt in 0..100 {
             let mut draft = Draft {
                 job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
-                turn: seed,
-                is_first_attempt: attempt == 0,
-                drawn: Default::default(),
-                random: RandomStream::new(seed, &[fingerprint(b"generated job"), attempt]),
+                random: RandomStream::new(seed, &[attempt]),
+                attempt: hash(seed, attempt),
+                chooser,
                 allowed,
                 overrides,
                 registry: &registry,
+                plans: &plans,
+                scenario: None,
                 topology: None,
                 repeats_keys: false,
                 fails_on_replays: false,
@@ -90,7 +114,6 @@ impl GeneratedJob {
                         .help("this is a defect of Stormglass: please report it")
                 })?;
             }
-            draft.turn = seed;
             match cluster::draw(&mut draft).and_then(|()| draft.allow_errors_of_replays()) {
                 Ok(()) => return Ok(draft.job),
                 Err(problem) => (refused, last_refusal) = (draft.job.refused, Some(problem)),

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use stormglass_flink::hazard_search::search_hazards;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::scenario::Scenario;
-use stormglass_generators::jobs::GeneratedJob;
+use stormglass_generators::jobs::{FIRST_SEEDS, GeneratedJob};
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::generated::{self, SEEDS};
+use stormglass_tests::generated::{self, JobCounts, SEEDS};
 use stormglass_tests::runs::range_from_env;
 use stormglass_topologies::Registry;
 
-/// Default seeds. Later ones run for the few alternatives and hard cases that they miss.
-const DEFAULT_SEEDS: Range<u64> = 0..300;
+/// Default seeds. Later ones run for the few alternatives that they do not judge, and the hard
+/// cases that they miss.
+const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
@@ -24,6 +26,7 @@ fn generated_jobs_hold() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
     let mut counts = generated::run(seeds.clone());
     if seeds == DEFAULT_SEEDS {
+        assert_the_array_is_current(&counts);
         counts.complete(seeds.end..FULL_COVERAGE_JOBS);
     }
     let [broken, not_judged, internal] = counts.verdicts();
@@ -42,6 +45,16 @@ fn generated_jobs_hold() {
         assert!(audit.sinks >= counts.jobs, "too few sinks are audited: {audit:?}");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
     }
+}
+
+fn assert_the_array_is_current(counts: &JobCounts) {
+    let (missing, unknown) = (counts.never_drawn(), counts.unknown_paired_dimensions());
+    assert!(unknown.is_empty(), "`jobs/pairs.rs` names {unknown:?}, which no job draws");
+    assert!(
+        missing.is_empty(),
+        "the first seeds lack {missing:?}: \
+         cargo run -- update-pairs scenarios/generators/src/jobs/array.txt"
+    );
 }
 
 /// In `check`, operators and oracle differ only where a hazard explains it.
@@ -65,59 +78,38 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }
 
-/// The overloaded jobs have a slow object store. The failing replays repeat a key of
-/// `JSON_OBJECTAGG`.
-#[test]
-#[ignore = "slow: jobs that do not finish"]
-fn seeds_that_were_false_alarms_are_not_broken() {
-    let seeds_by_reason: [(Option<&str>, &[u64]); 4] = [
-        (Some("overloaded"), &[843, 108_850]),
-        (Some("held-by-alignment"), &[296]),
-        (Some("replay-fails"), &[1_060, 1_451, 105_722]),
-        (None, &[414, 953, 1_192, 107_235, 7_001_962]),
-    ];
-    for (reason, seeds) in seeds_by_reason {
-        for seed in seeds {
-            let outcome = generated::setup_of(&GeneratedJob::draw(*seed), &[]).unwrap().run();
-            let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
-            let is_right = outcome.violations().is_empty() && found == reason;
-            assert!(is_right, "{seed}: {:?}", outcome.verdict);
-        }
-    }
+/// Runs a job of `tests/cases/generated`. It must hold, unless there is a reason not to judge it.
+fn run_saved(name: &str, seed: u64, reason: Option<&str>) -> RunOutcome {
+    let path = format!("{}/cases/generated/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(path).unwrap();
+    let scenario = Arc::new(Scenario::parse(&text, "general.toml").unwrap());
+    let outcome = Setup::new(&scenario, &Registry::default(), &catalog::file, seed).unwrap().run();
+    let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    assert!(outcome.violations().is_empty() && found == reason, "{name}: {:?}", outcome.verdict);
+    outcome
 }
 
 /// A file of 4,000 records arrives at once, before slow bolts with 4 credits.
 #[test]
 fn a_barrier_does_not_wait_behind_a_large_fetch() {
-    let outcome = generated::setup_of(&GeneratedJob::draw(8_100_260), &[]).unwrap().run();
-    assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+    let outcome = run_saved("large-fetch", 8_100_260, None);
     assert!(outcome.checkpoints.duration.max.as_millis() < 2_000);
 }
 
 #[test]
-#[ignore = "slow: a job that does not finish"]
+#[ignore = "slow: jobs that do not finish"]
 fn saved_jobs_that_were_false_alarms_are_not_broken() {
-    let timers = include_str!("../../cases/generated/timers-after-the-last-checkpoint.toml");
-    let timeouts = include_str!("../../cases/generated/timeouts-too-short.toml");
-    for (text, seed, reason) in
-        [(timers, 276, None), (timeouts, 103_512, Some("timeouts-too-short"))]
-    {
-        let scenario = Arc::new(Scenario::parse(text, "general.toml").unwrap());
-        let outcome =
-            Setup::new(&scenario, &Registry::default(), &catalog::file, seed).unwrap().run();
-        let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
-        assert!(outcome.violations().is_empty() && found == reason, "{:?}", outcome.verdict);
-    }
+    run_saved("audited-script", 414, None);
+    run_saved("error-of-a-replay", 953, None);
+    run_saved("timers-after-the-last-checkpoint", 276, None);
+    run_saved("held-by-alignment", 296, Some("held-by-alignment"));
+    run_saved("slow-object-store", 843, Some("overloaded"));
+    run_saved("timeouts-too-short", 103_512, Some("timeouts-too-short"));
 }
 
 #[test]
 fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
-    let text = include_str!("../../cases/generated/replaced-task-wakes.toml");
-    let scenario = Arc::new(Scenario::parse(text, "general.toml").unwrap());
-    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 8_300_151);
-    let outcome = setup.unwrap().run();
-    let holds = outcome.violations().is_empty() && outcome.unjudged().is_none();
-    assert!(holds, "{:?}", outcome.verdict);
+    run_saved("replaced-task-wakes", 8_300_151, None);
 }
 
 #[test]

@@ -84,7 +84,7 @@ const REWRITES: &str = "sink.rewrite-after = '<<2KiB|4MiB>>'";
 pub(super) const SINK: &[ClusterOption] = options! {
     "as it is", 3, "log-rewritten": [REWRITES],
     "slow receiver", 1: ["sink.service = '200us'"],
-    "aggregating", 5: [REWRITES] => aggregate_results,
+    "aggregating", 5 if has_integer_results: [REWRITES] => aggregate_results,
     "plain", 1, "flush-not-awaited": [REWRITES]
             => |draft| sinks(draft, "plain", &[]),
     "idempotent", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "idempotent", &[]),
@@ -146,4 +146,19 @@ fn sinks(draft: &mut Draft<'_>, kind: &str, services: &[&str]) {
 fn aggregate_results(draft: &mut Draft<'_>) {
     sinks(draft, "aggregating", &[]);
     draft.job.settings.remove("topology.sinks.dead-letters");
+}
+
+/// Whether the last field of each result is an integer, which an aggregating sink can add.
+fn has_integer_results(draft: &Draft<'_>) -> bool {
+    let has_only_a_key = draft.topology.iter().any(|topology| {
+        topology.sinks().flat_map(|sink| &sink.inputs).any(|input| {
+            let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+            stream.fields.0.len() == 1
+        })
+    });
+    if draft.has(("job", "topology")) {
+        draft.has(("operators", "untimed")) && !has_only_a_key
+    } else {
+        !["card-fraud", "machine-load"].iter().any(|name| draft.has(("shipped topology", name)))
+    }
 }

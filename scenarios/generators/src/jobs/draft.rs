@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::topology::{Component, Topology};
+use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
+
+use super::choice::{Offer, OfferKind, hash};
 
 pub(super) const NO_ERRORS: &str = "'errors < 1'";
 
@@ -32,6 +35,10 @@ pub struct GeneratedJob {
     pub(super) settings: Settings,
     /// The last text that was accepted, with its parsed script.
     pub(super) accepted: SourceText,
+    /// Number of choices so far.
+    pub(super) choices: usize,
+    /// Number of choices so far, by the fingerprint of their dimension.
+    pub(super) occurrences: BTreeMap<u64, u64>,
 }
 
 /// Keys of a scenario, each with its value in TOML.
@@ -59,15 +66,18 @@ impl GeneratedJob {
 #[derive(Clone)]
 pub(super) struct Draft<'a> {
     pub(super) job: GeneratedJob,
+    /// For draws without a name. Each named choice starts a new stream.
     pub(super) random: RandomStream,
-    /// Number of the job among those of its kind.
-    pub(super) turn: u64,
-    pub(super) is_first_attempt: bool,
-    /// The dimensions that were drawn at least once.
-    pub(super) drawn: BTreeSet<&'static str>,
+    /// Hash of the seed and the number of the attempt.
+    pub(super) attempt: u64,
+    /// Returns the index of the candidate to take.
+    pub(super) chooser: &'a dyn Fn(&Offer<'_>) -> usize,
     pub(super) allowed: &'a dyn Fn(Feature) -> bool,
     pub(super) overrides: &'a [Override],
     pub(super) registry: &'a Registry,
+    pub(super) plans: &'a PlanCache,
+    /// The last scenario that was accepted.
+    pub(super) scenario: Option<Arc<Scenario>>,
     /// The topology, once a scenario was accepted.
     pub(super) topology: Option<Arc<Topology>>,
     /// Whether a replay writes the same keys to each sink, whatever the order of its records. Only
@@ -84,6 +94,8 @@ pub(super) struct ClusterOption {
     /// The hard case that it stands for, unless it is empty: the name of a rare situation, of a
     /// planted bug whose code is reached, or of a fault or its trigger that takes effect.
     pub(super) probe: &'static str,
+    /// Whether it is correct for the job, as far as validation cannot tell.
+    pub(super) fits: fn(&Draft<'_>) -> bool,
     /// See [`Draft::set_all`].
     pub(super) settings: &'static [&'static str],
     pub(super) apply: fn(&mut Draft<'_>),
@@ -110,7 +122,10 @@ impl Draft<'_> {
     pub(super) fn expand(&mut self, text: &str) -> String {
         let Some((before, rest)) = text.split_once("<<") else { return text.to_string() };
         let (parts, after) = rest.split_once(">>").expect("a choice is closed");
-        let part = *self.pick(&Vec::from_iter(parts.split('|')));
+        let dimension = dimension_of_parts(before, parts);
+        let mut offer = self.next_offer(&dimension, OfferKind::Parts);
+        (0..).zip(parts.split('|')).for_each(|(number, part)| offer.add(part, number, 1));
+        let part = offer.candidates[(self.chooser)(&offer)].name;
         format!("{before}{part}{}", self.expand(after))
     }
 
@@ -122,10 +137,22 @@ impl Draft<'_> {
 
     /// Checks that Stormglass accepts the job with these overrides.
     pub(super) fn validate(&mut self, overrides: &[Override]) -> Result<(), Diagnostic> {
-        let scenario = self.job.scenario(overrides)?;
-        self.topology = Some(scenario.topology(self.registry)?);
-        self.job.accepted = scenario.origin;
+        if !self.is_accepted(overrides) {
+            let scenario = self.job.scenario(overrides)?;
+            self.topology = Some(scenario.topology_to_inspect(self.registry, self.plans)?);
+            self.job.accepted = scenario.origin.clone();
+            self.scenario = Some(Arc::new(scenario));
+        }
         Ok(())
+    }
+
+    /// Whether the job with these overrides is the last scenario that was accepted.
+    fn is_accepted(&self, overrides: &[Override]) -> bool {
+        let accepted = self.scenario.as_ref().and_then(|last| last.origin.text_and_settings());
+        accepted.is_some_and(|(text, settings)| {
+            settings.iter().cloned().eq(overrides.iter().map(Override::to_string))
+                && text == self.job.text()
+        })
     }
 
     pub(super) fn add(&mut self, key: &str, item: &str) {
@@ -143,7 +170,7 @@ impl Draft<'_> {
         self.random.between(min, max)
     }
 
-    /// Draws one of `values`, without recording it as a feature.
+    /// Draws one of `values`, which is no feature. The covering array does not steer it.
     pub(super) fn pick<'v, T>(&mut self, values: &'v [T]) -> &'v T {
         &values[self.random.below(values.len() as u64) as usize]
     }
@@ -158,11 +185,10 @@ impl Draft<'_> {
         self.weighted(dimension, &all)
     }
 
-    /// Draws an alternative of a dimension by weight, and records it as a feature.
+    /// Draws an alternative by weight, and records it as a feature. Names must differ.
     pub(super) fn weighted<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> T {
         let mut remaining = self.offer(dimension, all);
-        let (name, _, value) =
-            self.take(dimension, &mut remaining).expect("an alternative is allowed");
+        let (name, _, value) = self.take(dimension, OfferKind::Named, &mut remaining);
         self.job.features.insert((dimension, name));
         value
     }
@@ -170,7 +196,8 @@ impl Draft<'_> {
     /// Draws and applies an alternative of a dimension, without validating the job.
     pub(super) fn apply_any(&mut self, dimension: &'static str, all: &[ClusterOption]) {
         let mut remaining = self.offer_fitting(dimension, all);
-        if let Some((.., option)) = self.take(dimension, &mut remaining) {
+        if !remaining.is_empty() {
+            let (.., option) = self.take(dimension, OfferKind::Named, &mut remaining);
             self.apply(dimension, option);
         }
     }
@@ -183,12 +210,11 @@ impl Draft<'_> {
     ) -> Result<(), Diagnostic> {
         let mut remaining = self.offer_fitting(dimension, all);
         let mut result = Ok(());
-        while let Some((.., option)) = self.take(dimension, &mut remaining) {
+        while !remaining.is_empty() {
             let before = self.job.clone();
+            let kind = if result.is_ok() { OfferKind::Named } else { OfferKind::Remaining };
+            let (.., option) = self.take(dimension, kind, &mut remaining);
             self.apply(dimension, option);
-            if dimension != "recovery" && before.settings == self.job.settings {
-                return Ok(());
-            }
             result = self.validate(self.overrides);
             if result.is_ok() {
                 break;
@@ -212,7 +238,8 @@ impl Draft<'_> {
         dimension: &'static str,
         all: &[ClusterOption],
     ) -> Vec<Weighted<ClusterOption>> {
-        let fitting = all.iter().filter(|option| self.fits_overrides(option, all));
+        let fitting =
+            all.iter().filter(|option| (option.fits)(self) && self.fits_overrides(option, all));
         let fitting = Vec::from_iter(fitting.map(|option| (option.name, option.weight, *option)));
         self.offer(dimension, &fitting)
     }
@@ -232,21 +259,6 @@ impl Draft<'_> {
         })
     }
 
-    /// Whether the last field of each result is an integer, which an aggregating sink can add.
-    fn has_integer_results(&self) -> bool {
-        let has_only_a_key = self.topology.iter().any(|topology| {
-            topology.sinks().flat_map(|sink| &sink.inputs).any(|input| {
-                let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-                stream.fields.0.len() == 1
-            })
-        });
-        if self.has(("job", "topology")) {
-            self.has(("operators", "untimed")) && !has_only_a_key
-        } else {
-            !["card-fraud", "machine-load"].iter().any(|name| self.has(("shipped topology", name)))
-        }
-    }
-
     /// Drops the claim that no task fails, if a legal replay makes the job fail.
     pub(super) fn allow_errors_of_replays(&mut self) -> Result<(), Diagnostic> {
         if self.fails_on_replays
@@ -261,59 +273,61 @@ impl Draft<'_> {
     /// Returns the allowed alternatives, and records them as offered.
     fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
         let mut all = all.to_vec();
-        all.retain(|(name, ..)| {
-            (self.allowed)((dimension, name))
-                && ((dimension, *name) != ("sink", "aggregating") || self.has_integer_results())
-        });
+        all.retain(|(name, weight, _)| *weight > 0 && (self.allowed)((dimension, name)));
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
         all
     }
 
-    /// Draws an alternative by weight and removes it from `remaining`. For the first draw of a
-    /// dimension, consecutive seeds go through all alternatives in a random order.
+    /// Chooses an alternative, and removes it from `remaining`.
     fn take<T>(
         &mut self,
-        dimension: &'static str,
+        dimension: &str,
+        kind: OfferKind,
         remaining: &mut Vec<Weighted<T>>,
-    ) -> Option<Weighted<T>> {
-        let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
-        let (turn, total) = (self.turn, total.max(1));
-        // An alternative has as many consecutive tickets as its weight.
-        let mut ticket = self.random.below(total);
-        if self.is_first_attempt && self.drawn.insert(dimension) {
-            let mut round = RandomStream::new(turn / total, &[fingerprint(dimension.as_bytes())]);
-            let mut tickets = Vec::from_iter(0..total);
-            for _ in 0..=turn % total {
-                ticket = tickets.swap_remove(round.below(tickets.len() as u64) as usize);
-            }
+    ) -> Weighted<T> {
+        let mut offer = self.next_offer(dimension, kind);
+        for &(name, weight, _) in remaining.iter() {
+            offer.add(name, fingerprint(name.as_bytes()), weight);
         }
-        let at = remaining.iter().position(|(_, weight, _)| {
-            let is_chosen = ticket < *weight;
-            ticket -= if is_chosen { 0 } else { *weight };
-            is_chosen
-        })?;
-        if matches!(dimension, "job" | "shipped topology") {
-            // Later dimensions take turns among the seeds that have this alternative.
-            let (_, weight, _) = &remaining[at];
-            self.turn = turn / total * *weight + ticket;
-        }
-        Some(remaining.remove(at))
+        self.random = RandomStream::new(offer.place, &[]);
+        remaining.remove((self.chooser)(&offer))
+    }
+
+    /// Counts a choice, and returns its offer without candidates.
+    fn next_offer<'o>(&mut self, dimension: &'o str, kind: OfferKind) -> Offer<'o> {
+        let (id, position) = (fingerprint(dimension.as_bytes()), self.job.choices);
+        let occurrence = self.job.occurrences.entry(id).or_default();
+        let place = hash(self.attempt, hash(id, *occurrence));
+        *occurrence += 1;
+        self.job.choices += 1;
+        Offer { dimension, kind, place, position, candidates: Vec::new() }
     }
 }
 
-/// Builds [`ClusterOption`]s from `name, weight, probe: [settings] => function`.
+/// Names a `<<a|b>>` by the word before it and its parts. It leaves out digits, which also number
+/// the views and components of a job.
+fn dimension_of_parts(before: &str, parts: &str) -> String {
+    let mut words = before.rsplit(|letter: char| !letter.is_ascii_alphabetic());
+    let word = words.find(|word| word.len() > 1).unwrap_or_default();
+    format!("{word} <<{}>>", parts.replace(|letter: char| letter.is_ascii_digit(), ""))
+}
+
+/// Builds [`ClusterOption`]s from `name, weight, probe if fits: [settings] => function`.
 macro_rules! options {
-    ($($name:literal, $weight:literal $(, $probe:literal)?: $settings:tt $(=> $apply:expr)?,)*) => {
+    ($(
+        $name:literal, $weight:literal $(, $probe:literal)? $(if $fits:path)?:
+        $settings:tt $(=> $apply:expr)?,
+    )*) => {
         &[$(ClusterOption {
             name: $name,
             weight: $weight,
             probe: concat!($($probe)?),
+            fits: options!(@first $($fits,)? |_| true),
             settings: &$settings,
-            apply: options!(@ $($apply)?),
+            apply: options!(@first $($apply,)? |_| ()),
         }),*]
     };
-    (@) => { |_| () };
-    (@ $apply:expr) => { $apply };
+    (@first $value:expr $(, $default:expr)?) => { $value };
 }
 pub(super) use options;
 

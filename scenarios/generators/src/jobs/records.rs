@@ -1,7 +1,5 @@
 //! Draws the topics of generated topologies, queries and scripts.
 
-use stormglass_sim::draw::Draw;
-
 use super::draft::Draft;
 
 const TOPICS: [&str; 3] = ["input", "second", "third"];
@@ -12,8 +10,6 @@ pub(super) fn settings_key(topic: &str) -> String {
 
 /// Draws the properties of all times, for a job that depends on them.
 pub(super) fn draw_times(draft: &mut Draft<'_>) {
-    // Without this draw, the seeds that tests and findings name would get other jobs.
-    draft.random.below(4);
     // Only without ties and disorder do versions of rows and frames of rows have one result.
     draft.weighted("times", &[("any", 1, ()), ("one sequence", 1, ())]);
 }
