@@ -17,10 +17,12 @@
 //! * `unsimulated`: the inputs that bear on the result, and have no effect here.
 //! * `validation`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
+//! * [`declaration`]: all keys, and how generated jobs draw them.
 //! * [`budget`]: the faults that a job must survive.
 //! * `examples`: the shipped scenarios, for tests.
 
 pub mod budget;
+pub mod declaration;
 #[cfg(test)]
 mod examples;
 pub mod json;

@@ -14,6 +14,23 @@ use crate::scenario::{
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
 pub fn scenario_schema(registry: &Registry) -> Json {
+    let mut schema = Schema::try_from(annotated_schema(registry)).expect("it is an object");
+    RecursiveTransform(remove_annotations).transform(&mut schema);
+    schema.to_value()
+}
+
+/// The keyword under which `#[setting(..)]` says how a key is drawn.
+pub(crate) const DRAWING: &str = "x-drawing";
+/// The keyword under which a table has the name of its struct.
+pub(crate) const STRUCT: &str = "x-struct";
+
+fn remove_annotations(schema: &mut Schema) {
+    schema.remove(DRAWING);
+    schema.remove(STRUCT);
+}
+
+/// Returns the schema with [`DRAWING`] and [`STRUCT`].
+pub(crate) fn annotated_schema(registry: &Registry) -> Json {
     let generator = &mut SchemaSettings::draft2020_12()
         .with(|all| all.inline_subschemas = true)
         .into_generator();
@@ -144,6 +161,6 @@ fn add_storm_defaults(cluster: &mut Json) {
 }
 
 /// Formats a default value without quotes, for use in a sentence.
-fn unquoted(default: &Json) -> String {
+pub(crate) fn unquoted(default: &Json) -> String {
     default.as_str().map_or_else(|| default.to_string(), str::to_string)
 }

@@ -86,6 +86,18 @@ pub fn names(input: TokenStream) -> TokenStream {
 ///   An optional `Option`, `Vec` or `BTreeMap` is not written if it is empty.
 /// * `key = "for"` replaces its name, or that of a variant.
 /// * `skip`: it has no key, and starts with its default.
+///
+/// Further options tell the generator of jobs how to draw a key of a scenario. The schema has them
+/// under `x-drawing`, and the name of each struct under `x-struct`.
+///
+/// * `draw = "'1ms'|'400ms'"`: values in TOML. They move a limit to where a short run reaches it,
+///   but neither overload a job nor weaken its guarantee. Flags and names need no list.
+/// * `when = "fault, backend=log|embedded, !wire.thrift"`: the key or table is drawn only if each
+///   of these keys is set, or has one of these values. `!` negates. A key is looked up beside the
+///   field, and then from the top.
+/// * `structural`: a flag or name that needs other keys, so that only an alternative sets it.
+/// * `not_drawn = "reason"`: no job has the key or anything in it. With `values = "a|b"`, only
+///   these names are meant.
 #[proc_macro_attribute]
 pub fn settings(argument: TokenStream, input: TokenStream) -> TokenStream {
     let argument = syn::parse_macro_input!(argument as Option<syn::Ident>);

@@ -10,6 +10,9 @@ use syn::{
 
 use crate::input::kebab_case;
 
+const USAGE: &str =
+    "options are `key`, `default`, `skip`, `draw`, `when`, `structural`, `not_drawn` and `values`";
+
 /// Contents of `#[setting(..)]`.
 #[derive(Default)]
 struct Options {
@@ -17,6 +20,8 @@ struct Options {
     default: Option<Expr>,
     has_default: bool,
     skip: bool,
+    /// Options for the generator of jobs, as entries of a JSON object.
+    drawing: Vec<TokenStream>,
 }
 
 impl Options {
@@ -32,7 +37,12 @@ impl Options {
                     }
                     "default" => options.has_default = true,
                     "skip" => options.skip = true,
-                    _ => return Err(option.error("options are `key`, `default` and `skip`")),
+                    "structural" => options.drawing.push(quote!("structural": true)),
+                    name @ ("draw" | "when" | "not_drawn" | "values") => {
+                        let text: LitStr = option.value()?.parse()?;
+                        options.drawing.push(quote!(#name: #text));
+                    }
+                    _ => return Err(option.error(USAGE)),
                 }
                 Ok(())
             })?;
@@ -62,7 +72,7 @@ struct Fields {
 impl Fields {
     /// Gives a field the attributes of serde. Returns its default; `None` if it is required.
     fn translate(&mut self, field: &mut Field) -> Result<Option<Expr>> {
-        let Options { key, default, has_default, skip } = Options::take(&mut field.attrs)?;
+        let Options { key, default, has_default, skip, drawing } = Options::take(&mut field.attrs)?;
         let is_type_default = default.is_none();
         let type_default = (has_default || skip).then(|| parse_quote!(Default::default()));
         let default: Option<Expr> = default.or(type_default);
@@ -83,6 +93,9 @@ impl Fields {
             options.extend(test.map(|test| quote!(skip_serializing_if = #test)));
         }
         field.attrs.push(parse_quote!(#[serde(#(#options),*)]));
+        if !drawing.is_empty() {
+            field.attrs.push(parse_quote!(#[schemars(extend("x-drawing" = { #(#drawing),* }))]));
+        }
         self.keys.extend((!skip).then_some(key));
         Ok(default)
     }
@@ -136,12 +149,16 @@ pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<
         Data::Union(_) => return Err(Error::new_spanned(name, "settings cannot be a union")),
     };
     let settings = quote!(stormglass_sim::settings);
+    let owner = &fields.owner;
+    let owner = matches!(input.data, Data::Struct(_))
+        .then(|| quote!(#[schemars(extend("x-struct" = #owner))]));
     let schema = match argument {
         Some(argument) if argument == "no_schema" => None,
         Some(other) => return Err(Error::new_spanned(other, "the only argument is `no_schema`")),
         None => Some(quote! {
             #[derive(#settings::JsonSchema)]
             #[schemars(crate = "stormglass_sim::settings::schemars")]
+            #owner
         }),
     };
     let functions = fields.functions;

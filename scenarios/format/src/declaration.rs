@@ -1,0 +1,197 @@
+//! The keys of scenarios, and how generated jobs draw them, as read from the schema.
+//! [`settings`](macro@stormglass_sim::settings::settings) describes the options of a declaration.
+
+use serde_json::Value as Json;
+use stormglass_sim::settings::TreeNode;
+use stormglass_topologies::Registry;
+
+use crate::schema::{DRAWING, STRUCT, annotated_schema, unquoted};
+
+/// A key of a table.
+#[derive(Clone, Debug)]
+pub struct KeyDeclaration {
+    pub key: String,
+    /// The declaring struct with the key, such as `QueueSettings.kind`. It is the same wherever
+    /// that struct is used.
+    pub id: String,
+    /// Whether the value is a list or a map. `names` and `keys` are then those of each member.
+    pub is_collection: bool,
+    /// The default value, without quotes.
+    pub default: Option<String>,
+    /// The possible values, if they are names.
+    pub names: Vec<String>,
+    pub keys: Vec<KeyDeclaration>,
+    /// The kind of service or the topology that has the key, unless all have it.
+    pub variant: Option<KeyCondition>,
+    /// Values in TOML that any job may get if it meets the `conditions`.
+    pub draws: Vec<String>,
+    pub conditions: Vec<KeyCondition>,
+    pub exemption: Option<KeyExemption>,
+}
+
+/// A condition on another key.
+#[derive(Clone, Debug)]
+pub struct KeyCondition {
+    pub path: String,
+    /// The values of which the key must have one. If there are none, it must be set.
+    pub values: Vec<String>,
+    pub is_negated: bool,
+}
+
+/// The reason why no generated job has a key.
+#[derive(Clone, Debug)]
+pub struct KeyExemption {
+    pub reason: String,
+    /// The exempt values. If there are none, the key is exempt with all that it contains.
+    pub names: Vec<String>,
+}
+
+impl KeyDeclaration {
+    /// Returns the keys at the top of a scenario.
+    pub fn of_scenario(registry: &Registry) -> Vec<KeyDeclaration> {
+        keys_of(&annotated_schema(registry), "")
+    }
+
+    /// Whether a table is of a variant that has this key.
+    pub fn belongs_to(&self, table: &TreeNode) -> bool {
+        self.variant.as_ref().is_none_or(|variant| variant.is_met_by(table.find(&variant.path)))
+    }
+
+    fn read(owner: &str, key: &str, schema: &Json) -> KeyDeclaration {
+        let (id, drawing) = (format!("{owner}.{key}"), &schema[DRAWING]);
+        let members = [&schema["items"], &schema["additionalProperties"]];
+        let member = members.into_iter().find(|member| member.is_object());
+        let content = member.unwrap_or(schema);
+        let conditions = split(&drawing["when"], ',');
+        KeyDeclaration {
+            key: key.to_string(),
+            is_collection: member.is_some(),
+            default: schema.get("default").map(unquoted),
+            names: items(&content["enum"]).map(unquoted).collect(),
+            keys: keys_of(content, &id),
+            variant: None,
+            draws: draws_of(schema),
+            conditions: conditions.iter().map(|text| KeyCondition::parse(text)).collect(),
+            exemption: drawing["not_drawn"].as_str().map(|reason| KeyExemption {
+                reason: reason.to_string(),
+                names: split(&drawing["values"], '|'),
+            }),
+            id,
+        }
+    }
+}
+
+impl KeyCondition {
+    fn parse(text: &str) -> KeyCondition {
+        let (path, values) = text.split_once('=').unwrap_or((text, ""));
+        KeyCondition {
+            path: path.trim_start_matches('!').to_string(),
+            values: values.split_terminator('|').map(String::from).collect(),
+            is_negated: path.starts_with('!'),
+        }
+    }
+
+    pub fn is_met_by(&self, value: Option<&TreeNode>) -> bool {
+        let fits = |value: &TreeNode| self.values.is_empty() || self.values.contains(&plain(value));
+        value.is_some_and(fits) != self.is_negated
+    }
+}
+
+/// Formats a value as a declaration has it: without quotes.
+pub fn plain(value: &TreeNode) -> String {
+    value.as_text().map_or_else(|| value.to_string(), String::from)
+}
+
+/// Returns the keys of a table and of its variants, without old names. `id` is that of the table.
+fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
+    let owner = table[STRUCT].as_str().unwrap_or(id);
+    let current = properties(table).filter(|(_, schema)| schema["deprecated"] != true);
+    let mut keys =
+        Vec::from_iter(current.map(|(key, schema)| KeyDeclaration::read(owner, key, schema)));
+    for case in items(&table["allOf"]) {
+        let Some((selector, value)) = properties(&case["if"]).next() else { continue };
+        let variant = KeyCondition::parse(&format!("{selector}={}", unquoted(&value["const"])));
+        if let Some(selecting) = keys.iter_mut().find(|known| known.key == *selector) {
+            selecting.names.extend(variant.values.iter().cloned());
+        }
+        for key in keys_of(&case["then"], owner) {
+            keys.push(KeyDeclaration { variant: Some(variant.clone()), ..key });
+        }
+    }
+    keys
+}
+
+/// Returns the listed values of a key, or else all values of a flag or name but its default.
+fn draws_of(schema: &Json) -> Vec<String> {
+    let drawing = &schema[DRAWING];
+    if drawing["draw"].is_string() {
+        return split(&drawing["draw"], '|');
+    }
+    if drawing["structural"] == true {
+        return Vec::new();
+    }
+    let exempt = split(&drawing["values"], '|');
+    let flags = [Json::Bool(false), Json::Bool(true)];
+    let all = flags.iter().filter(|_| schema["type"] == "boolean").chain(items(&schema["enum"]));
+    all.filter(|value| **value != schema["default"] && !exempt.contains(&unquoted(value)))
+        .map(Json::to_string)
+        .collect()
+}
+
+/// Leaves out the empty schemas by which a variant admits the keys that all variants have.
+fn properties(table: &Json) -> impl Iterator<Item = (&String, &Json)> {
+    let all = table["properties"].as_object().into_iter().flatten();
+    all.filter(|(_, schema)| schema.as_object().is_some_and(|keywords| !keywords.is_empty()))
+}
+
+fn items(list: &Json) -> impl Iterator<Item = &Json> {
+    list.as_array().into_iter().flatten()
+}
+
+fn split(text: &Json, separator: char) -> Vec<String> {
+    let parts = text.as_str().unwrap_or_default().split_terminator(separator);
+    parts.map(|part| part.trim().to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::scenario_schema;
+
+    fn find<'k>(keys: &'k [KeyDeclaration], path: &str) -> Option<&'k KeyDeclaration> {
+        match path.split_once('.') {
+            Some((table, rest)) => find(&find(keys, table)?.keys, rest),
+            None => keys.iter().find(|key| key.key == path),
+        }
+    }
+
+    #[test]
+    fn flags_and_names_are_drawn_without_a_list() {
+        let all = KeyDeclaration::of_scenario(&Registry::default());
+        let draws = |path: &str| find(&all, path).unwrap().draws.join(" ");
+        assert_eq!(draws("flow.batch"), "1 3 7");
+        assert_eq!(draws("cluster.spread-tasks"), "false");
+        assert_eq!(draws("wire.compression"), r#""lz4" "zstd""#);
+        assert_eq!(draws("recovery"), "");
+    }
+
+    #[test]
+    fn conditions_name_keys_and_values_that_exist() {
+        let all = KeyDeclaration::of_scenario(&Registry::default());
+        let mut tables = vec![&all];
+        while let Some(table) = tables.pop() {
+            tables.extend(table.iter().map(|key| &key.keys));
+            for KeyCondition { path, values, .. } in table.iter().flat_map(|key| &key.conditions) {
+                let names = &find(table, path).or(find(&all, path)).expect(path).names;
+                let are_known = values.iter().all(|value| names.contains(value));
+                assert!(names.is_empty() || are_known, "{path}: {values:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn editors_get_no_annotations() {
+        let schema = scenario_schema(&Registry::default()).to_string();
+        assert!(!schema.contains(DRAWING) && !schema.contains(STRUCT));
+    }
+}

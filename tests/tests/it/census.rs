@@ -1,0 +1,80 @@
+//! Generated jobs have all that the product declares, unless the declaration says why not.
+//! `--nocapture` shows the counts.
+
+use std::collections::BTreeSet;
+
+use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::GeneratedJob;
+
+use self::declared::Declared;
+
+mod declared;
+mod faults;
+mod keys;
+mod operators;
+mod sql;
+
+const JOBS: u64 = 1_000;
+const MAX_EXEMPT_PERCENT: usize = 5;
+
+type NamesInJob = fn(&GeneratedJob, &Scenario) -> BTreeSet<String>;
+
+struct Area {
+    name: &'static str,
+    declared: Vec<Declared>,
+    names_in_job: NamesInJob,
+    drawn: BTreeSet<String>,
+}
+
+impl Area {
+    fn new(name: &'static str, declared: Vec<Declared>, names_in_job: NamesInJob) -> Area {
+        assert!(!declared.is_empty(), "{name}: no declaration was found");
+        Area { name, declared, names_in_job, drawn: BTreeSet::new() }
+    }
+
+    fn exempt(&self) -> usize {
+        self.declared.iter().filter(|entry| entry.exemption.is_some()).count()
+    }
+
+    fn mistakes(&self) -> Vec<String> {
+        let mistake = |Declared { name, exemption }: &Declared| {
+            let rule = match (self.drawn.contains(name), exemption) {
+                (false, None) => "is never drawn: draw it, or say in its declaration why not",
+                (true, Some(_)) => "is drawn: remove its exemption",
+                _ => return None,
+            };
+            Some(format!("{}: `{name}` {rule}", self.name))
+        };
+        self.declared.iter().filter_map(mistake).collect()
+    }
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn all_that_is_declared_is_drawn_or_exempt() {
+    let mut areas = [
+        Area::new("keys", keys::declared(), keys::drawn),
+        Area::new("SQL", sql::declared(), sql::drawn),
+        Area::new("operators", operators::declared(), operators::drawn),
+        Area::new("faults", faults::declared(), faults::drawn),
+    ];
+    for job in (0..JOBS).map(GeneratedJob::draw) {
+        let scenario = job.scenario(&[""; 0]).unwrap();
+        for area in &mut areas {
+            area.drawn.extend((area.names_in_job)(&job, &scenario));
+        }
+    }
+    for area in &areas {
+        let drawn = area.declared.iter().filter(|entry| area.drawn.contains(&entry.name)).count();
+        let (declared, exempt) = (area.declared.len(), area.exempt());
+        println!("{}: {declared} declared, {drawn} drawn, {exempt} exempt", area.name);
+    }
+    let mistakes = Vec::from_iter(areas.iter().flat_map(Area::mistakes));
+    assert!(mistakes.is_empty(), "in the first {JOBS} jobs:\n{}", mistakes.join("\n"));
+    let declared: usize = areas.iter().map(|area| area.declared.len()).sum();
+    let exempt: usize = areas.iter().map(Area::exempt).sum();
+    assert!(
+        exempt * 100 <= declared * MAX_EXEMPT_PERCENT,
+        "{exempt} of {declared} are exempt, which is over {MAX_EXEMPT_PERCENT}%: draw some of them"
+    );
+}

@@ -1,0 +1,8 @@
+//! The entries of the census.
+
+/// A key, value, option, construct or fault that the product declares.
+pub(crate) struct Declared {
+    pub name: String,
+    /// The reason, from the declaration, why no generated job has it.
+    pub exemption: Option<String>,
+}
