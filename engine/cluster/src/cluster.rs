@@ -130,10 +130,10 @@ pub struct AckingSettings {
     pub message_timeout: Span,
     /// Maximum number of records of one source task whose trees are not complete (Storm's
     /// `topology.max.spout.pending`).
-    #[setting(default = 10_000)]
+    #[setting(default = 10_000, draw = "20|60")]
     pub max_pending: u32,
     /// Time between two offset commits of a source.
-    #[setting(default = Span::secs(1))]
+    #[setting(default = Span::secs(1), draw = "'200ms'|'2s'")]
     pub commit_interval: Span,
 }
 
@@ -144,11 +144,11 @@ pub struct MicroBatchSettings {
     /// Contents of a batch that is replayed after a failure: the same records ("transactional") or
     /// the records available by then ("opaque"). With "plain", its records are replayed in a new
     /// batch.
-    #[setting(default = SpoutKind::Opaque)]
+    #[setting(default = SpoutKind::Opaque, structural)]
     pub spout: SpoutKind,
     /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
     /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
-    #[setting(default = TableKind::Opaque)]
+    #[setting(default = TableKind::Opaque, structural)]
     pub state: TableKind,
 }
 
@@ -158,7 +158,7 @@ pub struct MicroBatchSettings {
 pub struct ChangelogSettings {
     /// Time between two commits of a task's results (Kafka Streams' `commit.interval.ms`, 100ms
     /// with exactly-once).
-    #[setting(default = Span::millis(100))]
+    #[setting(default = Span::millis(100), draw = "'40ms'|'250ms'")]
     pub commit_interval: Span,
     /// Number of other workers that follow the changelog of each task, so that they can take over
     /// the task with its state (Kafka Streams' `num.standby.replicas`).
@@ -172,7 +172,7 @@ pub struct ChangelogSettings {
 pub struct ReplicationSettings {
     /// Number of copies of each task, each on a different worker; at least 1 (VoltDB's k-factor
     /// plus one).
-    #[setting(default = 2)]
+    #[setting(default = 2, draw = "1|3")]
     pub copies: u16,
 }
 
@@ -364,9 +364,11 @@ pub struct CheckpointSettings {
     pub timeout: Span,
     /// Minimum time between the end of a checkpoint and the next trigger.
     #[setting(default = Span::ZERO)]
+    #[setting(draw = "'50ms'|'400ms'", when = "recovery=checkpoints|micro-batches")]
     pub min_pause: Span,
     /// Number of complete checkpoints that are kept, at least 1.
     #[setting(default = 1)]
+    #[setting(draw = "2|3", when = "recovery=checkpoints|micro-batches")]
     pub retained: u16,
     /// Maximum number of checkpoints in progress at the same time, at least 1.
     #[setting(default = 1)]
@@ -374,17 +376,19 @@ pub struct CheckpointSettings {
     /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
     /// absent, there is no limit.
     #[setting(default)]
+    #[setting(draw = "0|2", when = "fault, recovery=checkpoints|micro-batches")]
     pub tolerated_failures: Option<u32>,
     /// Number of times that a task retries to write a file before it declines the checkpoint.
     #[setting(default = 2)]
+    #[setting(draw = "0|1", when = "fault, recovery=checkpoints|micro-batches")]
     pub retries: u16,
     /// Whether event time is part of checkpoints. In Flink it is not: watermarks are reset by a
     /// restart, so a closed window can open again and emit a second result.
-    #[setting(default = true)]
+    #[setting(default = true, structural)]
     pub event_time: bool,
     /// Whether an unaligned barrier may interrupt a task that fires timers. Otherwise it waits
     /// until all due timers have fired and their results are sent, as by default in Flink.
-    #[setting(default = false)]
+    #[setting(default = false, when = "alignment=unaligned")]
     pub interruptible_timers: bool,
 }
 
@@ -415,6 +419,7 @@ pub struct StoreSettings {
     /// Maximum size of one message when a file is transferred. A connection has at most 256KiB
     /// in flight: with much larger packets the link is idle between them.
     #[setting(default = Size(32 << 10))]
+    #[setting(draw = "'256B'|'1KiB'", when = "!state.bytes-per-key")]
     pub packet: Size,
     /// Time after which an unreachable store counts as lost and its files are copied to other
     /// stores. Also the interval at which the replicas on the other stores are verified.
@@ -431,7 +436,7 @@ pub struct StoreSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ObjectSettings {
     /// Time until a request takes effect, in addition to network and disk time.
-    #[setting(default = Span::millis(30))]
+    #[setting(default = Span::millis(30), draw = "'5ms'|'80ms'")]
     pub latency: Span,
     /// Maximum request rate. Excess requests are refused (S3's `503 Slow Down`), and their senders
     /// retry with a growing backoff.
@@ -453,7 +458,7 @@ pub struct ReceiverSettings {
     #[setting(default = Span::secs(900))]
     pub transaction_timeout: Span,
     /// CPU time to accept one record.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'200us'", when = "!topology.services")]
     pub service: Span,
     /// A Kafka broker compacts its log when this much was written to it.
     #[setting(default = Size(4 << 20))]
@@ -466,7 +471,7 @@ pub struct ReceiverSettings {
     /// Whether the receiver is a relational database, in which each sink has a table.
     /// Transactional sinks insert rows, which are committed in two phases and never time out.
     /// Idempotent sinks write rows under their keys, and bolts can look them up.
-    #[setting(default = false)]
+    #[setting(default = false, structural)]
     pub database: bool,
 }
 
@@ -475,20 +480,20 @@ pub struct ReceiverSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FlowSettings {
     /// A batch that is not full is sent after this time.
-    #[setting(default = Span::millis(100))]
+    #[setting(default = Span::millis(100), draw = "'1ms'|'20ms'")]
     pub flush: Span,
     /// Number of tuples in a full batch.
-    #[setting(default = 100)]
+    #[setting(default = 100, draw = "1|3|7")]
     pub batch: u32,
     /// Maximum number of tuples in flight on a channel.
-    #[setting(default = 1_024)]
+    #[setting(default = 1_024, draw = "16|40")]
     pub credits: u32,
     /// A source that found no new records asks the broker again after this time.
-    #[setting(default = Span::millis(100))]
+    #[setting(default = Span::millis(100), draw = "'40ms'|'250ms'")]
     pub poll: Span,
     /// Maximum number of records that a source fetches at once. With checkpoints or micro-batches
     /// it fetches at most 4 times `credits`.
-    #[setting(default = 500)]
+    #[setting(default = 500, draw = "7|25")]
     pub fetch: u32,
 }
 

@@ -33,11 +33,11 @@ const MAX_ROLL_INTERVAL: Span = Span::secs(20);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PartFileSettings {
     /// A file is closed when it reaches this size.
-    #[setting(default = Size(128 << 20))]
+    #[setting(default = Size(128 << 20), draw = "'100B'|'300B'")]
     pub roll_size: Size,
     /// A file is closed at the first checkpoint at which it has this age, at most 20s. With 0s,
     /// every checkpoint closes it, as for Flink's bulk formats.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'1s'|'4s'")]
     pub roll_interval: Span,
 }
 

@@ -34,7 +34,7 @@ mod writer;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TableFormatSettings {
     /// Maximum number of rows in a data file.
-    #[setting(default = 10_000)]
+    #[setting(default = 10_000, draw = "2|7")]
     pub file_rows: u32,
 }
 

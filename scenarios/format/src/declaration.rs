@@ -57,7 +57,8 @@ impl KeyDeclaration {
         self.variant.as_ref().is_none_or(|variant| variant.is_met_by(table.find(&variant.path)))
     }
 
-    fn read(owner: &str, key: &str, schema: &Json) -> KeyDeclaration {
+    fn read(owner: &str, table: &Json, key: &str) -> KeyDeclaration {
+        let schema = &table["properties"][key];
         let (id, drawing) = (format!("{owner}.{key}"), &schema[DRAWING]);
         let members = [&schema["items"], &schema["additionalProperties"]];
         let member = members.into_iter().find(|member| member.is_object());
@@ -70,7 +71,7 @@ impl KeyDeclaration {
             names: items(&content["enum"]).map(unquoted).collect(),
             keys: keys_of(content, &id),
             variant: None,
-            draws: draws_of(schema),
+            draws: draws_of(schema, table),
             conditions: conditions.iter().map(|text| KeyCondition::parse(text)).collect(),
             exemption: drawing["not_drawn"].as_str().map(|reason| KeyExemption {
                 reason: reason.to_string(),
@@ -106,8 +107,7 @@ pub fn plain(value: &TreeNode) -> String {
 fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     let owner = table[STRUCT].as_str().unwrap_or(id);
     let current = properties(table).filter(|(_, schema)| schema["deprecated"] != true);
-    let mut keys =
-        Vec::from_iter(current.map(|(key, schema)| KeyDeclaration::read(owner, key, schema)));
+    let mut keys = Vec::from_iter(current.map(|(key, _)| KeyDeclaration::read(owner, table, key)));
     for case in items(&table["allOf"]) {
         let Some((selector, value)) = properties(&case["if"]).next() else { continue };
         let variant = KeyCondition::parse(&format!("{selector}={}", unquoted(&value["const"])));
@@ -121,13 +121,14 @@ fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     keys
 }
 
-/// Returns the listed values of a key, or else all values of a flag or name but its default.
-fn draws_of(schema: &Json) -> Vec<String> {
+/// Returns the listed values of a key, or else all values of a flag or name but its default. The
+/// latter needs a struct with `#[settings]`, where a key can opt out.
+fn draws_of(schema: &Json, table: &Json) -> Vec<String> {
     let drawing = &schema[DRAWING];
     if drawing["draw"].is_string() {
         return split(&drawing["draw"], '|');
     }
-    if drawing["structural"] == true {
+    if drawing["structural"] == true || table[STRUCT].is_null() {
         return Vec::new();
     }
     let exempt = split(&drawing["values"], '|');

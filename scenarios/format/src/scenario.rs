@@ -136,10 +136,10 @@ pub struct Scenario {
     /// Name of the scenario, as used on the command line.
     pub name: String,
     /// One sentence that describes what the scenario tests.
-    #[setting(default)]
+    #[setting(default, not_drawn = "no run reads it")]
     pub summary: String,
     /// Guarantee that the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
-    #[setting(default = Guarantee::ExactlyOnce)]
+    #[setting(default = Guarantee::ExactlyOnce, structural)]
     pub guarantee: Guarantee,
     pub topology: TopologyChoice,
     /// Starts the job from a savepoint that was taken with this number of tasks per component,
@@ -158,20 +158,20 @@ pub struct Scenario {
     #[setting(default)]
     pub topics: BTreeMap<String, InputSettings>,
     /// The queues that hold the input with input.medium = "queue". Names and rules are RabbitMQ's.
-    #[setting(default)]
+    #[setting(default, when = "input.medium=queue")]
     pub queue: QueueSettings,
     /// The files that hold the input with input.medium = "growing-files".
-    #[setting(default)]
+    #[setting(default, when = "cluster.writers")]
     pub files: GrowingFileSettings,
     /// The database whose changes are the input with input.medium = "database".
-    #[setting(default)]
+    #[setting(default, when = "input.medium=database")]
     pub database: DebeziumSettings,
     #[setting(default)]
     pub cluster: ClusterSettings,
     /// Recovery mechanism of the job: "checkpoints"; "micro-batches"; "acking" alone or with
     /// "stateful-bolts", as in Storm; a "changelog", as in Kafka Streams; "replay" of the latest
     /// records; or "active-replication", which needs no recovery.
-    #[setting(default = RecoveryMechanism::Checkpoints)]
+    #[setting(default = RecoveryMechanism::Checkpoints, structural)]
     pub recovery: RecoveryMechanism,
     /// Restart strategy as in Flink, which limits and delays restarts after failures, such as {
     /// fixed-delay = { attempts = 3, delay = "5s" } }. If absent, the job always restarts
@@ -184,27 +184,27 @@ pub struct Scenario {
     pub checkpoint: CheckpointSettings,
     #[setting(default)]
     pub state: KeyedStateSettings,
-    #[setting(default)]
+    #[setting(default, when = "recovery=micro-batches")]
     pub micro_batches: MicroBatchSettings,
-    #[setting(default)]
+    #[setting(default, when = "recovery=acking|stateful-bolts|replay")]
     pub acking: AckingSettings,
-    #[setting(default)]
+    #[setting(default, when = "recovery=changelog")]
     pub changelog: ChangelogSettings,
-    #[setting(default)]
+    #[setting(default, when = "recovery=active-replication")]
     pub active_replication: ReplicationSettings,
-    #[setting(default)]
+    #[setting(default, when = "recovery=replay")]
     pub replay: ReplaySettings,
     #[setting(default)]
     pub store: StoreSettings,
     #[setting(default)]
     pub flow: FlowSettings,
-    #[setting(default)]
+    #[setting(default, when = "wire.thrift")]
     pub wire: WireSettings,
     #[setting(default)]
     pub sink: ReceiverSettings,
     /// The distributed table that idempotent sinks write to if `cluster.table-nodes` is set. Names
     /// and rules are Cassandra's.
-    #[setting(default)]
+    #[setting(default, when = "cluster.table-nodes")]
     pub table: TableSettings,
     #[setting(default)]
     pub network: NetworkSettings,
@@ -216,10 +216,10 @@ pub struct Scenario {
     pub clock: ClockSettings,
     #[setting(default)]
     pub phases: Phases,
-    #[setting(default)]
+    #[setting(default, not_drawn = "a run that reaches a limit is not judged")]
     pub limits: LimitSettings,
     /// Accuracy of the cluster's simulated costs, as measured by `calibrate`. Figures show it.
-    #[setting(default)]
+    #[setting(default, not_drawn = "only figures show it")]
     pub calibration: Option<CalibrationFacts>,
     /// Assumptions. Losses caused by a violated assumption do not count as failures.
     #[setting(default)]
@@ -236,12 +236,12 @@ pub struct Scenario {
     #[setting(default)]
     pub allow_hazards: Vec<String>,
     /// The keys for which built-in operators are audited.
-    #[setting(default)]
+    #[setting(default, not_drawn = "all keys of a short input are audited anyway")]
     pub audit: AuditScope,
     /// Texts of scripts by file name, in place of the files. Saved cases hold their script here.
     #[setting(default)]
     pub scripts: BTreeMap<String, String>,
-    #[setting(default)]
+    #[setting(default, when = "queries")]
     pub queries: Option<QuerySettings>,
     /// Operations while the job runs: each has `at` and one request.
     #[setting(key = "operation", default)]
@@ -265,15 +265,15 @@ pub struct Scenario {
     pub chaos: Vec<ChaosSpec>,
     /// Shipped keys that those of this scenario override: "swarm" is a replicated cluster with rare
     /// events and unusual settings. They take the place of this key when the text is read.
-    #[setting(default)]
+    #[setting(default, not_drawn = "it only abbreviates other keys")]
     pub base: Option<ScenarioBase>,
     /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
     /// "query", "script" or "shipped". The other keys of the scenario override those of the job.
-    #[setting(default)]
+    #[setting(default, structural)]
     pub generate: Option<JobKind>,
     /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
     /// rest of the scenario.
-    #[setting(key = "draw", default)]
+    #[setting(key = "draw", default, not_drawn = "it only chooses among other keys")]
     pub draws: Vec<DrawSpec>,
     /// Barrier settings. Their keys are in the `checkpoint` table.
     #[setting(skip)]

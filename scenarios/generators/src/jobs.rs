@@ -16,7 +16,7 @@
 //!
 //! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
-//! `faults` (the other dimensions).
+//! `faults` (the other dimensions); `keys` (all further keys, from their declarations).
 //!
 //! `choice` makes one choice. `array` searches for the array that covers `pairs`.
 
@@ -39,6 +39,7 @@ mod connectors;
 mod draft;
 mod faults;
 mod fragment;
+mod keys;
 mod pairs;
 mod query;
 mod records;

@@ -21,7 +21,7 @@ const SIZES: &str = "sizes";
 #[derive(Clone, PartialEq, Debug)]
 pub struct Lookups {
     /// Number of words that are looked up at once.
-    #[setting(default = 20)]
+    #[setting(default = 20, draw = "1|3")]
     pub batch: u32,
     /// One in this many lookups fails.
     #[setting(default = 50)]

@@ -27,19 +27,19 @@ pub struct MachineLoad {
     pub window: Span,
     /// Maximum deviation from the moving average, in percentage points. A load that deviates more
     /// is unusual.
-    #[setting(default = 20)]
+    #[setting(default = 20, draw = "1|5")]
     pub limit: u32,
     /// Maximum delay of a report, except for stragglers.
-    #[setting(default = Span::secs(1))]
+    #[setting(default = Span::secs(1), draw = "'300ms'")]
     pub delay: Span,
     /// One in this many reports is a straggler, with up to ten times the delay.
-    #[setting(default = 100)]
+    #[setting(default = 100, draw = "5|20")]
     pub stragglers: u32,
     /// Out-of-orderness of reports that the watermark allows for.
-    #[setting(default = Span::secs(1))]
+    #[setting(default = Span::secs(1), draw = "'100ms'|'500ms'")]
     pub disorder: Span,
     /// A partition without a report for this time does not hold event time back.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'200ms'|'1s'")]
     pub idle: Span,
 }
 

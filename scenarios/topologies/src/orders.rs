@@ -32,7 +32,7 @@ use super::rows::KnownRows;
 #[derive(Clone, PartialEq, Debug)]
 pub struct ViewUse {
     /// Whether a bolt looks orders up. It needs a database or a distributed table.
-    #[setting(default = false)]
+    #[setting(default = false, structural)]
     pub look_ups: bool,
 }
 

@@ -20,10 +20,10 @@ use super::words::{Count, Words};
 #[derive(Clone, PartialEq, Debug)]
 pub struct TableUse {
     /// Whether a bolt looks the words up. It needs a distributed table or a database.
-    #[setting(default = true)]
+    #[setting(default = true, structural)]
     pub look_ups: bool,
     /// Whether another bolt uses counters, conditional writes and batches in the distributed table.
-    #[setting(default = false)]
+    #[setting(default = false, structural)]
     pub updates: bool,
 }
 

@@ -32,13 +32,13 @@ pub struct ShopEvents {
     #[setting(default = Span::secs(2))]
     pub delay: Span,
     /// One in this many events is a straggler, with up to ten times the delay.
-    #[setting(default = 50)]
+    #[setting(default = 50, draw = "5|20")]
     pub stragglers: u32,
     /// Out-of-orderness of events that the watermark allows for.
-    #[setting(default = Span::secs(2))]
+    #[setting(default = Span::secs(2), draw = "'100ms'|'500ms'")]
     pub disorder: Span,
     /// A partition without an event for this time does not hold event time back.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'200ms'|'1s'")]
     pub idle: Span,
     /// Number of customers.
     #[setting(default = 100)]

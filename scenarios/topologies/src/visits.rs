@@ -33,19 +33,19 @@ pub struct PageViews {
     #[setting(default = Span::secs(5))]
     pub delay: Span,
     /// One in this many visits is a straggler, with up to ten times the delay.
-    #[setting(default = 50)]
+    #[setting(default = 50, draw = "5|20")]
     pub stragglers: u32,
     /// Out-of-orderness of visits that the watermark allows for.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'100ms'|'500ms'")]
     pub disorder: Span,
     /// Allowed lateness: windows are kept for this time to accept late visits.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'300ms'|'2s'")]
     pub lateness: Span,
     /// A partition without a visit for this time does not hold event time back.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'200ms'|'1s'")]
     pub idle: Span,
     /// Number of different visitors.
-    #[setting(default = 500)]
+    #[setting(default = 500, draw = "3|20")]
     pub visitors: u32,
 }
 
@@ -206,10 +206,10 @@ pub struct PageTotals {
     #[setting(default = Span::secs(10))]
     pub window: Span,
     /// Out-of-orderness of records that the watermark allows for.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'1s'")]
     pub disorder: Span,
     /// A partition without a record for this time does not hold event time back.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'1s'")]
     pub idle: Span,
 }
 

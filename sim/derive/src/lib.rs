@@ -91,7 +91,7 @@ pub fn names(input: TokenStream) -> TokenStream {
 /// under `x-drawing`, and the name of each struct under `x-struct`.
 ///
 /// * `draw = "'1ms'|'400ms'"`: values in TOML. They move a limit to where a short run reaches it,
-///   but neither overload a job nor weaken its guarantee. Flags and names need no list.
+///   but neither overload a job nor weaken its guarantee. A struct's flags and names need no list.
 /// * `when = "fault, backend=log|embedded, !wire.thrift"`: the key or table is drawn only if each
 ///   of these keys is set, or has one of these values. `!` negates. A key is looked up beside the
 ///   field, and then from the top.

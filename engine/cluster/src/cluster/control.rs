@@ -101,7 +101,7 @@ pub struct Adaptive {
     /// Longest interval.
     pub max: Span,
     /// Minimum relative change of the interval. Changes up to this share are ignored.
-    #[setting(default = Share::percent(10))]
+    #[setting(default = Share::percent(10), draw = "'0%'|'50%'")]
     pub hysteresis: Share,
 }
 
@@ -129,17 +129,17 @@ pub enum RestartStrategy {
         #[setting(default = Span::secs(60))]
         max_backoff: Span,
         /// Factor by which the delay grows with each failure.
-        #[setting(default = 1.5)]
+        #[setting(default = 1.5, draw = "1.1|4.0")]
         backoff_multiplier: f64,
         /// Maximum random change of a delay, as a fraction of the delay: 0.1 is 10%.
-        #[setting(default = 0.1)]
+        #[setting(default = 0.1, draw = "0.0|0.5")]
         jitter_factor: f64,
         /// Time without a failure after a restart that resets the delay to its initial value.
-        #[setting(default = Span::secs(3_600))]
+        #[setting(default = Span::secs(3_600), draw = "'500ms'|'2s'")]
         reset_backoff_threshold: Span,
         /// Maximum number of restarts before the delay is reset. The next failure ends the job. If
         /// absent, there is no limit.
-        #[setting(default)]
+        #[setting(default, draw = "100")]
         attempts_before_reset_backoff: Option<u32>,
     },
     /// The job restarts unless it fails too often.

@@ -27,21 +27,21 @@ pub(super) mod reader;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConsumerGroupSettings {
     /// Time without a fetch after which a task leaves the group: `max.poll.interval.ms`.
-    #[setting(default = Span::secs(30))]
+    #[setting(default = Span::secs(30), draw = "'8s'")]
     pub max_poll_interval: Span,
     /// Time without a heartbeat after which the coordinator removes a task: `session.timeout.ms`.
-    #[setting(default = Span::secs(6))]
+    #[setting(default = Span::secs(6), draw = "'2s'")]
     pub session_timeout: Span,
     /// Time between two heartbeats: `heartbeat.interval.ms`.
-    #[setting(default = Span::millis(250))]
+    #[setting(default = Span::millis(250), draw = "'100ms'|'500ms'")]
     pub heartbeat_interval: Span,
     /// Rebalance protocol. "classic": all members join again after each change. "consumer": only
     /// members whose partitions move notice it (KIP-848).
-    #[setting(default = GroupProtocol::Classic)]
+    #[setting(default = GroupProtocol::Classic, structural)]
     pub protocol: GroupProtocol,
     /// Assignor of the classic protocol: "range", "round-robin", "sticky" or "cooperative-sticky".
     /// If absent, "range".
-    #[setting(default)]
+    #[setting(default, when = "!protocol=consumer")]
     pub assignor: Option<Assignor>,
 }
 

@@ -31,7 +31,7 @@ const LOOK_UP_CPU: Span = Span::micros(5);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PostgresSettings {
     /// CPU time to write one row.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'200us'")]
     pub write_time: Span,
 }
 

@@ -40,7 +40,7 @@ pub enum Failover {
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterSettings {
     /// Selects the defaults of the other keys of this table.
-    #[setting(default = Profile::Catalog)]
+    #[setting(default = Profile::Catalog, structural)]
     pub profile: Profile,
     /// Number of worker machines, each with one supervisor.
     #[setting(default = 4)]
@@ -73,11 +73,11 @@ pub struct ClusterSettings {
     #[setting(default = 0)]
     pub writers: u16,
     /// Number of CPU cores of each machine.
-    #[setting(default = 2)]
+    #[setting(default = 2, draw = "1|4")]
     pub cores: u16,
     /// Number of racks. The machines of each role are distributed over them in turn, beginning
     /// with the first rack.
-    #[setting(default = 1)]
+    #[setting(default = 1, draw = "2|3")]
     pub racks: u16,
     /// Number of zones. The racks are distributed over them in turn.
     #[setting(default = 1)]
@@ -89,53 +89,53 @@ pub struct ClusterSettings {
     #[setting(default = Span::secs(5))]
     pub heartbeat_timeout: Span,
     /// Time between two checks of the coordinator for failed or new processes.
-    #[setting(default = Span::millis(500))]
+    #[setting(default = Span::millis(500), draw = "'100ms'|'2s'")]
     pub monitor_interval: Span,
     /// Failure detector: "fixed" uses `heartbeat-timeout`, "phi" uses `phi-threshold`.
-    #[setting(default = DetectorKind::Fixed)]
+    #[setting(default = DetectorKind::Fixed, structural)]
     pub detector: DetectorKind,
     /// Value of phi at which the phi-accrual detector suspects a worker, 0.1 to 100.
-    #[setting(default = 8.0)]
+    #[setting(default = 8.0, draw = "3.0|16.0", when = "detector=phi")]
     pub phi_threshold: f64,
     /// Number of spare workers, which get no tasks until others are lost. A spare replaces a lost
     /// worker immediately; without one, the job waits for the worker's process to restart.
-    #[setting(default = 0)]
+    #[setting(default = 0, draw = "1")]
     pub spares: u16,
     /// Number of heartbeat calls to a dead worker that must fail before its slots are released.
     /// Until then the job can restart on these slots and fail again. With 0, a lost connection is
     /// enough. Needs `restart-strategy`.
-    #[setting(default = 0)]
+    #[setting(default = 0, draw = "1|2", when = "fault, restart-strategy")]
     pub heartbeat_failures: u16,
     /// Tasks that restart with recovery = "checkpoints": all ("full"), or the lost ones and those
     /// that channels connect with them ("region").
-    #[setting(default = Failover::Full)]
+    #[setting(default = Failover::Full, when = "recovery=checkpoints")]
     pub failover: Failover,
     /// Strategy for placing tasks on workers.
-    #[setting(default = Scheduler::Even)]
+    #[setting(default = Scheduler::Even, structural)]
     pub scheduler: Scheduler,
     /// Whether the job restarts to spread its tasks when lost workers return, as with Storm and
     /// with Flink's adaptive scheduler. Flink's default scheduler leaves them where they are.
     #[setting(default = true)]
     pub spread_tasks: bool,
     /// A supervisor restarts a dead worker after this time.
-    #[setting(default = Span::secs(1))]
+    #[setting(default = Span::secs(1), draw = "'10ms'|'3s'", when = "fault")]
     pub restart_delay: Span,
     /// Maximum time for a worker process to start.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), draw = "'2s'", when = "fault")]
     pub worker_start_timeout: Span,
     /// Maximum time for a worker to deploy its tasks. Each heartbeat during a state restore resets
     /// the timeout.
     #[setting(default = Span::secs(10))]
     pub deploy_timeout: Span,
     /// CPU time that each worker needs to deploy its tasks, without restoring their state.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'200ms'")]
     pub deploy_time: Span,
     /// Additional CPU time that a new worker process needs to load the code of its first tasks.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'300ms'")]
     pub load_time: Span,
     /// Time for which restored tasks initialize, for example to open connections. Heartbeats
     /// continue meanwhile.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'100ms'|'1s'")]
     pub init_time: Span,
     /// Speed at which a task restores its state, concurrently with the download. If absent, only
     /// the transfer takes time.
@@ -168,7 +168,7 @@ pub struct QuerySettings {
     /// The component whose state is queried. It must be keyed by one field.
     pub component: String,
     /// Longest pause of a client between two queries.
-    #[setting(default = Span::millis(200))]
+    #[setting(default = Span::millis(200), draw = "'80ms'|'500ms'")]
     pub pause: Span,
     /// The keys to query. If absent, the first words of the input.
     #[setting(default)]
@@ -183,30 +183,31 @@ pub struct NetworkSettings {
     #[setting(default = Between { min: Span::micros(200), max: Span::millis(1) })]
     pub latency: Between<Span>,
     /// Additional latency of a packet between two zones.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'2ms'|'10ms'", when = "cluster.zones")]
     pub between_zones: Span,
     /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
-    #[setting(default)]
+    #[setting(default, draw = "'2MB/s'", when = "!state.bytes-per-key")]
     pub bandwidth: Option<Bandwidth>,
     /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
     #[setting(default)]
     pub worker_bandwidth: Option<Bandwidth>,
     /// Share of datagrams that are lost. Connections retransmit, so for them a loss is only a
     /// delay.
-    #[setting(default = Share(0))]
+    #[setting(default = Share(0), draw = "'1%'", when = "fault")]
     pub loss: Share,
     /// Share of datagrams that are duplicated.
-    #[setting(default = Share(0))]
+    #[setting(default = Share(0), draw = "'2%'|'10%'")]
     pub duplicate: Share,
     /// Time after which a connection is reset if its sent data is not acknowledged.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), draw = "'3s'|'5s'", when = "fault")]
     pub patience: Span,
     /// An idle connection is reset when the other end could not be reached for this time.
-    #[setting(default = Span::secs(30))]
+    #[setting(default = Span::secs(30), draw = "'3s'")]
     pub keepalive: Span,
     /// Number of bytes that a connection accepts in each direction before they are acknowledged
     /// (`SO_SNDBUF`); one message always fits. A process keeps the rest and writes it later.
     #[setting(default = Size(256 << 10))]
+    #[setting(draw = "'4KiB'", when = "!state.bytes-per-key")]
     pub send_buffer: Size,
 }
 
@@ -215,13 +216,13 @@ pub struct NetworkSettings {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DiskSettings {
     /// Duration of each operation.
-    #[setting(default = Span::micros(100))]
+    #[setting(default = Span::micros(100), draw = "'10us'|'500us'")]
     pub latency: Span,
     /// Duration of each sync.
     #[setting(default = Span::millis(5))]
     pub sync: Span,
     /// Read and write bandwidth.
-    #[setting(default = Bandwidth(200_000_000))]
+    #[setting(default = Bandwidth(200_000_000), draw = "'20MB/s'")]
     pub bandwidth: Bandwidth,
 }
 
@@ -231,6 +232,7 @@ pub struct DiskSettings {
 pub struct Phases {
     /// The fault window: faults are injected while this part of the input arrives.
     #[setting(default = Between { min: Share::percent(20), max: Share::percent(80) })]
+    #[setting(draw = "'10%..90%'", when = "fault")]
     pub storm: Between<Share>,
     /// Maximum time for the job to finish after the last fault and the end of the input, including
     /// any backlog. If absent, the job must keep up with its input and gets 60s. The job always

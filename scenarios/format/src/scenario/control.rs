@@ -23,28 +23,36 @@ pub struct ConsensusSettings {
     /// Time without a message from a leader after which a follower starts an election. Chosen at
     /// random from this range each time.
     #[setting(default = Between { min: Span::millis(150), max: Span::millis(300) })]
+    #[setting(draw = "'250ms..400ms'|'400ms..450ms'")]
+    #[setting(when = "!cluster.coordinators=1")]
     pub election_timeout: Between<Span>,
     /// Longest time between two messages of a leader to a follower.
     #[setting(default = Span::millis(50))]
+    #[setting(draw = "'70ms'", when = "fault, !cluster.coordinators=1")]
     pub heartbeat: Span,
     /// Maximum size of the entries in one message. A single larger entry is sent alone.
     #[setting(default = Size(64 << 10))]
+    #[setting(draw = "'1B'", when = "!cluster.coordinators=1")]
     pub append: Size,
     /// Maximum size of the entries in flight to one follower.
     #[setting(default = Size(1 << 20))]
+    #[setting(draw = "'400B'")]
+    #[setting(when = "!cluster.coordinators=1, !state.backend=memory")]
     pub inflight: Size,
     /// Size of the parts in which a snapshot is sent.
     #[setting(default = Size(64 << 10))]
+    #[setting(draw = "'500B'")]
+    #[setting(when = "!cluster.coordinators=1, !state.backend=memory")]
     pub chunk: Size,
     /// The log is compacted into a snapshot after this number of entries.
-    #[setting(default = 1_000)]
+    #[setting(default = 1_000, draw = "5|20")]
     pub snapshot_after: u32,
     /// Whether the leader serves reads under a lease instead of asking a quorum each time.
     #[setting(default = false)]
     pub lease: bool,
     /// Maximum relative difference between the rates of two clocks. A lease is safe only within
     /// this bound.
-    #[setting(default = Share::percent(10))]
+    #[setting(default = Share::percent(10), draw = "'50%'", when = "lease=true")]
     pub drift_bound: Share,
 }
 
@@ -54,10 +62,10 @@ pub struct ConsensusSettings {
 pub struct ClockSettings {
     /// Maximum rate error of a machine's clocks, faster or slower than true time; drawn for
     /// each machine.
-    #[setting(default = Share(0))]
+    #[setting(default = Share(0), draw = "'2%'")]
     pub drift: Share,
     /// Maximum time by which a machine's wall clock is ahead of true time at the start; drawn
     /// for each machine.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'1s'")]
     pub offset: Span,
 }

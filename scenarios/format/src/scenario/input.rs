@@ -56,7 +56,7 @@ pub struct InputSettings {
     pub lasting: Option<Span>,
     /// Whether more could follow the last record. Spouts then never learn of an end, and windows
     /// that event time has not closed stay open. Only `input` can set it, for all topics.
-    #[setting(default)]
+    #[setting(default, structural)]
     pub endless: bool,
     /// Where the records lie until a spout reads them: in a "topic" of the broker, in "local-files"
     /// on every worker's machine, in "stored-files" in the replicated store, in a "queue" of each
@@ -64,7 +64,7 @@ pub struct InputSettings {
     /// they are; or nowhere, with "spout", which makes them itself. A local or stored file holds
     /// 1,000 records of a partition and can be read when the last one has arrived. If absent,
     /// "topic"; other topics then lie where `input` does.
-    #[setting(default)]
+    #[setting(default, structural)]
     pub medium: Option<Medium>,
     /// Named service in which the records lie, in place of a `medium`.
     #[setting(default)]
@@ -176,11 +176,11 @@ pub enum InputSource {
         #[setting(default = 5_000)]
         vocabulary: u32,
         /// Exponent of the Zipf law, 0 to 8. With 0 all words are equally frequent.
-        #[setting(default = 1.0)]
+        #[setting(default = 1.0, draw = "0.0|2.0", when = "count")]
         skew: f64,
         /// Interval at which other words become the frequent ones. If absent, the ranks never
         /// change.
-        #[setting(default)]
+        #[setting(default, draw = "'1s..2s'", when = "count")]
         shift: Option<Between<Span>>,
     },
     /// Records from a generator function that is registered with the topologies.

@@ -134,9 +134,10 @@ pub struct BarrierSettings {
     /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
     /// waits for the barriers of others (Flink's `CheckpointingMode`). "at-most-once" is refused.
     #[setting(default = Guarantee::ExactlyOnce)]
+    #[setting(structural, not_drawn = "it is refused", values = "at-most-once")]
     pub mode: Guarantee,
     /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
-    #[setting(default = Alignment::Aligned)]
+    #[setting(default = Alignment::Aligned, structural)]
     pub alignment: Alignment,
     /// With unaligned checkpoints: barriers wait for this time before they overtake data.
     #[setting(default = Span::ZERO)]

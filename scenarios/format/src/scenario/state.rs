@@ -27,17 +27,17 @@ pub enum StateBackend {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyedStateSettings {
     /// State backend: "memory", "file", "log", "embedded" or "remote".
-    #[setting(default = StateBackend::File)]
+    #[setting(default = StateBackend::File, structural)]
     pub backend: StateBackend,
     /// Whether a checkpoint contains only what has changed since the last complete one.
-    #[setting(default = false)]
+    #[setting(default = false, structural)]
     pub incremental: bool,
     /// Maximum number of files of an incremental snapshot. The next snapshot is a full one, and so
     /// is one whose increments exceed half of the state.
-    #[setting(default = 10)]
+    #[setting(default = 10, draw = "2|3", when = "incremental=true")]
     pub max_files: u16,
     /// With `log` and `embedded`: whether a task may restore from the disk of its machine.
-    #[setting(default = true)]
+    #[setting(default = true, when = "backend=log|embedded")]
     pub local_recovery: bool,
     /// Simulated size of each key's state, such as "1MB". It counts in checkpoints, on disks and on
     /// the network, but uses no real memory. If absent, the size that the topology declares.
@@ -50,6 +50,6 @@ pub struct KeyedStateSettings {
     pub cache: Option<u32>,
     /// With `remote`: the maximum number of keys that a task fetches from the stores at a time. A
     /// batch waits until its rows have arrived.
-    #[setting(default = 64)]
+    #[setting(default = 64, draw = "1|2", when = "backend=remote")]
     pub in_flight: u32,
 }

@@ -73,13 +73,13 @@ pub struct TopologyChoice {
     #[setting(default)]
     pub components: BTreeMap<String, ComponentSpec>,
     /// Whether `components` are added to the topology `name`, and replace those with their names.
-    #[setting(default = false)]
+    #[setting(default = false, structural)]
     pub extends: bool,
     /// Settings of all programs.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub storm: StormSettings,
     /// Functions of the script that are written in Python, by name. `--functions` writes them.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub functions: BTreeMap<String, FunctionSpec>,
 }
 

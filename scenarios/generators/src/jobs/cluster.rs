@@ -1,10 +1,10 @@
 //! Cluster dimensions that every generated job is combined with.
 
-use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_format::problem::Diagnostic;
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, changes_job, components, options};
-use super::{connectors, faults};
+use super::{connectors, faults, keys};
 
 /// A name, the alternatives, and the jobs to which they apply.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
@@ -31,12 +31,14 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("table", connectors::TABLE, |draft| draft.sets("cluster.table-nodes")),
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
+    &[("state of sums", STATE_OF_SUMS, has_aggregating_sink)],
     &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
     &[
         ("flow", FLOW, |draft| !draft.sets("checkpoint.alignment")),
         ("flow of unaligned barriers", CONGESTION, |draft| draft.sets("checkpoint.alignment")),
         ("wire", WIRE, |_| true),
         ("scheduling", SCHEDULING, |draft| !is_calm(draft)),
+        ("zones", ZONES, |draft| !draft.sets("cluster.zones")),
         ("queries", QUERIES, |_| true),
     ],
     &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
@@ -74,6 +76,11 @@ fn is_untimed(draft: &Draft<'_>) -> bool {
     components(draft, |component| component.timing.source.is_some()).is_empty()
 }
 
+fn has_aggregating_sink(draft: &Draft<'_>) -> bool {
+    let mut sinks = draft.topology.iter().flat_map(|topology| topology.sinks());
+    sinks.any(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)))
+}
+
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     draft.set_all(&[
         "cluster.workers = <<2|3|4>>",
@@ -96,7 +103,11 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
             }
         }
     }
-    draft.validate(draft.overrides)
+    if draft.weighted("declared keys", &[("none", 1, false), ("some", 7, true)]) {
+        keys::draw(draft)
+    } else {
+        draft.validate(draft.overrides)
+    }
 }
 
 /// Draws all dimensions of a group. Returns `None` if the job is refused with them.
@@ -112,36 +123,44 @@ fn with_whole_group<'a>(draft: &Draft<'a>, group: &[ClusterDimension]) -> Option
 }
 
 const TIMEOUT: &str = "acking.message-timeout = '3s'";
-const PENDING: &str = "acking.max-pending = <<20|10000>>";
 const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
 
 // Each entry is `name, weight, probe: [settings] => function`. `<<a|b>>` is a random choice.
 const RECOVERY: &[ClusterOption] = options! {
-    "aligned", 3, "alignment-blocked": ["checkpoint.retained = <<1|2>>"],
-    "concurrent", 2, "alignment-blocked":
+    "aligned", 7, "alignment-blocked": [],
+    "concurrent", 3, "alignment-blocked":
         ["checkpoint.max-concurrent = 3", "checkpoint.interval = '100ms'"],
-    "unaligned", 3, "in-flight-restored": [UNALIGNED],
-    "interruptible timers", 1, "in-flight-persisted":
+    "unaligned", 5, "in-flight-restored": [UNALIGNED],
+    "interruptible timers", 2, "in-flight-persisted":
         [UNALIGNED, "checkpoint.interruptible-timers = true"],
-    "unaligned after a timeout", 2, "alignment-timed-out":
+    "unaligned after a timeout", 3, "alignment-timed-out":
         [UNALIGNED, "checkpoint.aligned-timeout = '5ms'"],
     "at-least-once checkpoints", 2: ["checkpoint.mode = 'at-least-once'", AT_LEAST_ONCE],
     "micro-batches", 2, "batch-renumbered": ["recovery = 'micro-batches'"],
     "transactional micro-batches", 1, "batch-end-forgotten": [
         "recovery = 'micro-batches'",
-        "micro-batches = { spout = 'transactional', state = '<<opaque|transactional>>' }",
+        "micro-batches.spout = 'transactional'",
     ],
-    "changelog", 1, "restore-cut-short": ["recovery = 'changelog'"],
+    "plain micro-batches", 1:
+        ["recovery = 'micro-batches'", "micro-batches.spout = 'plain'", AT_LEAST_ONCE],
+    "changelog", 2, "restore-cut-short": ["recovery = 'changelog'"],
     "standby replicas", 1, "restore-cut-short":
         ["recovery = 'changelog'", "changelog.standby-replicas = 1"],
     "active replication", 1, "copy-counts-too": ["recovery = 'active-replication'"],
     "stateful bolts", 6, "rolled-back":
-        ["recovery = 'stateful-bolts'", AT_LEAST_ONCE, TIMEOUT, PENDING],
-    "acking", 5, "tree-timed-out": ["recovery = 'acking'", AT_LEAST_ONCE, TIMEOUT, PENDING],
+        ["recovery = 'stateful-bolts'", AT_LEAST_ONCE, TIMEOUT],
+    "acking", 5, "tree-timed-out": ["recovery = 'acking'", AT_LEAST_ONCE, TIMEOUT],
     "at-most-once", 2, "emitted-before-commit":
         ["recovery = 'acking'", "guarantee = 'at-most-once'", TIMEOUT],
     "replay", 2, "window-not-replayed":
         ["recovery = 'replay'", "replay.window = '<<2s|1h>>'", AT_LEAST_ONCE, TIMEOUT],
+};
+
+const STATE_OF_SUMS: &[ClusterOption] = options! {
+    "opaque", 2: [],
+    "transactional", 2:
+        ["micro-batches.spout = 'transactional'", "micro-batches.state = 'transactional'"],
+    "plain", 1: ["micro-batches.state = 'plain'", AT_LEAST_ONCE],
 };
 
 const BACKEND: &[ClusterOption] = options! {
@@ -154,18 +173,19 @@ const BACKEND: &[ClusterOption] = options! {
     "embedded", 1, "local-state-taken":
         ["state.backend = 'embedded'", "state.incremental = <<true|false>>"],
     "remote", 1, "files-merged": ["state.backend = 'remote'"],
-    "remote with a cache", 1, "rows-awaited":
-        ["state.backend = 'remote'", "state.cache = 2", "state.in-flight = <<1|64>>"],
+    "remote with a cache", 1, "rows-awaited": ["state.backend = 'remote'", "state.cache = 2"],
 };
 
 const PACKETS: &str = "store.packet = '<<1KiB|32KiB>>'";
+const OBJECTS: &str = "store.objects.abandoned-after = '3s'";
 
 const STORAGE: &[ClusterOption] = options! {
-    "as it is", 3: [],
-    "replicated", 3, "file-copied":
+    "as it is", 5: [],
+    "replicated", 5, "file-copied":
         ["store.nodes = 3", "store.replication = <<2|2|3>>", "store.lost-after = '2s'", PACKETS],
-    "objects", 1, "refused-request-forgotten":
-        ["store.objects = { abandoned-after = '3s', requests = '<<60|3500>>/s' }", PACKETS],
+    "objects", 1: [OBJECTS, PACKETS],
+    "throttled objects", 1, "refused-request-forgotten":
+        [OBJECTS, "store.objects.requests = '60/s'", PACKETS],
 };
 
 const FLOW: &[ClusterOption] = options! {
@@ -175,6 +195,7 @@ const FLOW: &[ClusterOption] = options! {
     "slow network", 1, "alignment-blocked": ["network.latency = '1ms..40ms'"],
     "thin links", 1, "backlog-overtaken":
         ["network.send-buffer = '4KiB'", "network.worker-bandwidth = '200kB/s'"],
+    "slow snapshots", 1: [] => slow_down_snapshots,
     "large state", 1: ["state.bytes-per-key = '2kB'"],
 };
 
@@ -194,11 +215,17 @@ fn slow_down(draft: &mut Draft<'_>) {
     }
 }
 
+fn slow_down_snapshots(draft: &mut Draft<'_>) {
+    let all = components(draft, |_| true);
+    let slow = draft.pick(&all);
+    draft.set(&format!("topology.snapshot-cpu.{slow}"), "'10ms'");
+}
+
 const THRIFT: &str = "wire.thrift = '<<compact|binary>>'";
 
 const WIRE: &[ClusterOption] = options! {
     "none", 4: [],
-    "thrift", 1: [THRIFT, "wire.compression = '<<none|lz4|lz4|zstd>>'"],
+    "thrift", 1: [THRIFT],
     "encrypted", 1, "nonces-start-again": [THRIFT, "wire.encryption = true"],
 };
 
@@ -207,6 +234,12 @@ const SCHEDULING: &[ClusterOption] = options! {
     "two slots", 1: ["cluster.slots = 2", "cluster.scheduler = '<<even|default>>'"],
     "local", 1: ["cluster.slots = <<1|2>>", "cluster.scheduler = 'local'"],
     "by load", 1: ["cluster.scheduler = 'load'"] => slow_down,
+    "shared slots", 1: ["cluster.slots = <<1|2>>", "cluster.scheduler = 'slot-sharing'"],
+};
+
+const ZONES: &[ClusterOption] = options! {
+    "one", 7: [],
+    "two", 1: ["cluster.racks = <<2|3>>", "cluster.zones = 2"],
 };
 
 const QUERIES: &[ClusterOption] = options! {
@@ -216,22 +249,36 @@ const QUERIES: &[ClusterOption] = options! {
 
 fn query_state(draft: &mut Draft<'_>) {
     for component in components(draft, Component::is_keyed).iter().take(1) {
-        draft.set("queries", format!("{{ clients = 2, component = '{component}' }}"));
+        draft.set("queries.clients", 2);
+        draft.set("queries.component", format!("'{component}'"));
+        if !draft.sets("input.words") && draft.has(("job", "shipped")) {
+            // The default is the texts of whole records, which are keys only if they are words.
+            draft.set("queries.keys", "['ORD', 'LAX', 'the']");
+        }
     }
 }
 
 /// Without faults nothing may time out or restart, which could heal a stall or a leak. An override
 /// can bring faults, so such jobs have no thresholds.
 const THRESHOLDS: &[ClusterOption] = options! {
-    "no failure", 1: ["thresholds += 'restarts < 1'", "thresholds += 'aborted-checkpoints < 1'"],
+    "no failure", 15: [] => forbid_failures,
+    "no restart strategy", 1: ["restart-strategy.none = {}"] => forbid_failures,
 };
+
+fn forbid_failures(draft: &mut Draft<'_>) {
+    draft.add("thresholds", "'restarts < 1'");
+    // A throttled upload backs off for seconds at a time, so its checkpoint can expire.
+    if !draft.has(("storage", "throttled objects")) {
+        draft.add("thresholds", "'aborted-checkpoints < 1'");
+    }
+}
 
 const RESTART: &[ClusterOption] = options! {
     "at once", 8: [],
     "with backoff", 1, "restarted-at-once":
         ["restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }"],
     "after a delay", 1, "restarted-at-once":
-        ["restart-strategy.fixed-delay = { attempts = 100, delay = '1s' }"],
+        ["restart-strategy.fixed-delay = { attempts = 100, delay = '700ms' }"],
     "by failure rate", 1, "failures-never-expire": [
         "restart-strategy.failure-rate = { max-failures-per-interval = 4, \
          failure-rate-interval = '2s', delay = '600ms' }",
@@ -240,8 +287,9 @@ const RESTART: &[ClusterOption] = options! {
 };
 
 const LIMITS: &[ClusterOption] = options! {
-    "none", 2: [],
-    "unusual settings", 4: ["unusual-settings = '20%'"],
+    "none", 4: [],
+    "unusual settings", 1: ["unusual-settings = '20%'"],
+    "defaults of another engine", 1: ["cluster.profile = '<<storm|flink>>'"],
     "short checkpoints", 2, "failures-not-tolerated": [
         "checkpoint.timeout = '3s'",
         "disk.sync = '200us'",

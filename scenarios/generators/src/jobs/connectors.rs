@@ -159,6 +159,7 @@ fn has_integer_results(draft: &Draft<'_>) -> bool {
     if draft.has(("job", "topology")) {
         draft.has(("operators", "untimed")) && !has_only_a_key
     } else {
-        !["card-fraud", "machine-load"].iter().any(|name| draft.has(("shipped topology", name)))
+        let others = ["card-fraud", "machine-load", "strict-words"];
+        !others.iter().any(|name| draft.has(("shipped topology", name)))
     }
 }

@@ -1,11 +1,17 @@
-//! The shipped topologies, with small inputs.
+//! The shipped topologies, and jobs that a scenario describes by itself, with small inputs.
 
-use super::draft::{Draft, Weighted};
+use stormglass_api::topology::Delivery;
+use stormglass_format::scenario::StormGrouping;
+
+use super::draft::{AT_LEAST_ONCE, Draft, Weighted};
 
 const WORDS: &[&str] =
     &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = <<12|2000>>"];
-const FLIGHTS: &[&str] =
-    &["input.rate = '30/s'", "input.csv.file = 'flights.csv'", "input.csv.limit = 180"];
+const FLIGHTS: &[&str] = &[
+    "input.rate = '30/s'",
+    "input.csv = { file = 'flights.csv', limit = 180<<|, key = 'origin', \
+     timestamp = 'departure', headers = ['destination']>> }",
+];
 const GENERATOR: &[&str] = &["input.rate = '30/s'", "input.generator.limit = 180"];
 const ORDERS: &[&str] = &["input.generator.name = 'orders'"];
 const BALANCES: &[&str] = &[
@@ -16,7 +22,9 @@ const BALANCES: &[&str] = &[
      'input.words.count=180', 'input.rate=30/s']",
 ];
 const VIEWS: &[&str] = &[
+    "topology.settings.window = '2s'",
     "input.topic.from = 'page-views'",
+    "input.topic.isolation = 'read-<<committed|committed|uncommitted>>'",
     "input.topic.sink = 'publish'",
     "input.topic.settings = ['topology.settings.window=1s', 'fault=[]', 'chaos=[]', \
      'input.words.count=180', 'input.rate=30/s']",
@@ -24,6 +32,15 @@ const VIEWS: &[&str] = &[
 const SHORT_WINDOW: &[&str] =
     &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
+const POISON: &[&str] = &["<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>"];
+const SCALED: &[&str] = &[
+    "scale = 2",
+    "input.rate = '60/s'",
+    "input.words.count = 360",
+    "input.words.vocabulary = <<12|2000>>",
+    "topology.parallelism.count = <<1|3>>",
+    "phases.lull = '120s'",
+];
 
 #[derive(Clone, Copy)]
 struct ShippedJob {
@@ -44,27 +61,120 @@ const fn other_keys(settings: &'static [&'static [&'static str]]) -> ShippedJob 
 /// Topologies that alone reach some code of the engine have more weight.
 const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("accounts", 1, other_keys(&[WORDS])),
-    ("ad-clicks", 1, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
+    ("ad-clicks", 2, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
     ("balances", 3, other_keys(&[BALANCES])),
     ("card-fraud", 1, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
-    ("checked-words", 1, same_keys(&[WORDS, &["input.poison = '5%'"]])),
+    ("checked-words", 2, same_keys(&[WORDS, POISON])),
     ("documents", 1, same_keys(&[WORDS, &["state.bytes-per-key = '10kB'"]])),
     ("editor-views", 1, other_keys(&[WORDS])),
-    ("flight-board", 1, other_keys(&[FLIGHTS])),
+    ("flight-board", 2, other_keys(&[FLIGHTS])),
     ("flight-delays", 1, other_keys(&[FLIGHTS])),
     ("known-words", 8, ShippedJob { draw_more: draw_table, ..same_keys(&[WORDS]) }),
     ("line-count", 1, same_keys(&[GENERATOR, &["input.generator.name = 'sentences'"]])),
-    ("machine-load", 1, other_keys(&[WORDS, &["topology.settings.window = '1s'"]])),
+    ("machine-load", 3, other_keys(&[WORDS, &["topology.settings.window = '1s'"]])),
     ("order-view", 8, ShippedJob { draw_more: draw_changes, ..other_keys(&[GENERATOR, ORDERS]) }),
     ("page-totals", 3, other_keys(&[VIEWS])),
-    ("page-views", 1, other_keys(&[WORDS, SHORT_WINDOW])),
-    ("strict-words", 1, same_keys(&[WORDS])),
+    ("page-views", 2, other_keys(&[WORDS, SHORT_WINDOW])),
+    ("strict-words", 1, same_keys(&[WORDS, EXTENSION])),
     ("visitors", 1, other_keys(&[WORDS, SHORT_WINDOW])),
-    ("word-count", 1, same_keys(&[WORDS])),
+    ("word-count", 1, same_keys(&[SCALED])),
     ("word-initials", 3, other_keys(&[WORDS])),
     ("word-lookup", 3, same_keys(&[WORDS, &["topology.settings.failing = 10"]])),
     ("word-totals", 3, same_keys(&[WORDS])),
 ];
+
+/// Jobs that need no code of their own.
+const DESCRIBED: &[Weighted<ShippedJob>] = &[
+    ("vertices", 8, ShippedJob { draw_more: draw_exchanges, ..other_keys(&[VERTICES]) }),
+    ("components", 2, ShippedJob { draw_more: draw_subscribers, ..other_keys(&[FLIGHTS, KAFKA]) }),
+    ("word-query", 3, ShippedJob { draw_more: draw_new_query, ..other_keys(&[WORDS, QUERY]) }),
+    ("order-script", 2, ShippedJob { draw_more: draw_orders, ..other_keys(&[SCRIPT]) }),
+];
+
+/// Two pipelines that share no channel, so that the job has several failover regions.
+const VERTICES: &[&str] = &[
+    "input.rate = '20/s'",
+    "input.for = '6s'",
+    "topics.rates = { rate = '8/s', partitions = 2, for = '6s' }",
+    "cluster.failover = 'region'",
+    "topology.vertices.lines.tasks = 2",
+    "topology.vertices.clean = { <<tasks = 2, inputs.lines = 'forward'|tasks = 3, \
+     inputs.lines = 'rescale'>>, state = '600B' }",
+    "topology.vertices.rates.tasks = <<1|2>>",
+    "topology.vertices.total = { tasks = 2, inputs.rates = 'hash', skew = 1.5, state = '2kB' }",
+];
+const KAFKA: &[&str] = &[
+    "topology.components.log = { kind = 'kafka-spout', tasks = 2, conf.topic = 'flights' }",
+    AT_LEAST_ONCE,
+];
+const EXTENSION: &[&str] = &[
+    "topology.extends = true",
+    "topology.components.seen = { kind = 'sink', key = ['word'], inputs = [{ from = 'check', \
+     stream = 'words', grouping = 'fields', fields = ['word'] }] }",
+];
+const QUERY: &[&str] = &[
+    "topology.sql = 'CREATE TABLE input (word STRING);'",
+    "topology.query = 'SELECT word, COUNT(*) AS n FROM input GROUP BY word'",
+];
+const SCRIPT: &[&str] = &[
+    "topology.script = 'orders'",
+    "topology.flink-version = '<<1.20|2.3>>'",
+    "topology.flink-options = { 'parallelism.default' = '<<2|3>>' }",
+    "scripts.orders = \"CREATE TABLE input (id BIGINT, region STRING) WITH ('connector' = 'kafka', \
+     'topic' = 'orders', 'properties.bootstrap.servers' = 'kafka:9092', \
+     'scan.startup.mode' = 'earliest-offset', 'format' = 'json'); \
+     SELECT region, COUNT(*) FROM input GROUP BY region;\"",
+];
+
+/// Adds a vertex with any exchange, and any kind of sink.
+fn draw_exchanges(draft: &mut Draft<'_>) {
+    let exchange = draft.choose("exchange", &["rebalance", "shuffle", "broadcast", "global"]);
+    let sink = *draft.pick(Delivery::ALL);
+    let vertex = format!("{{ tasks = 2, inputs.rates = '{exchange}', sink = '{}' }}", sink.name());
+    draft.set("topology.vertices.copy", vertex);
+    if matches!(sink, Delivery::Plain | Delivery::Idempotent) {
+        draft.set_all(&[AT_LEAST_ONCE]);
+    }
+}
+
+/// Adds a sink for each grouping that a Kafka spout can feed.
+fn draw_subscribers(draft: &mut Draft<'_>) {
+    for grouping in StormGrouping::ALL {
+        let fields = match grouping {
+            StormGrouping::Direct => continue,
+            StormGrouping::Fields | StormGrouping::PartialKey => "['key']",
+            _ => "[]",
+        };
+        let input = format!("{{ from = 'log', grouping = '{grouping}', fields = {fields} }}");
+        let sink = format!("{{ kind = 'sink', tasks = 2, inputs = [{input}] }}");
+        draft.set(&format!("topology.components.by-{grouping}"), sink);
+    }
+}
+
+/// Renames the job and adds a filter, which keeps the meaning of the state.
+const NEW_QUERY: &[&str] = &["operation += { at = '75%..85%', upgrade = { name = 'filtered', \
+    sql = 'CREATE TABLE input (word VARCHAR);', \
+    query = 'SELECT word, COUNT(*) AS n FROM input WHERE word IS NOT NULL GROUP BY word' } }"];
+
+fn draw_new_query(draft: &mut Draft<'_>) {
+    if draft.has(("run", "any faults"))
+        && draft.weighted("new query", &[("none", 1, false), ("filtered", 3, true)])
+    {
+        draft.set_all(NEW_QUERY);
+    }
+}
+
+const ORDER_FILE: &[&str] = &[
+    "input.rate = '2/s'",
+    "input.jsonl = { file = 'example-orders.jsonl', limit = 11, key = 'region', timestamp = 'id', \
+     headers = ['status'] }",
+];
+const ORDER_ROWS: &[&str] = &["input.rate = '15/s'", "input.rows = { count = 120, limit = 90 }"];
+
+fn draw_orders(draft: &mut Draft<'_>) {
+    let orders = draft.weighted("orders", &[("file", 1, ORDER_FILE), ("rows", 1, ORDER_ROWS)]);
+    draft.set_all(orders);
+}
 
 const WRITER: &str = "topology.services.publish = 'words'";
 const READER: &str = "topology.services.known = 'words'";
@@ -73,6 +183,7 @@ const READER: &str = "topology.services.known = 'words'";
 const TABLES: &[(&str, u64, &[&str])] = &[
     ("distributed", 2, &["cluster.table-nodes = 3"]),
     ("with updates", 3, &["cluster.table-nodes = 3", "topology.settings.updates = true"]),
+    ("only writes", 1, &["cluster.table-nodes = 3", "topology.settings.look-ups = false"]),
     ("database", 1, &["sink.database = true"]),
     ("cassandra", 1, &["services.words = { kind = 'cassandra', nodes = 3 }", WRITER, READER]),
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
@@ -87,8 +198,8 @@ const WRITERS: &[(&str, u64, &str)] = &[
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    let all =
-        Vec::from_iter(TOPOLOGIES.iter().map(|&(name, weight, job)| (name, weight, (name, job))));
+    let all = TOPOLOGIES.iter().chain(DESCRIBED);
+    let all = Vec::from_iter(all.map(|&(name, weight, job)| (name, weight, (name, job))));
     let (name, ShippedJob { settings, repeats_keys, draw_more }) =
         draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
@@ -120,8 +231,9 @@ fn draw_table(draft: &mut Draft<'_>) {
 fn draw_changes(draft: &mut Draft<'_>) {
     if draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]) {
         draft.set("input.medium", "'database'");
-        let share = *draft.pick(&["'0%'", "'30%'"]);
-        draft.set("database.snapshot-at", share);
+    }
+    if draft.between(0, 3) == 0 {
+        draft.set_all(&["topology.settings.look-ups = true", "sink.database = true"]);
     }
 }
 

@@ -105,7 +105,10 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
 fn is_undisturbed(feature: Feature) -> bool {
     match feature {
         ("fault" | "fault of a service" | "power" | "damage" | "tampering", name)
+        | ("declared keys" | "new query", name)
         | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
+        // Its input has a fixed duration, and a failure restarts only a part of it.
+        ("shipped topology", name) => name != "vertices",
         ("run", name) => name == "any faults",
         _ => feature != ("recovery", "concurrent"),
     }

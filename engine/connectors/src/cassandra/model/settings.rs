@@ -35,17 +35,18 @@ pub struct TableSettings {
     /// Source of the timestamps for last-write-wins: the "number" of the write or the "clock" of
     /// the worker.
     #[setting(default = TimestampSource::Number)]
+    #[setting(when = "recovery=acking|stateful-bolts|replay")]
     pub timestamps: TimestampSource,
     /// Time after which rows expire, in whole seconds. If absent, rows never expire.
-    #[setting(default)]
+    #[setting(default, draw = "'2s'|'1h'")]
     pub time_to_live: Option<Span>,
     /// Request timeout. Without enough replies by then, a worker retries at another node, and a
     /// hint is stored for each replica that has not replied.
-    #[setting(default = Span::millis(500))]
+    #[setting(default = Span::millis(500), draw = "'300ms'|'2s'")]
     pub timeout: Span,
     /// Time between two repairs. In a repair, a node compares its rows with those of the next node
     /// in turn and copies the rows that it lacks.
-    #[setting(default = Span::millis(500))]
+    #[setting(default = Span::millis(500), draw = "'300ms'|'2s'")]
     pub repair_interval: Span,
 }
 

@@ -55,7 +55,7 @@ pub struct DebeziumSettings {
     #[setting(default)]
     pub view: Option<String>,
     /// Share of the transactions after which the connector starts, and takes its snapshot.
-    #[setting(default = Share(0))]
+    #[setting(default = Share(0), draw = "'30%'|'70%'")]
     pub snapshot_at: Share,
 }
 

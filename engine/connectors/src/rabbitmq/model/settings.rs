@@ -49,7 +49,7 @@ pub struct QueueSettings {
     #[setting(default)]
     pub max_bytes: Option<Size>,
     /// Reaction of a full queue: "drop-head", "reject-publish" or "reject-publish-dlx".
-    #[setting(default = QueueOverflow::DropHead)]
+    #[setting(default = QueueOverflow::DropHead, structural)]
     pub overflow: QueueOverflow,
     /// Time after which a message expires. It is removed when it would be delivered next. If
     /// absent, messages do not expire.

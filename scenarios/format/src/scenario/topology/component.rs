@@ -17,18 +17,21 @@ pub struct ComponentSpec {
     /// A "bolt" or a "spout" that speaks Storm's multilang protocol; a "kafka-spout", which emits
     /// topic, partition, offset, key and value; or a "sink".
     #[setting(default = ComponentRole::Bolt)]
+    #[setting(structural)]
+    #[setting(not_drawn = "a generated job starts no program")]
+    #[setting(values = "bolt|spout")]
     pub kind: ComponentRole,
     /// The program and its arguments.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub command: Vec<String>,
     /// Number of tasks. Each is a process.
     #[setting(default = 1)]
     pub tasks: u16,
     /// Fields of the default stream.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub fields: Vec<String>,
     /// Fields of further streams, by name.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub streams: BTreeMap<String, Vec<String>>,
     /// The streams that it reads.
     #[setting(default)]
@@ -37,7 +40,7 @@ pub struct ComponentSpec {
     #[setting(default)]
     pub key: Vec<String>,
     /// Further environment variables of the program.
-    #[setting(default)]
+    #[setting(default, not_drawn = "a generated job starts no program")]
     pub env: BTreeMap<String, String>,
     /// Settings that override `topology.storm.conf`.
     #[setting(default)]
@@ -79,6 +82,8 @@ pub struct ComponentInput {
     /// One of "shuffle", "fields", "all", "global", "direct", "local-or-shuffle", "none" and
     /// "partial-key".
     #[setting(default = StormGrouping::Shuffle)]
+    #[setting(not_drawn = "it needs a program that names the task")]
+    #[setting(values = "direct")]
     pub grouping: StormGrouping,
     /// The fields of "fields" and "partial-key".
     #[setting(default)]

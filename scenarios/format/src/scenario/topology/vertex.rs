@@ -16,21 +16,21 @@ pub struct Vertex {
     #[setting(default = 1)]
     pub tasks: u16,
     /// Highest number of tasks that can be advised. If absent, `topology.max-parallelism`.
-    #[setting(default)]
+    #[setting(default, not_drawn = "only `advise` reads it")]
     pub max_tasks: Option<u16>,
     /// The vertices whose records it receives, each with the exchange: "forward", "rescale",
     /// "rebalance", "shuffle", "hash", "broadcast" or "global".
     #[setting(default)]
     pub inputs: BTreeMap<String, Exchange>,
     /// Time for which a task is busy with one record.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'1ms'")]
     pub cpu: Span,
     /// Number of records that it emits for each one that it receives.
-    #[setting(default = 1.0)]
+    #[setting(default = 1.0, draw = "0.5|1.5")]
     pub selectivity: f64,
     /// Number of records that it receives for each one that its inputs emit. It is below 1 behind
     /// a side output.
-    #[setting(default = 1.0)]
+    #[setting(default = 1.0, draw = "0.5", when = "inputs")]
     pub intake: f64,
     /// With "hash": the records of the busiest task, as a multiple of the mean.
     #[setting(default = 1.0)]
@@ -39,14 +39,14 @@ pub struct Vertex {
     #[setting(default = Size(0))]
     pub state: Size,
     /// Rate at which the state changes, for incremental checkpoints. If absent, 100B per record.
-    #[setting(default)]
+    #[setting(default, draw = "'200B/s'", when = "state")]
     pub changes: Option<Bandwidth>,
     /// Time for which a snapshot blocks each task.
-    #[setting(default = Span::ZERO)]
+    #[setting(default = Span::ZERO, draw = "'5ms'")]
     pub snapshot_cpu: Span,
     /// Delivery mode of the sink NAME-sink behind this vertex. If absent, only a vertex that no
     /// other reads has a sink, and that is "transactional".
-    #[setting(default)]
+    #[setting(default, structural)]
     pub sink: Option<Delivery>,
 }
 
