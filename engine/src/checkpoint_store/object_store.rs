@@ -234,7 +234,10 @@ impl Store {
         true
     }
 
+    /// Removes idle uploads and fails them, because a writer that was only slow would wait forever
+    /// for the acknowledgement of its next parts.
     fn remove_abandoned(&mut self, cx: &mut Cx) {
+        let here = Replicas::one(self.own_index(cx));
         let Some(objects) = &mut self.objects else { return };
         assert!(objects.is_sweep_scheduled, "one sweep is scheduled at a time");
         let (now, after) = (cx.elapsed(), objects.settings.abandoned_after);
@@ -242,15 +245,19 @@ impl Store {
             !upload.is_completing && now.since(upload.last_request) >= after
         };
         let abandoned = objects.uploads.iter().filter(|(_, upload)| is_abandoned(upload));
+        let mut removed = Vec::new();
         for name in abandoned.map(|(name, _)| *name).collect::<Vec<_>>() {
             if !cx.bug(bugs::ABANDONED_UPLOAD_KEPT) {
-                objects.uploads.remove(&name);
+                removed.extend(objects.uploads.remove(&name).map(|upload| (upload.from, name)));
                 cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }
         }
         objects.is_sweep_scheduled = !objects.uploads.is_empty();
         if objects.is_sweep_scheduled {
             cx.set_timer(MAIN, after, SWEEP_TIMER);
+        }
+        for (writer, name) in removed {
+            self.reply_put_done(writer, name, Err(here), cx);
         }
     }
 }
