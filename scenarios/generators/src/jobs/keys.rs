@@ -32,13 +32,13 @@ struct JobKeys<'a> {
 
 /// Adds some keys to a job, and validates it. A key that contradicts another is left out.
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
-    let scenario = draft.job.scenario(draft.overrides)?;
+    draft.validate(draft.overrides)?;
+    let scenario = draft.scenario.clone().expect("it was accepted");
     let stated = scenario.origin.document().expect("a job has a text");
     let job = JobKeys { stated, with_defaults: scenario.write() };
     let mut keys = job.open_keys(&DECLARATIONS, &job.with_defaults, "");
     keys.retain(|key| draft.between(1, key.odds) == 1);
     if try_keys(draft, &keys, stated).is_err() {
-        draft.validate(draft.overrides)?;
         for key in keys.chunks(1) {
             _ = try_keys(draft, key, stated);
         }
