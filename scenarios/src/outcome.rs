@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_audit::hard_input::HardInputCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
@@ -141,6 +142,9 @@ pub struct RunOutcome {
     /// never reached are omitted.
     #[serde(skip)]
     pub bug_occasions: Vec<(&'static str, u64)>,
+    /// The hard inputs that have arrived at built-in operators. Empty unless requested.
+    #[serde(skip)]
+    pub hard_inputs: HardInputCounts,
     /// Control-plane observations for a timeline, at most the first 100,000. Empty unless
     /// requested.
     #[serde(skip)]

@@ -148,7 +148,8 @@ impl Subject for Job {
     }
 
     fn run(&self, seed: u64) -> Result<RunRow, CommandError> {
-        let setup = self.setup(seed)?;
+        let mut setup = self.setup(seed)?;
+        setup.record.hard_inputs = self.scenario.generate.is_some();
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         Ok(row::run_row(&setup.run(), &scenario, &topology))
     }

@@ -113,6 +113,9 @@ impl SimulatedCluster {
             observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
             savepoint.origin(topology)
         });
+        if record.hard_inputs {
+            observer.checkers.audit.auditor.count_hard_inputs();
+        }
         let mut world = World::new(plan.seed, network_spec(scenario), observer);
         if role == JobRole::First {
             boot::add_machines(&layout, scenario, plan.seed, &mut world);

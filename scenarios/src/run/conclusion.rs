@@ -141,6 +141,7 @@ pub(super) fn outcome(
             .collect(),
         reached: bugs.iter().map(|bug| (bug.name(), world.bug_occasions(*bug))).collect(),
         bug_occasions: disabled_bug_counts(cluster),
+        hard_inputs: observer.checkers.audit.hard_inputs(),
         control_events: observer.control_events.clone().unwrap_or_default(),
         causes: world.causal_log().cloned().map(Arc::new),
         recording: observer.history(faults.intervals(cluster)),

@@ -101,6 +101,8 @@ pub struct RecordOptions {
     pub snapshots: bool,
     /// The number of times that each disabled planted bug was reached.
     pub disabled_bugs: bool,
+    /// The number of times that each hard input has arrived at a built-in operator.
+    pub hard_inputs: bool,
     /// The recovery time, which needs a second run without faults. A threshold on the recovery
     /// time implies it.
     pub recovery_time: bool,

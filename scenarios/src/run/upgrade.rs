@@ -40,6 +40,7 @@ pub(super) fn old_job(setup: &mut Setup) -> Option<Setup> {
     let record = RecordOptions {
         rows,
         recovery_time: setup.record.recovery_time,
+        hard_inputs: setup.record.hard_inputs,
         ..RecordOptions::default()
     };
     let mut old =

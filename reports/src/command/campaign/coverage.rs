@@ -12,7 +12,7 @@ use stormglass_harness::campaign::row::{RowVerdict, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::Cause;
-use stormglass_scenarios::outcome::audit::AuditCounts;
+use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
 use stormglass_studies::campaign::coverage::reachable_probes;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::Invariant;
@@ -35,6 +35,9 @@ pub(super) struct JobCoverage {
     /// Number of sinks that were not audited, by the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unaudited: BTreeMap<String, u64>,
+    /// Number of judged runs in which each hard input has arrived. Empty unless jobs are generated.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    hard_inputs: BTreeMap<String, u64>,
     /// Number of runs by number of coordinators.
     coordinators: BTreeMap<u16, u64>,
     /// Results for each alternative that the seeds drew, by name and label.
@@ -82,7 +85,9 @@ struct AlternativeCounts {
 
 impl JobCoverage {
     pub(super) fn new(scenario: &Scenario) -> JobCoverage {
+        let declared = if scenario.generate.is_some() { declared_hard_inputs() } else { vec![] };
         JobCoverage {
+            hard_inputs: declared.iter().map(|input| (input.to_string(), 0)).collect(),
             within_reach: reachable_probes(scenario).iter().map(|p| p.name()).collect(),
             rare_events: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
             ..JobCoverage::default()
@@ -98,6 +103,10 @@ impl Coverage for JobCoverage {
         self.audit += run.audit;
         for (reason, sinks) in run.unaudited {
             *self.unaudited.entry(reason).or_default() += sinks;
+        }
+        let is_judged = !matches!(row.verdict, RowVerdict::CouldNotJudge(_));
+        for input in run.hard_inputs {
+            *self.hard_inputs.entry(input).or_default() += u64::from(is_judged);
         }
         *self.coordinators.entry(run.coordinators).or_default() += 1;
         self.aborted_checkpoints.add(run.aborted_checkpoints);

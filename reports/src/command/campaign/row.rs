@@ -40,6 +40,9 @@ pub(super) struct RunCounts {
     /// Number of sinks that were not audited, by the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) unaudited: BTreeMap<String, u64>,
+    /// The hard inputs that have arrived at the operators of a generated job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) hard_inputs: Vec<String>,
     pub(super) aborted_checkpoints: u64,
     pub(super) restored_checkpoints: u64,
     pub(super) leader_changes: u64,
@@ -147,6 +150,7 @@ impl RunCounts {
             losses: duplicates.lost > 0,
             audit: outcome.audit_counts(),
             unaudited: unaudited_by_reason(outcome),
+            hard_inputs: outcome.hard_inputs.keys().map(ToString::to_string).collect(),
             aborted_checkpoints: outcome.aborted_checkpoints(),
             restored_checkpoints: outcome.restored_checkpoints(),
             leader_changes: leaders.changes,

@@ -22,6 +22,7 @@ use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
+use crate::hard_input::{HardInputCounts, HardInputProbe};
 use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 
 mod task;
@@ -115,6 +116,8 @@ struct RuleLog {
     /// Sorted, each once.
     applied: Vec<AppliedRule>,
     late_inputs: Vec<LateInput>,
+    /// `None` unless they are counted.
+    hard_inputs: Option<HardInputCounts>,
 }
 
 impl RuleLog {
@@ -171,6 +174,24 @@ impl Auditor {
         };
         let operators = topology.components().iter().map(operator).collect();
         Auditor { topology, sample, operators, violation: None }
+    }
+
+    /// Counts the hard inputs that arrive from now on.
+    pub fn count_hard_inputs(&mut self) {
+        for operator in self.operators.iter_mut().flatten() {
+            operator.rules.hard_inputs.get_or_insert_default();
+        }
+    }
+
+    /// Returns the counted arrivals at all operators, also in attempts that failed.
+    pub fn hard_inputs(&self) -> HardInputCounts {
+        let mut sums = HardInputCounts::new();
+        for operator in self.operators.iter().flatten() {
+            for (input, count) in operator.rules.hard_inputs.iter().flatten() {
+                *sums.entry(*input).or_default() += *count;
+            }
+        }
+        sums
     }
 
     /// Continues the audit of the job from whose savepoint this one starts.
@@ -378,7 +399,12 @@ fn check(
 ) -> Result<(), AuditViolation> {
     let AuditEvent { component, watermark, clock, .. } = *event;
     let mut applied = Vec::new();
-    let result = task.check(&Step { key, cause, watermark, clock, effects }, &mut applied);
+    let arrived = HardInputProbe::default();
+    let probe = rules.hard_inputs.is_some().then_some(&arrived);
+    let result = task.check(&Step { key, cause, watermark, clock, effects, probe }, &mut applied);
+    if let Some(counts) = &mut rules.hard_inputs {
+        arrived.add_to(counts);
+    }
     applied.into_iter().for_each(|rule| rules.add(rule, cause));
     result.map_err(|mismatch| {
         let occasion = match cause {

@@ -12,6 +12,8 @@ use stormglass_api::operators::pattern::PatternBolt;
 use stormglass_api::operators::window::WindowBolt;
 
 pub use self::model::{BoltModel, ExpectedStep, specify};
+use self::model::{BuiltIn, specify_built_in};
+use crate::hard_input::HardInput;
 use crate::specification::Specification;
 
 mod aggregates;
@@ -26,29 +28,41 @@ mod windows;
 /// The definition of a bolt of another crate, which brings its specification along.
 pub struct OwnSpecification(pub fn() -> Box<dyn Specification>);
 
+/// A built-in bolt, whatever its type.
+struct BoltType {
+    /// Returns `None` for the definition of another type.
+    specify: fn(&dyn Any) -> Option<Box<dyn Specification>>,
+    hard_inputs: &'static [HardInput],
+}
+
+const fn bolt_type<M: BuiltIn>() -> BoltType {
+    BoltType { specify: specify_built_in::<M>, hard_inputs: M::HARD_INPUTS }
+}
+
+const BUILT_IN: &[BoltType] = &[
+    bolt_type::<Transform>(),
+    bolt_type::<Deduplicate>(),
+    bolt_type::<RunningAggregate>(),
+    bolt_type::<Enrich>(),
+    bolt_type::<ToRetract>(),
+    bolt_type::<ToUpsert>(),
+    bolt_type::<EventSourced>(),
+    bolt_type::<WindowBolt>(),
+    bolt_type::<WindowJoin>(),
+    bolt_type::<IntervalJoin>(),
+    bolt_type::<TableJoin>(),
+    bolt_type::<VersionJoin>(),
+    bolt_type::<PatternBolt>(),
+];
+
 /// Returns the specification for a [`definition`](stormglass_api::component::Bolt::definition).
 pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
-    let built_in = [
-        specify_as::<Transform>,
-        specify_as::<Deduplicate>,
-        specify_as::<RunningAggregate>,
-        specify_as::<Enrich>,
-        specify_as::<ToRetract>,
-        specify_as::<ToUpsert>,
-        specify_as::<EventSourced>,
-        specify_as::<WindowBolt>,
-        specify_as::<WindowJoin>,
-        specify_as::<IntervalJoin>,
-        specify_as::<TableJoin>,
-        specify_as::<VersionJoin>,
-        specify_as::<PatternBolt>,
-    ];
     match definition.downcast_ref() {
         Some(OwnSpecification(create)) => Some(create()),
-        None => built_in.iter().find_map(|specify| specify(definition)),
+        None => BUILT_IN.iter().find_map(|bolt| (bolt.specify)(definition)),
     }
 }
 
-fn specify_as<M: BoltModel>(definition: &dyn Any) -> Option<Box<dyn Specification>> {
-    definition.downcast_ref::<M>().cloned().map(specify)
+pub fn declared_hard_inputs() -> Vec<HardInput> {
+    BUILT_IN.iter().flat_map(|bolt| bolt.hard_inputs).copied().collect()
 }

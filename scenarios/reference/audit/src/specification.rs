@@ -9,6 +9,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
 
+use crate::hard_input::HardInputProbe;
+
 /// The reason why an operator is called.
 #[derive(Clone, Copy, Debug)]
 pub enum Cause<'a> {
@@ -32,6 +34,8 @@ pub struct Step<'a> {
     /// The wall clock of the machine in nanoseconds, whether or not the operator has read it.
     pub clock: i64,
     pub effects: &'a Effects,
+    /// `None` unless hard inputs are counted.
+    pub probe: Option<&'a HardInputProbe>,
 }
 
 /// Naive code that keeps the inputs of one key, and computes the operator's output from them.

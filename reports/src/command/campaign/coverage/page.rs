@@ -17,6 +17,8 @@ use crate::text::words::{self, count, percent, plural};
 #[cfg(test)]
 mod tests;
 
+/// Maximum number of missing hard inputs that the page names.
+const MAX_NAMED_INPUTS: usize = 20;
 /// Width of a bar that represents all runs.
 const BAR_WIDTH: u64 = 16;
 
@@ -60,6 +62,7 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
     for (reason, sinks) in &job.unaudited {
         line("not audited", Some(format!("{}: {reason}", plural(*sinks, "sink"))));
     }
+    line("hard inputs", format_hard_inputs(&job.hard_inputs));
     line("rare events", Some(format_seen_events(job)));
     line("never seen", Some(format_unseen_events(job)));
     for UnjudgedGroup { seeds, first_seed, reason } in &tally.unjudged {
@@ -89,6 +92,15 @@ fn format_audit(AuditCounts { sinks, unaudited_sinks, cells, open_cells }: Audit
         text += &format!("; queries leave {open} of {cells} open");
     }
     text
+}
+
+/// Formats the number of hard inputs that have arrived, and names the others.
+fn format_hard_inputs(runs: &BTreeMap<String, u64>) -> Option<String> {
+    let never = Vec::from_iter(runs.keys().filter(|input| runs[*input] == 0));
+    let names = join_or_none(never.iter().copied().take(MAX_NAMED_INPUTS).cloned());
+    let (reached, all) = (runs.len() - never.len(), runs.len());
+    let more = if never.len() > MAX_NAMED_INPUTS { " and more: see --json" } else { "" };
+    (all > 0).then(|| format!("{reached} of {all} reached; never: {names}{more}"))
 }
 
 /// Formats a distribution, such as `4 checkpoints per run (median; min 2, max 5)`; `None` if there

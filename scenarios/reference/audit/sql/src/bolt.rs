@@ -7,6 +7,7 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
@@ -15,41 +16,53 @@ use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlO
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
-use crate::model::{AnyModel, Due, Expectation, OutputOrder, configured};
+use crate::model::{AnyModel, Due, Expectation, Model, OutputOrder, configured};
 use crate::retention::RetainedKey;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
-fn model(operator: &SqlOperator) -> Box<dyn AnyModel> {
-    use SqlOperator::*;
-    match operator {
-        PassThrough(settings) => configured::<stateless::Unchanged>(settings),
-        CurrentWatermark(settings) => configured::<stateless::WithWatermark>(settings),
-        MatchMeasures(settings) => configured::<stateless::Measures>(settings),
-        GroupAggregate(settings) => match settings.window_end {
-            Some(_) => configured::<groups::WindowGroup>(settings),
-            None => configured::<groups::UpdatingGroup>(settings),
-        },
-        SliceAggregate(settings) => match settings.slicing.windows {
-            shape if shape.size == shape.step => configured::<windows::Tumbling>(settings),
-            _ => configured::<windows::Overlapping>(settings),
-        },
-        ClockAggregate(settings) => configured::<windows::clock::Arrivals>(settings),
-        SessionWindows(settings) => configured::<windows::sessions::OpenSessions>(settings),
-        OverTime(settings) => configured::<over::ByTime>(settings),
-        OverValue(settings) => configured::<over::ByValue>(settings),
-        RegularJoin(settings) => configured::<joins::unbounded::Regular>(settings),
-        SemiJoin(settings) => configured::<joins::unbounded::Semi>(settings),
-        WindowJoin(settings) => configured::<joins::timed::Windowed>(settings),
-        IntervalJoin(settings) => configured::<joins::timed::Interval>(settings),
-        TemporalJoin(settings) => configured::<joins::timed::Temporal>(settings),
-        LookupJoin(settings) => configured::<joins::lookup::Lookup>(settings),
-        TopN(settings) => configured::<rankings::Ranking>(settings),
-        EventTimeSort(settings) => configured::<rankings::Sort>(settings),
-        KeepFirstRow(settings) => configured::<deduplications::FirstRow>(settings),
-        KeepLastRow(settings) => configured::<deduplications::LastRow>(settings),
-        Upserts(settings) => configured::<sinks::NewestWins>(settings),
-        FirstRowWins(settings) => configured::<sinks::OldestWins>(settings),
-    }
+/// Gives each operator the model of the first row that fits its settings.
+macro_rules! models {
+    ($settings:ident; $($operator:ident $(if $condition:expr)? => $model:ty,)*) => {
+        fn model(operator: &SqlOperator) -> Box<dyn AnyModel> {
+            match operator {
+                $(SqlOperator::$operator($settings) $(if $condition)? => {
+                    configured::<$model>($settings)
+                })*
+            }
+        }
+
+        pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
+            [$(<$model as Model>::HARD_INPUTS),*].concat()
+        }
+    };
+}
+
+models! {
+    settings;
+    PassThrough => stateless::Unchanged,
+    CurrentWatermark => stateless::WithWatermark,
+    MatchMeasures => stateless::Measures,
+    GroupAggregate if settings.window_end.is_some() => groups::WindowGroup,
+    GroupAggregate => groups::UpdatingGroup,
+    SliceAggregate if settings.slicing.windows.size == settings.slicing.windows.step
+        => windows::Tumbling,
+    SliceAggregate => windows::Overlapping,
+    ClockAggregate => windows::clock::Arrivals,
+    SessionWindows => windows::sessions::OpenSessions,
+    OverTime => over::ByTime,
+    OverValue => over::ByValue,
+    RegularJoin => joins::unbounded::Regular,
+    SemiJoin => joins::unbounded::Semi,
+    WindowJoin => joins::timed::Windowed,
+    IntervalJoin => joins::timed::Interval,
+    TemporalJoin => joins::timed::Temporal,
+    LookupJoin => joins::lookup::Lookup,
+    TopN => rankings::Ranking,
+    EventTimeSort => rankings::Sort,
+    KeepFirstRow => deduplications::FirstRow,
+    KeepLastRow => deduplications::LastRow,
+    Upserts => sinks::NewestWins,
+    FirstRowWins => sinks::OldestWins,
 }
 
 #[derive(Clone, Debug)]
@@ -68,9 +81,9 @@ impl BoltSpecification {
 impl Specification for BoltSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let BoltDefinition { operator, sides, delay, types, steps } = &*self.definition;
-        let Step { key, cause, watermark, clock, effects } = *step;
+        let Step { key, cause, watermark, clock, effects, probe } = *step;
         let watermark = if watermark == END { END } else { watermark.saturating_sub(*delay) };
-        let chain = ChainReplay::new(steps, effects, clock);
+        let chain = ChainReplay::new(steps, effects, clock, probe);
         let mut cx = Expectation { key, watermark, clock, changes: Vec::new(), rules, chain };
         let outcome = match cause {
             Cause::Tuple(tuple) => {
@@ -122,7 +135,8 @@ pub(crate) struct SpoutSpecification(pub(crate) SpoutDefinition);
 impl Specification for SpoutSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let SpoutDefinition { types, steps } = &self.0;
-        check_chain(ChainReplay::new(steps, step.effects, step.clock), step.effects, types, rules)
+        let chain = ChainReplay::new(steps, step.effects, step.clock, step.probe);
+        check_chain(chain, step.effects, types, rules)
     }
 
     fn is_empty(&self) -> bool {

@@ -6,6 +6,8 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_input::{HardInput, HardInputProbe};
+use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
@@ -27,6 +29,7 @@ pub(crate) struct RecordedEnvironment<'a> {
     readings: RefCell<std::slice::Iter<'a, Reading>>,
     /// Whether the `NOT NULL` enforcer has dropped a row.
     pub(crate) has_dropped: Cell<bool>,
+    pub(crate) probe: Option<&'a HardInputProbe>,
 }
 
 impl Environment for RecordedEnvironment<'_> {
@@ -53,11 +56,17 @@ pub(crate) struct ChainReplay<'a> {
 
 impl<'a> ChainReplay<'a> {
     /// `clock` is in nanoseconds.
-    pub(crate) fn new(steps: &'a [Step], effects: &'a Effects, clock: i64) -> Self {
+    pub(crate) fn new(
+        steps: &'a [Step],
+        effects: &'a Effects,
+        clock: i64,
+        probe: Option<&'a HardInputProbe>,
+    ) -> Self {
         let environment = RecordedEnvironment {
             millis: clock.div_euclid(1_000_000),
             readings: effects.readings.iter().into(),
             has_dropped: Cell::default(),
+            probe,
         };
         let inputs = effects.intermediate().collect();
         ChainReplay { steps, environment, inputs, processed: 0, outputs: Vec::new() }
@@ -84,6 +93,31 @@ impl<'a> ChainReplay<'a> {
     }
 }
 
+/// The time of a row that is assigned to windows.
+struct IncomingTime {
+    shape: WindowAssigner,
+    time: i64,
+}
+
+impl IncomingTime {
+    fn millis_into_step(&self) -> i64 {
+        let local = self.shape.zone.map_or(self.time, |zone| zone.to_local(self.time));
+        (local - self.shape.offset).rem_euclid(self.shape.step)
+    }
+}
+
+hard_inputs! {
+    "window assignment", new: IncomingTime;
+    "first millisecond of a window" => new.millis_into_step() == 0;
+    "last millisecond of a window" => new.millis_into_step() == new.shape.step - 1;
+    "edge of a window with an offset" => new.shape.offset != 0 && new.millis_into_step() == 0;
+    "time before 1970" => new.time < 0;
+}
+
+pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
+    HARD_INPUTS.to_vec()
+}
+
 /// Passes a row through all steps, depth first. Random numbers are drawn in that order.
 pub(crate) fn apply(
     steps: &[Step],
@@ -107,6 +141,9 @@ pub(crate) fn apply(
         }
         Step::Windows(column, shape) => {
             let Some(time) = row[*column].as_int() else { return Ok(()) };
+            if let Some(probe) = environment.probe {
+                note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
+            }
             windows_around(shape, time).into_iter().try_for_each(|window| {
                 let bounds = [window.start, window.end, window_time(shape, window.end)];
                 next(&concat(row, &bounds.map(Value::Int)))

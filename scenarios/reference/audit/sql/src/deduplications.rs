@@ -1,20 +1,39 @@
 //! The first or the last row of each key.
 
+use std::cmp::Ordering;
+
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::deduplicate::{KeepFirstRow, KeepLastRow};
 
 use crate::chain::satisfies;
 use crate::changes::Row;
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastRow(Option<Row>);
 
+impl Incoming<'_, LastRow> {
+    fn against_kept_time(&self) -> Option<Ordering> {
+        let column = self.settings.time?;
+        Some(self.row[column].cmp(&self.kept.0.as_ref()?[column]))
+    }
+}
+
 impl Model for LastRow {
     type Settings = KeepLastRow;
+
+    hard_inputs! {
+        "last row", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "duplicate" => new.kind.adds() && new.kept.0.as_deref() == Some(new.row);
+        "delete" => new.kind == RowKind::Delete && !new.kept.is_empty();
+        "equal times" => new.against_kept_time() == Some(Ordering::Equal);
+        "older row" => new.against_kept_time() == Some(Ordering::Less);
+    }
 
     fn on_change(
         &mut self,
@@ -54,8 +73,29 @@ pub(crate) enum FirstRow {
     Emitted,
 }
 
+impl Incoming<'_, FirstRow> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.time?].as_int()
+    }
+
+    fn against_kept_time(&self) -> Option<Ordering> {
+        let FirstRow::Waiting { time, .. } = self.kept else { return None };
+        Some(self.time()?.cmp(time))
+    }
+}
+
 impl Model for FirstRow {
     type Settings = KeepFirstRow;
+
+    hard_inputs! {
+        "first row", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time at the watermark" => new.time() == Some(new.watermark);
+        "equal times" => new.against_kept_time() == Some(Ordering::Equal);
+        "older row" => new.against_kept_time() == Some(Ordering::Less);
+        "row after the emitted one" => matches!(new.kept, FirstRow::Emitted);
+    }
 
     fn on_change(
         &mut self,

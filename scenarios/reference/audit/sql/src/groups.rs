@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
-use stormglass_api::value::fingerprint;
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -13,13 +14,17 @@ use stormglass_sql_operators::group::GroupAggregate;
 
 use crate::aggregates::{Calls, Group, ValueTtl};
 use crate::changes::{Row, concat, weight};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 /// The number of copies of each row of an aggregate, by fingerprint.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LiveRows(BTreeMap<u64, i64>);
 
 impl LiveRows {
+    fn copies(&self, row: &[Value]) -> i64 {
+        self.0.get(&fingerprint(row)).copied().unwrap_or(0)
+    }
+
     /// Counts a change, and reports a retraction that has no row.
     pub(crate) fn track(
         &mut self,
@@ -68,6 +73,20 @@ pub(crate) struct UpdatingGroup {
 impl Model for UpdatingGroup {
     type Settings = GroupAggregate;
 
+    hard_inputs! {
+        "aggregation", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "null in the first row" => new.kept.is_empty() && new.has_null_value();
+        "limit of INT" => new.row.contains(&Value::Int(i32::MAX.into()));
+        "retraction of a null" => new.retracts() && new.has_null_value();
+        "retraction of a duplicate" => new.retracts() && new.kept.live.copies(new.row) > 1;
+        "retraction of the last row" => new.retracts() && new.kept.group.rows == 1;
+        "retraction without a group" => new.retracts() && new.kept.is_empty();
+    }
+
     fn on_change(
         &mut self,
         aggregate: &GroupAggregate,
@@ -107,8 +126,22 @@ pub(crate) struct WindowGroup {
     closes: Option<i64>,
 }
 
+impl Incoming<'_, WindowGroup> {
+    fn deadline(&self) -> Option<i64> {
+        self.closes(self.settings.window_end, self.settings.zone)
+    }
+}
+
 impl Model for WindowGroup {
     type Settings = GroupAggregate;
+
+    hard_inputs! {
+        "unsliced window", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "closed window" => new.is_behind_watermark(new.deadline());
+        "retraction of the last row" => new.retracts() && new.kept.rows.group.rows == 1;
+    }
 
     fn on_change(
         &mut self,

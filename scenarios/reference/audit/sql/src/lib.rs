@@ -15,6 +15,7 @@ extern crate alloc;
 
 use std::any::Any;
 
+use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::Specification;
 use stormglass_sql_operators::definition::SpoutDefinition;
 
@@ -43,4 +44,13 @@ pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
         Some(definition) => Some(Box::new(bolt::BoltSpecification::new(definition))),
         None => stormglass_audit::operators::specification(definition),
     }
+}
+
+/// Returns the hard inputs of all built-in operators, of SQL and of the Rust API.
+pub fn declared_hard_inputs() -> Vec<HardInput> {
+    let mut all = bolt::declared_hard_inputs();
+    all.extend(retention::declared_hard_inputs());
+    all.extend(chain::declared_hard_inputs());
+    all.extend(stormglass_audit::operators::declared_hard_inputs());
+    all
 }

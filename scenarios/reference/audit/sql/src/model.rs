@@ -7,8 +7,10 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_sim::time::Span;
+use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_operators::bolt::InputChange;
 
 use crate::chain::{ChainReplay, RecordedEnvironment};
@@ -21,6 +23,10 @@ use crate::changes::{Change, Row};
 pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     type Settings: Debug + Send + Sync;
     const ORDER: OutputOrder = OutputOrder::Exact;
+
+    /// Defined by [`stormglass_audit::hard_inputs!`], as is the next function.
+    const HARD_INPUTS: &[HardInput];
+    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe);
 
     fn on_change(
         &mut self,
@@ -39,6 +45,40 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     }
 
     fn is_empty(&self) -> bool;
+}
+
+/// A change that arrives at an operator, and the earlier inputs of its key.
+pub(crate) struct Incoming<'a, M: Model> {
+    pub(crate) settings: &'a M::Settings,
+    pub(crate) kept: &'a M,
+    pub(crate) key: &'a [Value],
+    pub(crate) side: usize,
+    pub(crate) kind: RowKind,
+    pub(crate) row: &'a [Value],
+    pub(crate) watermark: i64,
+}
+
+impl<M: Model> Incoming<'_, M> {
+    pub(crate) fn has_null_key(&self) -> bool {
+        self.key.contains(&Value::Null)
+    }
+
+    pub(crate) fn has_null_value(&self) -> bool {
+        !self.has_null_key() && self.row.contains(&Value::Null)
+    }
+
+    pub(crate) fn retracts(&self) -> bool {
+        !self.kind.adds()
+    }
+
+    pub(crate) fn is_behind_watermark(&self, time: Option<i64>) -> bool {
+        time.is_some_and(|time| time < self.watermark)
+    }
+
+    /// Returns the watermark that closes the window whose end is in this column.
+    pub(crate) fn closes(&self, end_column: Option<usize>, zone: Option<Zone>) -> Option<i64> {
+        Some(window_deadline(self.row[end_column?].as_int()?, zone))
+    }
 }
 
 /// A [`Model`] of any type, with its settings.
@@ -68,6 +108,18 @@ pub(crate) fn configured<M: Model>(settings: &Arc<M::Settings>) -> Box<dyn AnyMo
 
 impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome {
+        if let Some(probe) = cx.probe() {
+            let new = Incoming::<M> {
+                settings: &self.settings,
+                kept: &self.model,
+                key: cx.key,
+                side: input.side,
+                kind: input.change,
+                row: input.row,
+                watermark: cx.watermark,
+            };
+            M::note_hard_inputs(&new, probe);
+        }
         self.model.on_change(&self.settings, input, cx)
     }
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome {
@@ -149,6 +201,10 @@ impl<'a> Expectation<'a> {
             self.report(Rule::LateRow, side);
         }
         is_late
+    }
+
+    pub(crate) fn probe(&self) -> Option<&'a HardInputProbe> {
+        self.chain.environment.probe
     }
 
     pub(crate) fn clock_millis(&self) -> i64 {

@@ -6,6 +6,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_operators::bolt::InputChange;
@@ -13,7 +14,7 @@ use stormglass_sql_operators::over::{Frame, OverTime, OverValue};
 
 use crate::aggregates::{Calls, Group};
 use crate::changes::{Row, compare, concat};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 /// The rows of a partition so far, in order.
 #[derive(Clone, Debug, Default)]
@@ -144,8 +145,37 @@ impl ByTime {
     }
 }
 
+impl Incoming<'_, ByTime> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.time?].as_int()
+    }
+
+    fn range_start(&self) -> Option<i64> {
+        let Frame { by_rows, preceding } = self.settings.frame;
+        self.time()?.checked_sub(preceding.filter(|_| !by_rows)?)
+    }
+
+    fn has_row(&self, time: i64) -> bool {
+        self.kept.waiting.contains_key(&time)
+            || self.kept.emitted.frame.iter().any(|old| old.position == time)
+    }
+}
+
 impl Model for ByTime {
     type Settings = OverTime;
+
+    hard_inputs! {
+        "OVER by time", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time at the watermark" => new.time() == Some(new.watermark);
+        "time of the last emitted row" =>
+            new.time().is_some() && new.time() == new.kept.last_emitted;
+        "equal times" => new.time().is_some_and(|time| new.kept.waiting.contains_key(&time));
+        "row at the start of the range" => new.range_start().is_some_and(|time| new.has_row(time));
+        "row 1 ms before the range" => new.range_start().is_some_and(|time| new.has_row(time - 1));
+    }
 
     fn on_change(
         &mut self,
@@ -209,6 +239,15 @@ impl ByValue {
 
 impl Model for ByValue {
     type Settings = OverValue;
+
+    hard_inputs! {
+        "OVER by value", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "retraction" => new.retracts();
+        "tie" => new.kind.adds()
+            && new.kept.rows.iter().any(|old| compare(&new.settings.order, old, new.row).is_eq());
+    }
 
     fn on_change(
         &mut self,

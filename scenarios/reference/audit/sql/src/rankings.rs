@@ -8,6 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -15,7 +16,7 @@ use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::{EventTimeSort, Order};
 
 use crate::changes::{Row, compare, concat, identity};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 /// A row in the order of a ranking.
 #[derive(Debug)]
@@ -230,8 +231,42 @@ impl Ranking {
     }
 }
 
+impl Incoming<'_, Ranking> {
+    fn deadline(&self) -> Option<i64> {
+        self.closes(self.settings.window_end, self.settings.zone)
+    }
+
+    /// Compares the row with the one at rank N, if there is one.
+    fn against_n(&self) -> Option<Ordering> {
+        let first = &self.kept.first;
+        let last = first.last().filter(|_| first.len() as i64 == self.settings.to)?;
+        Some(compare(&self.settings.order, self.row, &last.row))
+    }
+
+    fn stored_rows(&self) -> usize {
+        self.kept.first.len() + self.kept.others.len()
+    }
+}
+
 impl Model for Ranking {
     type Settings = TopN;
+
+    hard_inputs! {
+        "top-N", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "closed window" => new.is_behind_watermark(new.deadline());
+        "window that closes at the watermark" => new.deadline() == Some(new.watermark);
+        "null in the order" =>
+            new.settings.order.iter().any(|by| new.row[by.column] == Value::Null);
+        "row that displaces rank N" => new.kind.adds() && new.against_n() == Some(Ordering::Less);
+        "tie with rank N" => new.kind.adds() && new.against_n() == Some(Ordering::Equal);
+        "retraction at rank N" => new.retracts() && new.against_n() == Some(Ordering::Equal);
+        "retraction beyond rank N" => new.retracts() && new.against_n() == Some(Ordering::Greater);
+        "retraction of the last row" => new.retracts() && new.stored_rows() == 1;
+        "retraction among more than 32 rows" => new.retracts() && new.stored_rows() > 32;
+    }
 
     fn on_change(
         &mut self,
@@ -289,8 +324,23 @@ pub(crate) struct Sort {
     last_emitted: Option<i64>,
 }
 
+impl Incoming<'_, Sort> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.order[0].column].as_int()
+    }
+}
+
 impl Model for Sort {
     type Settings = EventTimeSort;
+
+    hard_inputs! {
+        "sort", new: Incoming<'_, Self>;
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time of the last emitted row" =>
+            new.time().is_some() && new.time() == new.kept.last_emitted;
+        "equal times" => new.time().is_some_and(|time| new.kept.waiting.contains_key(&time));
+    }
 
     fn on_change(
         &mut self,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
+use stormglass_audit::hard_input::HardInput;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::definition::OperatorDefinition;
@@ -34,6 +36,39 @@ struct BatchedChange {
     change: Change,
 }
 
+/// A change before its mini-batch and the expiry of its key.
+struct IncomingChange<'a> {
+    operator: &'a OperatorDefinition,
+    kept: &'a RetainedKey,
+    input: InputChange<'a>,
+    clock: i64,
+}
+
+impl IncomingChange<'_> {
+    fn has_expired(&self) -> bool {
+        self.kept.deadline.is_some_and(|deadline| deadline <= self.clock)
+    }
+
+    fn batched(&self) -> &[BatchedChange] {
+        self.kept.batch.as_ref().map(|batch| &batch.changes[..]).unwrap_or_default()
+    }
+}
+
+hard_inputs! {
+    "retention", new: IncomingChange<'_>;
+    "row within the time to live" => new.kept.deadline.is_some() && !new.has_expired();
+    "row after the time to live" => new.has_expired() && new.input.change.adds();
+    "retraction after the time to live" => new.has_expired() && !new.input.change.adds();
+    "row that fills a mini-batch" =>
+        new.operator.batch.is_some_and(|limits| new.batched().len() as u64 + 1 == limits.size);
+    "retraction of a row in its mini-batch" => !new.input.change.adds()
+        && new.batched().iter().any(|old| *old.change.row == *new.input.row);
+}
+
+pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
+    HARD_INPUTS.to_vec()
+}
+
 impl RetainedKey {
     pub(crate) fn new(model: Box<dyn AnyModel>) -> Self {
         RetainedKey { model, deadline: None, batch: None }
@@ -52,6 +87,12 @@ impl RetainedKey {
         input: InputChange<'_>,
         cx: &mut Expectation<'_>,
     ) -> Outcome {
+        if let Some(probe) = cx.probe() {
+            note_hard_inputs(
+                &IncomingChange { operator, kept: self, input, clock: cx.clock },
+                probe,
+            );
+        }
         let Some(BatchLimits { latency, size, .. }) = operator.batch else {
             return self.process(operator.ttl, input, cx);
         };

@@ -6,13 +6,14 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::conflicts::FirstRowWins;
 use stormglass_sql_operators::upserts::Upserts;
 
 use crate::changes::{Change, Row};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 /// The live rows of a key of the sink, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -61,6 +62,17 @@ pub(crate) struct NewestWins {
 impl Model for NewestWins {
     type Settings = Upserts;
 
+    hard_inputs! {
+        "upserts", new: Incoming<'_, Self>;
+        "null value" => new.has_null_value();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "second row of a key" => new.kind.adds() && !new.kept.live.0.is_empty();
+        "retraction of the last row" => new.retracts() && new.kept.live.0.len() == 1;
+        "duplicate" => new.kind.adds() && new.kept.live.position(new.row, None).is_some();
+        "retraction of one of several rows" => new.retracts() && new.kept.live.0.len() > 1;
+    }
+
     fn on_change(
         &mut self,
         upserts: &Upserts,
@@ -105,6 +117,15 @@ pub(crate) struct OldestWins {
 
 impl Model for OldestWins {
     type Settings = FirstRowWins;
+
+    hard_inputs! {
+        "ON CONFLICT", new: Incoming<'_, Self>;
+        "null value" => new.has_null_value();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "second row of a key" => new.kind.adds() && !new.kept.live.0.is_empty();
+        "retraction of the last row" => new.retracts() && new.kept.live.0.len() == 1;
+    }
 
     fn on_change(
         &mut self,

@@ -3,6 +3,7 @@
 use stormglass_api::component::Outcome;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::bolt::{CurrentWatermark, InputChange, PassThrough};
@@ -11,13 +12,19 @@ use stormglass_sql_operators::pattern::MatchSelector;
 
 use crate::aggregates::{Calls, Group};
 use crate::changes::nulls;
-use crate::model::{Expectation, Model};
+use crate::model::{Expectation, Incoming, Model};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unchanged;
 
 impl Model for Unchanged {
     type Settings = PassThrough;
+
+    hard_inputs! {
+        "stateless steps", new: Incoming<'_, Self>;
+        "null value" => new.has_null_value();
+        "retraction" => new.retracts();
+    }
 
     fn on_change(
         &mut self,
@@ -39,6 +46,11 @@ pub(crate) struct WithWatermark;
 
 impl Model for WithWatermark {
     type Settings = CurrentWatermark;
+
+    hard_inputs! {
+        "CURRENT_WATERMARK", new: Incoming<'_, Self>;
+        "row before the first watermark" => new.watermark == BEGINNING;
+    }
 
     fn on_change(
         &mut self,
@@ -64,8 +76,20 @@ impl Model for WithWatermark {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Measures;
 
+impl Incoming<'_, Measures> {
+    fn variables(&self) -> &[Value] {
+        &self.row[self.settings.spec.partition.len() + 1..]
+    }
+}
+
 impl Model for Measures {
     type Settings = MatchMeasures;
+
+    hard_inputs! {
+        "MEASURES", new: Incoming<'_, Self>;
+        "variable without rows" => new.variables().iter().any(|rows| rows.items().is_empty());
+        "variable with several rows" => new.variables().iter().any(|rows| rows.items().len() > 1);
+    }
 
     fn on_change(
         &mut self,

@@ -8,6 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -18,7 +19,7 @@ use crate::aggregates::{Calls, Group};
 use crate::chain::window_time;
 use crate::changes::{Change, Row, weight};
 use crate::groups::{LiveRows, TrackedGroup};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 pub(crate) mod clock;
 pub(crate) mod sessions;
@@ -31,6 +32,16 @@ fn first_end(aggregate: &SliceAggregate, row: &[Value]) -> i64 {
 /// Returns the watermark that closes a window.
 fn closes(aggregate: &SliceAggregate, end: i64) -> i64 {
     window_deadline(end, aggregate.slicing.windows.zone)
+}
+
+impl<M: Model<Settings = SliceAggregate>> Incoming<'_, M> {
+    fn first_end(&self) -> i64 {
+        first_end(self.settings, self.row)
+    }
+
+    fn first_closing(&self) -> i64 {
+        closes(self.settings, self.first_end())
+    }
 }
 
 fn window_start(aggregate: &SliceAggregate, end: i64) -> i64 {
@@ -56,6 +67,16 @@ pub(crate) struct Tumbling {
 
 impl Model for Tumbling {
     type Settings = SliceAggregate;
+
+    hard_inputs! {
+        "tumbling window", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "closed window" => new.first_closing() < new.watermark;
+        "window that closes at the watermark" => new.first_closing() == new.watermark;
+        "retraction of the last row" => new.retracts()
+            && new.kept.by_end.get(&new.first_end()).is_some_and(|window| window.group.rows == 1);
+    }
 
     fn on_change(
         &mut self,
@@ -175,6 +196,22 @@ impl Overlapping {
 
 impl Model for Overlapping {
     type Settings = SliceAggregate;
+
+    hard_inputs! {
+        "overlapping windows", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "retraction" => new.retracts();
+        "closed window" => new.first_closing() < new.watermark;
+        "window that closes at the watermark" => new.first_closing() == new.watermark;
+        "slice of an emitted and an open window" =>
+            new.first_closing() <= new.watermark && new.kept.inputs.contains_key(&new.first_end());
+        "slice before all others" =>
+            new.kept.inputs.keys().next().is_some_and(|end| new.first_end() < *end);
+        "row after an empty slice" => new.kept.inputs.keys().next_back().is_some_and(|end| {
+            new.first_end() > end.saturating_add(new.settings.slicing.windows.step)
+        });
+    }
 
     fn on_change(
         &mut self,

@@ -13,8 +13,16 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
 use super::aggregates::Totals;
-use super::model::{BoltModel, ExpectedStep, Row, field, fields, upserted};
+use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, Row, field, fields, upserted};
+use crate::hard_inputs;
 use crate::specification::Rule;
+
+impl BuiltIn for Transform {
+    hard_inputs! {
+        "API transform", new: Incoming<'_, Self>;
+        "null value" => new.has_null_value();
+    }
+}
 
 impl BoltModel for Transform {
     type Inputs = ();
@@ -27,6 +35,23 @@ impl BoltModel for Transform {
             TransformFn::FlatMap(rows) => rows(tuple),
         };
         rows.into_iter().for_each(|row| out.emit(row));
+    }
+}
+
+impl BuiltIn for Deduplicate {
+    hard_inputs! {
+        "API deduplication", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "duplicate" => new.kept.is_some();
+        "duplicate within the time to live" => new.time_left().is_some_and(|nanos| nanos > 0);
+        "duplicate after the time to live" => new.time_left().is_some_and(|nanos| nanos <= 0);
+    }
+}
+
+impl Incoming<'_, Deduplicate> {
+    fn time_left(&self) -> Option<i64> {
+        let (seen_at, ttl) = self.kept.zip(self.bolt.seen.ttl)?;
+        Some(seen_at.saturating_add_unsigned(ttl.after.as_nanos()).saturating_sub(self.step.clock))
     }
 }
 
@@ -48,6 +73,16 @@ impl BoltModel for Deduplicate {
         if seen_at.is_none() || ttl.is_some_and(|ttl| ttl.since == UpdateType::OnReadAndWrite) {
             *seen_at = Some(now);
         }
+    }
+}
+
+impl BuiltIn for RunningAggregate {
+    hard_inputs! {
+        "API running aggregate", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "request for a key without values" =>
+            new.bolt.request_field.is_some() && new.tuple.input > 0 && new.kept.is_empty();
     }
 }
 
@@ -73,6 +108,23 @@ impl BoltModel for RunningAggregate {
     }
 }
 
+impl BuiltIn for Enrich {
+    hard_inputs! {
+        "API enrichment", new: Incoming<'_, Self>;
+        "null key" => field(new.tuple, &new.bolt.key) == Value::Null;
+        "key without a row" => new.tuple.input == 0 && !new.has_row();
+        "change of a row" => new.tuple.input > 0 && new.has_row();
+        "delete of a row" =>
+            new.tuple.input > 0 && new.has_row() && new.is_tombstone(&new.bolt.columns);
+    }
+}
+
+impl Incoming<'_, Enrich> {
+    fn has_row(&self) -> bool {
+        self.kept.contains_key(&field(self.tuple, &self.bolt.key))
+    }
+}
+
 impl BoltModel for Enrich {
     /// The latest columns of each key of the table.
     type Inputs = BTreeMap<Value, Row>;
@@ -87,6 +139,16 @@ impl BoltModel for Enrich {
         } else {
             table.remove(&key);
         }
+    }
+}
+
+impl BuiltIn for ToRetract {
+    hard_inputs! {
+        "API conversion to retractions", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "duplicate" => *new.kept == Some(fields(new.tuple, &new.bolt.fields));
+        "delete of a row" => new.kept.is_some() && new.is_tombstone(&new.bolt.fields);
+        "delete without a row" => new.kept.is_none() && new.is_tombstone(&new.bolt.fields);
     }
 }
 
@@ -109,13 +171,27 @@ impl BoltModel for ToRetract {
     }
 }
 
+fn adds(tuple: &Tuple<'_>) -> bool {
+    matches!(field(tuple, RowKind::FIELD).as_str(), Some("+I" | "+U"))
+}
+
+impl BuiltIn for ToUpsert {
+    hard_inputs! {
+        "API conversion to upserts", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "second row of a key" => adds(new.tuple) && !new.kept.is_empty();
+        "retraction of the last row" => !adds(new.tuple) && new.kept.len() == 1;
+        "retraction of one of several rows" => !adds(new.tuple) && new.kept.len() > 1;
+    }
+}
+
 impl BoltModel for ToUpsert {
     /// The rows that were not retracted, the newest first.
     type Inputs = Vec<Row>;
 
     fn on_tuple(&self, rows: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
         let (row, visible) = (fields(tuple, &self.fields), rows.first().cloned());
-        if matches!(field(tuple, RowKind::FIELD).as_str(), Some("+I" | "+U")) {
+        if adds(tuple) {
             rows.insert(0, row);
         } else if let Some(copy) = rows.iter().position(|other| *other == row) {
             rows.remove(copy);
@@ -139,6 +215,14 @@ pub struct AppliedEvents {
 impl Default for AppliedEvents {
     fn default() -> Self {
         AppliedEvents { count: 0, state: Value::Null }
+    }
+}
+
+impl BuiltIn for EventSourced {
+    hard_inputs! {
+        "API event sourcing", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "command after several events" => new.kept.count > 1;
     }
 }
 

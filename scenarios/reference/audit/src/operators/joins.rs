@@ -9,8 +9,11 @@ use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
-use super::model::{BoltModel, ExpectedStep, Row, fields, integer, list, packed, upserted};
+use super::model::{
+    BoltModel, BuiltIn, ExpectedStep, Incoming, Row, fields, integer, list, packed, upserted,
+};
 use super::windows::{Firing, OpenWindow, Windows};
+use crate::hard_inputs;
 use crate::specification::Rule;
 
 const LEFT: usize = 0;
@@ -31,6 +34,15 @@ fn read(join: &Join, tuple: &Tuple<'_>) -> impl Iterator<Item = SideTuple> {
         let input = &join.inputs[side];
         SideTuple { side, time: integer(tuple, &input.time), fields: fields(tuple, &input.fields) }
     })
+}
+
+/// Returns the event time of a tuple, on its first side.
+fn time_of(join: &Join, tuple: &Tuple<'_>) -> i64 {
+    read(join, tuple).next().map_or(0, |first| first.time)
+}
+
+fn deletes_right(join: &Join, tuple: &Tuple<'_>) -> bool {
+    read(join, tuple).any(|change| change.side == RIGHT && upserted(change.fields).is_none())
 }
 
 /// The fields of the two sides of a result.
@@ -73,6 +85,16 @@ impl<'a> Pair<'a> {
 fn emit_late(join: &Join, tuple: &SideTuple, out: &mut ExpectedStep<'_>) {
     out.apply(Rule::LateRow, tuple.side);
     out.emit_keyed(LATE, Pair::new([tuple]).row(join, &[tuple.time.into()]));
+}
+
+impl BuiltIn for WindowJoin {
+    hard_inputs! {
+        "API window join", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => time_of(new.bolt.join(), new.tuple) < new.step.watermark;
+        "several open windows" => new.kept.len() > 1;
+    }
 }
 
 impl BoltModel for WindowJoin {
@@ -136,6 +158,33 @@ pub struct IntervalTuple {
     has_partner: bool,
 }
 
+impl BuiltIn for IntervalJoin {
+    hard_inputs! {
+        "API interval join", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.time() < new.step.watermark;
+        "time at the watermark" => new.time() == new.step.watermark;
+        "partner at the lower bound" => new.meets_at(new.bolt.from);
+        "partner at the upper bound" => new.meets_at(new.bolt.to);
+        "tuple 1 ms below the lower bound" => new.meets_at(new.bolt.from.saturating_sub(1));
+        "tuple 1 ms above the upper bound" => new.meets_at(new.bolt.to.saturating_add(1));
+    }
+}
+
+impl Incoming<'_, IntervalJoin> {
+    fn time(&self) -> i64 {
+        time_of(self.bolt.join(), self.tuple)
+    }
+
+    /// Whether the tuple is a right one, and this much later than a kept left one.
+    fn meets_at(&self, distance: i64) -> bool {
+        let time = self.time().saturating_sub(distance);
+        self.tuple.input == RIGHT
+            && self.kept.iter().any(|old| old.tuple.side == LEFT && old.tuple.time == time)
+    }
+}
+
 impl BoltModel for IntervalJoin {
     /// Sorted.
     type Inputs = Vec<IntervalTuple>;
@@ -179,6 +228,18 @@ impl BoltModel for IntervalJoin {
     }
 }
 
+impl BuiltIn for TableJoin {
+    hard_inputs! {
+        "API table join", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "left tuple without a partner" => new.tuple.input == LEFT && new.kept[RIGHT].is_none();
+        "delete of a joined row" =>
+            deletes_right(new.bolt.join(), new.tuple) && new.kept.iter().all(Option::is_some);
+        "delete without a row" =>
+            deletes_right(new.bolt.join(), new.tuple) && new.kept[RIGHT].is_none();
+    }
+}
+
 impl BoltModel for TableJoin {
     /// The row of each table.
     type Inputs = [Option<SideTuple>; 2];
@@ -215,6 +276,29 @@ pub struct VersionedInputs {
     waiting: Vec<SideTuple>,
     /// The versions that it has reached. Only a watermark that was set back leaves several.
     versions: Vec<SideTuple>,
+}
+
+impl BuiltIn for VersionJoin {
+    hard_inputs! {
+        "API temporal join", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "time behind the watermark" => new.time() < new.step.watermark;
+        "time at the watermark" => new.time() == new.step.watermark;
+        "delete of a version" => deletes_right(new.bolt.join(), new.tuple);
+        "tuple at the time of a version" => new.tuple.input == LEFT && new.ties_with_version();
+        "versions with equal times" => new.tuple.input == RIGHT && new.ties_with_version();
+    }
+}
+
+impl Incoming<'_, VersionJoin> {
+    fn time(&self) -> i64 {
+        time_of(self.bolt.join(), self.tuple)
+    }
+
+    fn ties_with_version(&self) -> bool {
+        let time = self.time();
+        self.kept.waiting.iter().any(|old| old.side == RIGHT && old.time == time)
+    }
 }
 
 impl BoltModel for VersionJoin {

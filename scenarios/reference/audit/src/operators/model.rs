@@ -9,6 +9,7 @@ use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
+use crate::hard_input::{HardInput, HardInputProbe};
 use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 
 pub(super) type Row = Vec<Value>;
@@ -33,6 +34,35 @@ pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
     /// Whether the inputs that `old` has kept before an upgrade mean the same to this bolt.
     fn continues(&self, _old: &Self) -> bool {
         true
+    }
+}
+
+/// A bolt of the API. [`hard_inputs!`](crate::hard_inputs) defines both items.
+pub(super) trait BuiltIn: BoltModel {
+    const HARD_INPUTS: &[HardInput];
+    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe);
+}
+
+/// A tuple that arrives at a bolt, and the earlier inputs of its key.
+pub(super) struct Incoming<'a, M: BoltModel> {
+    pub(super) bolt: &'a M,
+    pub(super) kept: &'a M::Inputs,
+    pub(super) tuple: &'a Tuple<'a>,
+    pub(super) step: Step<'a>,
+}
+
+impl<M: BoltModel> Incoming<'_, M> {
+    pub(super) fn has_null_key(&self) -> bool {
+        self.step.key.contains(&Value::Null)
+    }
+
+    pub(super) fn has_null_value(&self) -> bool {
+        !self.has_null_key() && self.tuple.values.contains(&Value::Null)
+    }
+
+    /// Whether the tuple deletes the row of a table with these columns.
+    pub(super) fn is_tombstone(&self, columns: &[impl AsRef<str>]) -> bool {
+        upserted(fields(self.tuple, columns)).is_none()
     }
 }
 
@@ -89,13 +119,21 @@ fn normalized(mut tuples: Vec<(&str, &[Value])>, unordered_stream: Option<&str>)
 
 /// Returns the specification of a key without inputs.
 pub fn specify<M: BoltModel>(model: M) -> Box<dyn Specification> {
-    Box::new(ModeledKey { model: Arc::new(model), inputs: M::Inputs::default() })
+    let inputs = M::Inputs::default();
+    Box::new(ModeledKey::<M> { model: Arc::new(model), inputs, note_hard_inputs: |_, _| () })
+}
+
+pub(super) fn specify_built_in<M: BuiltIn>(definition: &dyn Any) -> Option<Box<dyn Specification>> {
+    let model = Arc::new(definition.downcast_ref::<M>()?.clone());
+    let inputs = M::Inputs::default();
+    Some(Box::new(ModeledKey::<M> { model, inputs, note_hard_inputs: M::note_hard_inputs }))
 }
 
 #[derive(Clone, Debug)]
 struct ModeledKey<M: BoltModel> {
     model: Arc<M>,
     inputs: M::Inputs,
+    note_hard_inputs: fn(&Incoming<'_, M>, &HardInputProbe),
 }
 
 impl<M: BoltModel> ModeledKey<M> {
@@ -106,7 +144,11 @@ impl<M: BoltModel> ModeledKey<M> {
 
 impl<M: BoltModel> Specification for ModeledKey<M> {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
-        let ModeledKey { model, inputs } = self;
+        if let (Some(probe), Cause::Tuple(tuple)) = (step.probe, step.cause) {
+            let new = Incoming::<M> { bolt: &self.model, kept: &self.inputs, tuple, step: *step };
+            (self.note_hard_inputs)(&new, probe);
+        }
+        let ModeledKey { model, inputs, .. } = self;
         let out = &mut ExpectedStep { step: *step, tuples: Vec::new(), rules };
         match (step.cause, model.domain()) {
             (Cause::Tuple(tuple), _) => model.on_tuple(inputs, tuple, out),

@@ -15,7 +15,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
 use self::stages::{Event, Offer, PartialMatch, Taken};
-use super::model::{BoltModel, ExpectedStep, Row, field, integer, list, packed};
+use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, Row, field, integer, list, packed};
+use crate::hard_inputs;
 use crate::specification::{Rule, Step};
 
 mod stages;
@@ -233,6 +234,39 @@ fn prefer(alternatives: &mut Vec<Progress>, fits: impl Fn(&Progress) -> bool) {
 fn actual_rows<'a>(step: &Step<'a>, stream: &str) -> Vec<&'a [Value]> {
     let tuples = step.effects.emitted().filter(|(name, _)| *name == stream);
     tuples.filter_map(|(_, row)| row.get(step.key.len()..)).collect()
+}
+
+impl BuiltIn for PatternBolt {
+    hard_inputs! {
+        "API pattern", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.time() < new.step.watermark;
+        "time at the watermark" => new.time() == new.step.watermark;
+        "equal times" => new.follows_event_by(0);
+        "time out of order" => new.kept.waiting.last().is_some_and(|last| new.time() < last.time);
+        "exactly the time limit after an event" =>
+            time_limit(&new.bolt.plan).is_some_and(|limit| new.follows_event_by(limit));
+        "1 ms within the time limit" =>
+            time_limit(&new.bolt.plan).is_some_and(|limit| new.follows_event_by(limit - 1));
+    }
+}
+
+impl Incoming<'_, PatternBolt> {
+    fn time(&self) -> i64 {
+        match self.bolt.domain {
+            TimeDomain::Event => integer(self.tuple, &self.bolt.time),
+            TimeDomain::Processing => self.step.clock / 1_000_000,
+        }
+    }
+
+    /// Whether an event that waits or has begun a match is this much earlier.
+    fn follows_event_by(&self, millis: i64) -> bool {
+        let time = self.time().saturating_sub(millis);
+        let mut begun = self.kept.alternatives.iter().flat_map(|progress| &progress.partial);
+        self.kept.waiting.iter().any(|event| event.time == time)
+            || begun.any(|partial| first_event(partial).time == time)
+    }
 }
 
 impl BoltModel for PatternBolt {

@@ -10,7 +10,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
 use super::aggregates::Totals;
-use super::model::{BoltModel, ExpectedStep, field, integer};
+use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, field, integer};
+use crate::hard_inputs;
 use crate::specification::Rule;
 
 /// The times `start..end`.
@@ -283,6 +284,62 @@ fn survivors(evictor: Evictor, elements: &[Element]) -> Vec<Element> {
 fn emit(firings: Vec<Firing>, out: &mut ExpectedStep<'_>) {
     for Firing { bounds, result } in firings {
         out.emit_keyed(DEFAULT_STREAM, bounds.fields().into_iter().chain([result]));
+    }
+}
+
+impl BuiltIn for WindowBolt {
+    hard_inputs! {
+        "API window", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.time() < new.step.watermark;
+        "time at the watermark" => new.time() == new.step.watermark;
+        "time before 1970" => new.time() < 0;
+        "first millisecond of a window" => !new.is_session() && new.is_at(|open| open.start);
+        "last millisecond of a window" => !new.is_session() && new.is_at(Bounds::last);
+        "exactly the gap after a session" => new.is_session() && new.is_at(|open| open.end);
+        "1 ms more than the gap" => new.is_session() && new.is_at(|open| open.end.wrapping_add(1));
+        "tuple between two sessions" => new.is_session()
+            && new.open().any(|open| open.start > new.time())
+            && new.open().any(|open| (open.start..open.end).contains(&new.time()));
+        "window that has fired" => new.open().any(|open| {
+            (open.start..open.end).contains(&new.time()) && open.last() <= new.step.watermark
+        });
+        "exactly the allowed lateness" => new.window().lateness > 0
+            && new.time().saturating_add(new.window().lateness) == new.step.watermark;
+        "exactly the age of the evictor" => new.has_element_at_maximum_age();
+    }
+}
+
+impl Incoming<'_, WindowBolt> {
+    fn window(&self) -> &Window {
+        &self.bolt.windows.window
+    }
+
+    fn is_session(&self) -> bool {
+        matches!(self.window().assigner, Assigner::Session(_))
+    }
+
+    fn time(&self) -> i64 {
+        match self.window().domain {
+            TimeDomain::Event => integer(self.tuple, &self.bolt.time),
+            TimeDomain::Processing => self.step.clock / 1_000_000,
+        }
+    }
+
+    fn open(&self) -> impl Iterator<Item = Bounds> {
+        self.kept.iter().map(|window| window.bounds)
+    }
+
+    fn is_at(&self, edge: fn(Bounds) -> i64) -> bool {
+        let time = self.time();
+        self.open().any(|open| edge(open) == time)
+    }
+
+    fn has_element_at_maximum_age(&self) -> bool {
+        let Some(Evictor::Time(age)) = self.window().evictor else { return false };
+        let time = self.time().saturating_sub(age.as_millis());
+        self.kept.iter().flat_map(|window| &window.elements).any(|old| old.time == time)
     }
 }
 

@@ -122,3 +122,11 @@ fn a_campaign_that_holds_is_short() {
     planted shared-counter: reached in 10 of 60 runs, caught in none
     ");
 }
+
+#[test]
+fn hard_inputs_that_never_arrived_are_named() {
+    let runs = BTreeMap::from([("join (delete)".into(), 3), ("sort (equal times)".into(), 0)]);
+    let text = super::format_hard_inputs(&runs);
+    assert_eq!(text.as_deref(), Some("1 of 2 reached; never: sort (equal times)"));
+    assert_eq!(super::format_hard_inputs(&no_coverage().hard_inputs), None);
+}

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::lookup::LookupJoin;
 
 use crate::chain::satisfies;
 use crate::changes::{Row, concat, nulls, project};
-use crate::model::{Expectation, Model, OutputOrder};
+use crate::model::{Expectation, Incoming, Model, OutputOrder};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lookup {
@@ -139,6 +140,15 @@ impl Lookup {
 impl Model for Lookup {
     type Settings = LookupJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    hard_inputs! {
+        "look-up join", new: Incoming<'_, Self>;
+        "null" => new.side == 0 && new.row.contains(&Value::Null);
+        "retraction" => new.side == 0 && new.retracts();
+        "change of the table" => new.side == 1 && !new.settings.is_static;
+        "full cache" => new.side == 0
+            && new.settings.cache.is_some_and(|limits| new.kept.cache.len() == limits.max_rows);
+    }
 
     fn on_change(
         &mut self,

@@ -6,6 +6,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -15,7 +16,7 @@ use stormglass_sql_operators::join::{JoinSpec, JoinType, WindowJoin};
 
 use super::{are_partners, joined, padded};
 use crate::changes::{Change, Row, concat};
-use crate::model::{Due, Expectation, Model, OutputOrder};
+use crate::model::{Due, Expectation, Incoming, Model, OutputOrder};
 
 /// The rows of both sides in one window.
 #[derive(Clone, Debug, Default)]
@@ -52,9 +53,24 @@ impl Windowed {
     }
 }
 
+impl Incoming<'_, Windowed> {
+    fn deadline(&self) -> Option<i64> {
+        self.closes(Some(self.settings.window_ends[self.side]), self.settings.zone)
+    }
+}
+
 impl Model for Windowed {
     type Settings = WindowJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    hard_inputs! {
+        "window join", new: Incoming<'_, Self>;
+        "null keys on both sides" => new.has_null_key() && !new.kept.rows[1 - new.side].is_empty();
+        "null value" => new.has_null_value();
+        "closed window" => new.is_behind_watermark(new.deadline());
+        "window that closes at the watermark" => new.deadline() == Some(new.watermark);
+        "duplicate" => new.kept.rows[new.side].iter().any(|old| **old == *new.row);
+    }
 
     fn on_change(
         &mut self,
@@ -132,9 +148,33 @@ impl Interval {
     }
 }
 
+impl Incoming<'_, Interval> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.times?[self.side]].as_int()
+    }
+
+    /// Whether a row of the other side is this much later.
+    fn meets_at(&self, distance: i64) -> bool {
+        let time = self.time().map(|time| time + distance);
+        self.kept.rows[1 - self.side].iter().any(|other| Some(other.time) == time)
+    }
+}
+
 impl Model for Interval {
     type Settings = IntervalJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    hard_inputs! {
+        "interval join", new: Incoming<'_, Self>;
+        "null keys on both sides" => new.has_null_key() && !new.kept.rows[1 - new.side].is_empty();
+        "null value" => new.has_null_value();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time at the watermark" => new.time() == Some(new.watermark);
+        "row at the lower bound" => new.meets_at(-new.settings.upper_bounds[1 - new.side]);
+        "row at the upper bound" => new.meets_at(new.settings.upper_bounds[new.side]);
+        "row 1 ms below the bounds" => new.meets_at(-new.settings.upper_bounds[1 - new.side] - 1);
+        "row 1 ms above the bounds" => new.meets_at(new.settings.upper_bounds[new.side] + 1);
+    }
 
     fn on_change(
         &mut self,
@@ -211,8 +251,29 @@ struct Probe {
     change: Change,
 }
 
+impl Incoming<'_, Temporal> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.times[self.side]].as_int()
+    }
+
+    fn ties_with_version(&self) -> bool {
+        self.time().is_some_and(|time| self.kept.versions.contains_key(&time))
+    }
+}
+
 impl Model for Temporal {
     type Settings = TemporalJoin;
+
+    hard_inputs! {
+        "temporal join", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time at the watermark" => new.time() == Some(new.watermark);
+        "late version" => new.side == 1 && new.kind.adds() && new.is_behind_watermark(new.time());
+        "delete of a version" => new.side == 1 && new.kind == RowKind::Delete;
+        "row at the time of a version" => new.side == 0 && new.ties_with_version();
+        "versions with equal times" => new.side == 1 && new.kind.adds() && new.ties_with_version();
+    }
 
     fn on_change(
         &mut self,

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::{JoinSide, JoinSpec, JoinType, RegularJoin, SemiJoin};
 
 use super::{are_partners, joined, padded};
 use crate::changes::{Row, identity, project, weight};
-use crate::model::{Expectation, Model, OutputOrder};
+use crate::model::{Expectation, Incoming, Model, OutputOrder};
 
 #[derive(Clone, Debug)]
 struct Stored {
@@ -57,6 +59,15 @@ impl Tables {
     fn version(&self, sides: &[JoinSide; 2], input: InputChange<'_>) -> Option<Row> {
         let key = project(input.row, sides[input.side].row_key.as_ref()?);
         self.0[input.side].get(&key).map(|stored| stored.row.clone())
+    }
+
+    /// Returns the number of copies of a row, on a side without an upsert key.
+    fn copies(&self, side: usize, row: &[Value]) -> usize {
+        self.0[side].get(row).map_or(0, |stored| stored.copies)
+    }
+
+    fn count(&self, side: usize) -> usize {
+        self.0[side].values().map(|stored| stored.copies).sum()
     }
 
     fn partners(&mut self, spec: &JoinSpec, input: InputChange<'_>) -> Outcome<Vec<&mut Stored>> {
@@ -143,6 +154,20 @@ impl Model for Regular {
     type Settings = RegularJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
+    hard_inputs! {
+        "join", new: Incoming<'_, Self>;
+        "null keys on both sides" => new.has_null_key() && new.kept.0.count(1 - new.side) > 0;
+        "null value" => new.has_null_value();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "duplicate" => new.kind.adds() && new.kept.0.copies(new.side, new.row) > 0;
+        "retraction of a duplicate" => new.retracts() && new.kept.0.copies(new.side, new.row) > 1;
+        "retraction of the last row opposite an outer row" => new.retracts()
+            && new.settings.join_type.keeps(1 - new.side)
+            && new.kept.0.count(new.side) == 1
+            && new.kept.0.count(1 - new.side) > 0;
+    }
+
     fn on_change(
         &mut self,
         join: &RegularJoin,
@@ -195,6 +220,18 @@ pub(crate) struct Semi(Tables);
 impl Model for Semi {
     type Settings = SemiJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    hard_inputs! {
+        "semi join", new: Incoming<'_, Self>;
+        "null keys on both sides" => new.has_null_key() && new.kept.0.count(1 - new.side) > 0;
+        "null value" => new.has_null_value();
+        "delete" => new.kind == RowKind::Delete;
+        "update" => new.kind == RowKind::UpdateAfter;
+        "duplicate" => new.kind.adds() && new.kept.0.copies(new.side, new.row) > 0;
+        "retraction of a duplicate" => new.retracts() && new.kept.0.copies(new.side, new.row) > 1;
+        "retraction of the last right row" =>
+            new.retracts() && new.side == 1 && new.kept.0.count(1) == 1 && new.kept.0.count(0) > 0;
+    }
 
     fn on_change(
         &mut self,

@@ -8,6 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -16,7 +17,7 @@ use stormglass_sql_operators::window::processing_time::{ClockAggregate, ClockSha
 use crate::aggregates::{Calls, Group};
 use crate::chain::{apply, windows_around};
 use crate::changes::{Change, Row, concat, project, weight};
-use crate::model::{Due, Expectation, Model};
+use crate::model::{Due, Expectation, Incoming, Model};
 
 /// The changes that have an open window, in the order of their arrival.
 #[derive(Clone, Debug, Default)]
@@ -142,6 +143,13 @@ impl Arrivals {
 
 impl Model for Arrivals {
     type Settings = ClockAggregate;
+
+    hard_inputs! {
+        "window in processing time", new: Incoming<'_, Self>;
+        "row for an open session" =>
+            matches!(new.settings.shape, ClockShape::Sessions(_)) && !new.kept.is_empty();
+        "rows with different windows" => new.kept.runs.len() > 1;
+    }
 
     fn on_change(
         &mut self,

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_inputs;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::sessions::SessionWindows;
 
 use crate::changes::{Change, concat};
-use crate::model::{Due, Expectation, Model, OutputOrder};
+use crate::model::{Due, Expectation, Incoming, Model, OutputOrder};
 
 /// The changes of the open sessions, by their time and then by their arrival.
 #[derive(Clone, Debug, Default)]
@@ -18,9 +19,34 @@ pub(crate) struct OpenSessions {
     last_times: BTreeSet<i64>,
 }
 
+impl Incoming<'_, OpenSessions> {
+    fn time(&self) -> Option<i64> {
+        self.row[self.settings.time].as_int()
+    }
+
+    fn follows_session_by(&self, millis: i64) -> bool {
+        self.time().is_some_and(|time| self.kept.last_times.contains(&(time - millis)))
+    }
+}
+
 impl Model for OpenSessions {
     type Settings = SessionWindows;
     const ORDER: OutputOrder = OutputOrder::PerRow;
+
+    hard_inputs! {
+        "session window", new: Incoming<'_, Self>;
+        "null key" => new.has_null_key();
+        "retraction" => new.retracts();
+        "time behind the watermark" => new.is_behind_watermark(new.time());
+        "time at the watermark" => new.time() == Some(new.watermark);
+        "equal times" => new.time().is_some_and(|time| new.kept.changes.contains_key(&time));
+        "exactly the gap after a session" => new.follows_session_by(new.settings.gap);
+        "1 ms more than the gap" => new.follows_session_by(new.settings.gap + 1);
+        "row that joins two sessions" => new.time().is_some_and(|time| {
+            new.kept.last_times.range(time - new.settings.gap..time).next().is_some()
+                && new.kept.changes.range(time..=time + new.settings.gap).next().is_some()
+        });
+    }
 
     fn on_change(
         &mut self,

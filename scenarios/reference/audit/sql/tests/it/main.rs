@@ -9,10 +9,11 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::SharedAuditor;
+use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::Rule;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql::Script;
-use stormglass_sql_audit::specification;
+use stormglass_sql_audit::{declared_hard_inputs, specification};
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::JoinSide;
@@ -76,6 +77,7 @@ impl Input {
 fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String> {
     let mut harness = TopologyHarness::new(topology);
     let auditor = SharedAuditor::attach(&mut harness, specification);
+    auditor.get().count_hard_inputs();
     let tables = Vec::from_iter(topology.spouts().map(|spout| spout.name.as_str()));
     for now in (0..90).map(|minute| START + minute * MINUTE) {
         let table = tables[input.dice.below(tables.len() as u64) as usize];
@@ -145,6 +147,23 @@ fn a_mini_batch_after_the_final_watermark_reaches_the_sink() {
     harness.flush().unwrap();
     assert_eq!(harness.take_published().len(), 1);
     assert!(auditor.get().violation().is_none());
+}
+
+#[test]
+fn a_hard_input_counts_only_where_it_arrives() {
+    let null_key = HardInput { operator: "aggregation", input: "null key" };
+    assert!(declared_hard_inputs().contains(&null_key));
+    for (filter, arrivals) in [("", Some(2)), ("WHERE k > 0", None)] {
+        let topology = plan(&format!("SELECT k, COUNT(*) FROM t {filter} GROUP BY k"));
+        let mut harness = TopologyHarness::new(&topology);
+        let auditor = SharedAuditor::attach(&mut harness, specification);
+        auditor.get().count_hard_inputs();
+        for key in ["null", "1", "null"] {
+            harness.record("t", &format!(r#"{{"id":1,"k":{key},"ms":0}}"#)).unwrap();
+        }
+        let counts = auditor.get().hard_inputs();
+        assert_eq!(counts.get(&null_key).copied(), arrivals, "{filter}");
+    }
 }
 
 /// Most code of the operators is private to their crate, but the planner needs these parts.
