@@ -10,8 +10,14 @@
 //! * State or outputs that the topology declares commutative finally equal those of a different
 //!   order of the input.
 //!
-//! Does not verify: the values of in-flight tuples (only their effects), generations that never
-//! completed a checkpoint, or order independence if user code reads the clock or random numbers.
+//! Left to other checks:
+//!
+//! * The values of in-flight tuples matter only after a restore. Their effects are then compared
+//!   with the next checkpoint (`state-equals-oracle`, `output-equals-oracle`).
+//! * A generation that completes no checkpoint must commit nothing (`visible-only-when-complete`).
+//!   The steps of its built-in operators are audited (`operator-equals-specification`).
+//!
+//! Code that reads the clock or random numbers has no result to compare in another order.
 //! After the first illegal order or cut, the oracle disables itself, because it cannot know which
 //! state to expect.
 

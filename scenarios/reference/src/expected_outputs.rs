@@ -2,7 +2,9 @@
 //! for it, with the same records, children and values (`output-equals-oracle`), and that all of
 //! them finally become visible (`no-loss`).
 //!
-//! Does not verify: the order of outputs within a transaction, or when they become visible.
+//! The order within a transaction is free, because a sink can commit it in parts. Where the order
+//! decides the final table, the check `whole-input` compares that. An output that becomes visible
+//! too early breaks `visible-only-when-complete`.
 
 use std::sync::Arc;
 

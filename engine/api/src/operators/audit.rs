@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 use stormglass_sim::hash::Mixer;
 
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
-use crate::time::TimeDomain;
+use crate::time::{LateKind, TimeDomain};
 use crate::value::Value;
 
 /// The keys that are audited.
@@ -89,6 +89,7 @@ pub struct Call {
     pub restored: Option<u64>,
     /// Whether the key has state or timers after the call.
     pub has_state: bool,
+    pub has_timers: bool,
     pub effects: Effects,
 }
 
@@ -118,6 +119,8 @@ pub struct Effects {
     /// The stream of each tuple, or `None` for an intermediate result, and its place in `values`.
     tuples: Vec<(Option<SmolStr>, core::ops::Range<usize>)>,
     pub readings: Vec<Reading>,
+    /// The reports of late tuples. Tuples on the stream for late ones need none.
+    pub late: Vec<LateKind>,
 }
 
 impl Effects {
@@ -155,11 +158,13 @@ impl Effects {
             self.tuples.push((stream.clone(), offset + place.start..offset + place.end));
         }
         self.readings.extend_from_slice(&later.readings);
+        self.late.extend_from_slice(&later.late);
     }
 
     pub fn clear(&mut self) {
         self.values.clear();
         self.tuples.clear();
         self.readings.clear();
+        self.late.clear();
     }
 }

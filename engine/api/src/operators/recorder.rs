@@ -198,7 +198,12 @@ impl Recorder {
             false => host.task_state().fingerprint_before(&call.key, timer),
         };
         run(&mut RecordingContext { inner: &mut *host, effects: &mut call.effects })?;
-        call.has_state = host.task_state().cells(&call.key).is_some();
+        let state = host.task_state();
+        let cells = state.cells(&call.key);
+        let timers =
+            state.component.timing.timer_slot.and_then(|slot| cells?.get(usize::from(slot)));
+        call.has_state = cells.is_some();
+        call.has_timers = timers.is_some_and(|timers| *timers != Value::Null);
         if call.has_state && !is_unsaved {
             self.unsaved.insert(call.key.clone());
         } else if is_unsaved && !call.has_state {
@@ -389,6 +394,7 @@ impl<C: BoltContext + ?Sized> BoltContext for RecordingContext<'_, C> {
         self.inner.watermark()
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        self.effects.late.extend(kind.is_late_tuple().then_some(kind));
         self.inner.late(kind, time, values);
     }
     fn ack(&mut self, tuple: MessageId) {

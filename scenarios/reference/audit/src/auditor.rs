@@ -1,8 +1,8 @@
 //! Feeds the steps of each built-in operator to its specification, in the order of the run.
 //!
-//! Steps of failed attempts and repeated inputs are audited like all others. Does not verify that a
-//! task gets the right tuples and restores the right state, which the checkers of the delivery
-//! guarantee do.
+//! Steps of failed attempts and repeated inputs are audited like all others. The checkers of the
+//! delivery guarantee verify that a task gets the right tuples and watermarks (`legal-order`,
+//! `no-loss`), and restores the right state (`restore-latest`, `state-equals-oracle`).
 
 use std::any::Any;
 use std::cell::{RefCell, RefMut};
@@ -16,7 +16,7 @@ use stormglass_api::operators::audit::{
     AuditEvent, AuditEventKind, Call, Effects, KeySample, TupleOrigin,
 };
 use stormglass_api::test_driver::{AuditListener, BoltHarness, TopologyHarness};
-use stormglass_api::time::{END, TimeDomain};
+use stormglass_api::time::{END, LateKind, TimeDomain};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
@@ -73,9 +73,28 @@ impl fmt::Display for AuditViolation {
     }
 }
 
+fn mismatch_text(mismatch: &Mismatch) -> String {
+    match mismatch {
+        Mismatch::Rows { expected, actual } => difference_text(expected, actual),
+        Mismatch::LateReports { expected, actual } => {
+            format!("reported {} in place of {}", late_text(actual), late_text(expected))
+        }
+        Mismatch::LeftoverState => "keeps state that it no longer needs".to_string(),
+    }
+}
+
+fn late_text(reports: &[LateKind]) -> String {
+    match reports {
+        [] => "no late tuple".to_string(),
+        [LateKind::Dropped] => "a dropped late tuple".to_string(),
+        [_] => "a processed late tuple".to_string(),
+        _ => format!("{} late tuples", reports.len()),
+    }
+}
+
 /// Names only the rows that differ, unless their order is the difference.
-fn mismatch_text(Mismatch { expected, actual }: &Mismatch) -> String {
-    let (mut missing, mut surplus) = (expected.clone(), Vec::new());
+fn difference_text(expected: &[Vec<Value>], actual: &[Vec<Value>]) -> String {
+    let (mut missing, mut surplus) = (expected.to_vec(), Vec::new());
     for row in actual {
         match missing.iter().position(|other| other == row) {
             Some(at) => drop(missing.remove(at)),

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 
 use stormglass_api::ids::Root;
 use stormglass_api::operators::audit::Effects;
+use stormglass_api::time::LateKind;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
@@ -38,6 +39,18 @@ pub struct Step<'a> {
     pub probe: Option<&'a HardInputProbe>,
 }
 
+impl Step<'_> {
+    /// # Errors
+    /// If the operator has reported other late tuples than these.
+    pub fn check_late_reports(&self, expected: &[LateKind]) -> Result<(), Mismatch> {
+        let actual = &self.effects.late[..];
+        if actual == expected {
+            return Ok(());
+        }
+        Err(Mismatch::LateReports { expected: expected.to_vec(), actual: actual.to_vec() })
+    }
+}
+
 /// Naive code that keeps the inputs of one key, and computes the operator's output from them.
 ///
 /// The auditor clones the initial value for each key, and clones a key when its state is saved. So
@@ -65,6 +78,11 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
     /// Whether no input of the key can matter any more, so that the auditor forgets it.
     fn is_empty(&self) -> bool;
 
+    /// Whether the operator must have no state for an empty key, once its timers have fired.
+    fn releases_state(&self) -> bool {
+        false
+    }
+
     /// Takes over the inputs of a key from its specification in the job before an upgrade. Returns
     /// false if the operator has changed so that they mean nothing here.
     fn adopt(&mut self, _old: &dyn Any) -> bool {
@@ -74,11 +92,15 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
 
 stormglass_api::cloneable!(pub Specification: SpecificationClone);
 
-/// The output of a step that differs from the specification, as people read it.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Mismatch {
-    pub expected: Vec<Vec<Value>>,
-    pub actual: Vec<Vec<Value>>,
+/// The difference between a step and its specification.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Mismatch {
+    /// The output, as people read it.
+    Rows { expected: Vec<Vec<Value>>, actual: Vec<Vec<Value>> },
+    /// The reports from which a run counts late records, and by which it excuses rows.
+    LateReports { expected: Vec<LateKind>, actual: Vec<LateKind> },
+    /// The key has state, but neither an input that can still matter nor a timer.
+    LeftoverState,
 }
 
 /// A rule of the real engine by which a result can differ from the meaning of its query.

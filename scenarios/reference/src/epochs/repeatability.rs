@@ -5,7 +5,9 @@
 //! on randomness or on hash map order. After a failure, one copy survives from the previous
 //! generation: if they differ, the bolt keeps state in a field.
 //!
-//! Does not verify: spouts, or differences that appear only after many more inputs.
+//! Spouts and later inputs are executed by the engine and once by the oracle. A difference between
+//! those two breaks `state-equals-oracle` or `output-equals-oracle`. No check finds a field that
+//! both lose in a restart, if it is a spout's or matters only after many more inputs.
 
 use smallvec::SmallVec;
 use stormglass_api::component::Bolt;

@@ -84,7 +84,15 @@ impl Specification for BoltSpecification {
         let Step { key, cause, watermark, clock, effects, probe } = *step;
         let watermark = if watermark == END { END } else { watermark.saturating_sub(*delay) };
         let chain = ChainReplay::new(steps, effects, clock, probe);
-        let mut cx = Expectation { key, watermark, clock, changes: Vec::new(), rules, chain };
+        let mut cx = Expectation {
+            key,
+            watermark,
+            clock,
+            changes: Vec::new(),
+            late: Vec::new(),
+            rules,
+            chain,
+        };
         let outcome = match cause {
             Cause::Tuple(tuple) => {
                 let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
@@ -100,7 +108,8 @@ impl Specification for BoltSpecification {
             let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
             return Err(mismatch(expected, &cx.chain.inputs, types));
         }
-        check_chain(cx.chain, effects, types, cx.rules)
+        check_chain(cx.chain, effects, types, cx.rules)?;
+        step.check_late_reports(&cx.late)
     }
 
     fn due_watermark(&self) -> Option<i64> {
@@ -115,6 +124,11 @@ impl Specification for BoltSpecification {
 
     fn is_empty(&self) -> bool {
         self.key.is_empty()
+    }
+
+    /// The deadline of a key outlives its rows.
+    fn releases_state(&self) -> bool {
+        self.definition.operator.ttl.is_none()
     }
 
     /// Continues with the old inputs if only the chained steps have changed.
@@ -189,7 +203,7 @@ fn mismatch(
         Ok(tuples) => tuples.iter().map(|tuple| readable(tuple, types)).collect(),
         Err(ComponentError(cause)) => vec![vec![format!("a failure: {cause}").into()]],
     };
-    Mismatch { expected, actual: actual.iter().map(|tuple| readable(tuple, types)).collect() }
+    Mismatch::Rows { expected, actual: actual.iter().map(|tuple| readable(tuple, types)).collect() }
 }
 
 /// Turns the kind, the times and the decimals of a tuple into text.

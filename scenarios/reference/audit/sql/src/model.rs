@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::specification::{AppliedRule, Rule};
@@ -168,6 +169,8 @@ pub(crate) struct Expectation<'a> {
     /// The wall clock in nanoseconds.
     pub(crate) clock: i64,
     pub(crate) changes: Vec<Change>,
+    /// The late rows that the operator must report.
+    pub(crate) late: Vec<LateKind>,
     pub(crate) rules: &'a mut Vec<AppliedRule>,
     pub(crate) chain: ChainReplay<'a>,
 }
@@ -194,11 +197,16 @@ impl<'a> Expectation<'a> {
         self.rules.push(AppliedRule { rule, side: side as u8 });
     }
 
+    pub(crate) fn drop_late(&mut self, side: usize) {
+        self.report(Rule::LateRow, side);
+        self.late.push(LateKind::Dropped);
+    }
+
     /// Whether the watermark has reached a time of an input row, which is then reported as late.
     pub(crate) fn report_if_late(&mut self, time: i64, side: usize) -> bool {
         let is_late = time <= self.watermark;
         if is_late {
-            self.report(Rule::LateRow, side);
+            self.drop_late(side);
         }
         is_late
     }

@@ -189,11 +189,13 @@ impl Model for ByTime {
         };
         let Some(time) = input.row[column].as_int() else { return Ok(()) };
         let late_until = if over.frame.preceding.is_some() { last_emitted } else { cx.watermark };
-        if time > late_until {
-            self.waiting.entry(time).or_default().push(input.row.into());
+        if time <= late_until {
+            cx.drop_late(0);
+            return Ok(());
         }
+        self.waiting.entry(time).or_default().push(input.row.into());
         // After a restart has set the watermark back, a row is taken behind later ones.
-        if time <= late_until.max(last_emitted) {
+        if time <= last_emitted {
             cx.report(Rule::LateRow, 0);
         }
         Ok(())

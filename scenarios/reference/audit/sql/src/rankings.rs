@@ -349,7 +349,7 @@ impl Model for Sort {
         cx: &mut Expectation<'_>,
     ) -> Outcome {
         match input.row[sort.order[0].column].as_int() {
-            Some(time) if Some(time) <= self.last_emitted => cx.report(Rule::LateRow, 0),
+            Some(time) if Some(time) <= self.last_emitted => cx.drop_late(0),
             Some(time) => self.waiting.entry(time).or_default().push(input.row.into()),
             None => {}
         }

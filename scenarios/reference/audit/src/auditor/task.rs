@@ -24,6 +24,7 @@ struct LiveKey {
     version: Option<VersionId>,
     /// Whether the operator has state for the key.
     has_state: bool,
+    has_timers: bool,
     /// The key's entries in [`TaskAudit::due`].
     due: [Option<i64>; 2],
 }
@@ -67,11 +68,19 @@ impl TaskAudit {
                 None => Some(initial.clone_box()),
             };
             let key = call.key.clone();
-            LiveKey { key, specification, version: None, has_state: true, due: [None; 2] }
+            LiveKey {
+                key,
+                specification,
+                version: None,
+                has_state: true,
+                has_timers: false,
+                due: [None; 2],
+            }
         };
         let entry = self.keys.entry(hash, |live| live.key == call.key, |it| fingerprint(&it.key));
         let live = entry.or_insert_with(new_key).into_mut();
         live.has_state = call.has_state;
+        live.has_timers = call.has_timers;
         live.specification.is_some()
     }
 
@@ -107,6 +116,8 @@ impl TaskAudit {
             is_empty = specification.is_empty();
             if !is_empty {
                 due = [specification.due_watermark(), specification.due_clock()];
+            } else if live.has_state && !live.has_timers && specification.releases_state() {
+                return Err(Mismatch::LeftoverState);
             }
         }
         for ((index, old), new) in self.due.iter_mut().zip(live.due).zip(due) {

@@ -154,6 +154,7 @@ impl BuiltIn for ToRetract {
 
 impl BoltModel for ToRetract {
     type Inputs = Option<Row>;
+    const RELEASES_STATE: bool = true;
 
     fn on_tuple(&self, latest: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
         let before = std::mem::replace(latest, upserted(fields(tuple, &self.fields)));
@@ -188,6 +189,7 @@ impl BuiltIn for ToUpsert {
 impl BoltModel for ToUpsert {
     /// The rows that were not retracted, the newest first.
     type Inputs = Vec<Row>;
+    const RELEASES_STATE: bool = true;
 
     fn on_tuple(&self, rows: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
         let (row, visible) = (fields(tuple, &self.fields), rows.first().cloned());

@@ -4,7 +4,7 @@ use stormglass_api::operators::join::{
     IntervalJoin, Join, JoinKind, TableJoin, VersionJoin, WindowJoin,
 };
 use stormglass_api::operators::window::LATE;
-use stormglass_api::time::TimeDomain;
+use stormglass_api::time::{LateKind, TimeDomain};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
@@ -109,6 +109,9 @@ impl BoltModel for WindowJoin {
             let insertion = windows.insert(open, &arrival, &value);
             if insertion.missed > 0 {
                 out.apply(Rule::LateRow, side);
+            }
+            if arrival.is_dropped(&insertion) {
+                out.report_late(LateKind::Dropped);
             }
             insertion.firings.iter().for_each(|firing| join_window(self, firing, out));
         }
@@ -243,6 +246,7 @@ impl BuiltIn for TableJoin {
 impl BoltModel for TableJoin {
     /// The row of each table.
     type Inputs = [Option<SideTuple>; 2];
+    const RELEASES_STATE: bool = true;
 
     fn on_tuple(&self, rows: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
         let join = self.join();
@@ -303,6 +307,7 @@ impl Incoming<'_, VersionJoin> {
 
 impl BoltModel for VersionJoin {
     type Inputs = VersionedInputs;
+    const RELEASES_STATE: bool = true;
 
     fn on_tuple(
         &self,

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use stormglass_api::time::TimeDomain;
+use stormglass_api::time::{LateKind, TimeDomain};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
@@ -20,6 +20,8 @@ pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
     type Inputs: Clone + Debug + Default + PartialEq + Send + Sync;
     /// A stream whose tuples have no defined order within a step.
     const UNORDERED_STREAM: Option<&str> = None;
+    /// See [`Specification::releases_state`]. State that timers clear is `memory-released` anyway.
+    const RELEASES_STATE: bool = false;
 
     fn on_tuple(&self, inputs: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>);
     /// Advances the time of [`BoltModel::domain`] to `now`, in milliseconds.
@@ -70,6 +72,7 @@ impl<M: BoltModel> Incoming<'_, M> {
 pub struct ExpectedStep<'a> {
     pub step: Step<'a>,
     tuples: Vec<(&'static str, Row)>,
+    late: Vec<LateKind>,
     rules: &'a mut Vec<AppliedRule>,
 }
 
@@ -85,6 +88,11 @@ impl ExpectedStep<'_> {
     /// Emits the key, followed by `rest`.
     pub fn emit_keyed(&mut self, stream: &'static str, rest: impl IntoIterator<Item = Value>) {
         self.emit_to(stream, self.step.key.iter().cloned().chain(rest).collect());
+    }
+
+    /// Expects a call of [`late`](stormglass_api::component::BoltContext::late).
+    pub fn report_late(&mut self, kind: LateKind) {
+        self.late.push(kind);
     }
 
     pub fn apply(&mut self, rule: Rule, side: usize) {
@@ -103,7 +111,7 @@ impl ExpectedStep<'_> {
         }
         let expected = normalized(expected.collect(), unordered_stream);
         let actual = normalized(actual.collect(), unordered_stream);
-        if expected == actual { Ok(()) } else { Err(Mismatch { expected, actual }) }
+        if expected == actual { Ok(()) } else { Err(Mismatch::Rows { expected, actual }) }
     }
 }
 
@@ -149,7 +157,7 @@ impl<M: BoltModel> Specification for ModeledKey<M> {
             (self.note_hard_inputs)(&new, probe);
         }
         let ModeledKey { model, inputs, .. } = self;
-        let out = &mut ExpectedStep { step: *step, tuples: Vec::new(), rules };
+        let out = &mut ExpectedStep { step: *step, tuples: Vec::new(), late: Vec::new(), rules };
         match (step.cause, model.domain()) {
             (Cause::Tuple(tuple), _) => model.on_tuple(inputs, tuple, out),
             (Cause::Watermark, TimeDomain::Event) => model.on_time(inputs, step.watermark, out),
@@ -158,7 +166,8 @@ impl<M: BoltModel> Specification for ModeledKey<M> {
             }
             _ => {}
         }
-        out.compare(M::UNORDERED_STREAM)
+        out.compare(M::UNORDERED_STREAM)?;
+        step.check_late_reports(&out.late)
     }
 
     fn due_watermark(&self) -> Option<i64> {
@@ -171,6 +180,10 @@ impl<M: BoltModel> Specification for ModeledKey<M> {
 
     fn is_empty(&self) -> bool {
         self.inputs == M::Inputs::default()
+    }
+
+    fn releases_state(&self) -> bool {
+        M::RELEASES_STATE
     }
 
     fn adopt(&mut self, old: &dyn Any) -> bool {

@@ -1,9 +1,10 @@
 //! Runs bolts with random settings on random inputs, under the audit.
 
+use std::any::Any;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use stormglass_api::component::Bolt;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate};
 use stormglass_api::operators::changes::ToRetract;
 use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
@@ -11,15 +12,18 @@ use stormglass_api::operators::pattern::{Candidate, Pattern, Skip};
 use stormglass_api::operators::window::{
     AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
 };
-use stormglass_api::state::Aggregate;
 use stormglass_api::state::cell::Ttl;
+use stormglass_api::state::{Aggregate, ValueState};
 use stormglass_api::test_driver::BoltHarness;
-use stormglass_api::time::END;
+use stormglass_api::time::{END, LateKind};
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::time::Span;
 
 use crate::auditor::SharedAuditor;
+use crate::specification::Mismatch;
 
 const KEY: &[&str] = &["key"];
 const FIELDS: &[&str] = &["key", "time", "digit", "number"];
@@ -165,6 +169,7 @@ impl Trial {
         };
         let Some((mut task, inputs)) = start(2).or_else(|| start(1)) else { return 0 };
         let auditor = SharedAuditor::attach_bolt(&mut task, super::specification);
+        auditor.get().count_hard_inputs();
         self.feed(&mut task, inputs);
         if let Some(violation) = auditor.get().violation() {
             panic!("seed {}: {violation}\n{bolt:?}", self.seed);
@@ -272,4 +277,47 @@ fn a_row_of_a_table_with_only_a_key_is_no_deletion() {
     assert_eq!(count_outputs(join().look_up()), 1);
     assert_eq!(count_outputs(join().tables()), 1);
     assert_eq!(count_outputs(join().as_of()), 1);
+}
+
+const EXTRA: ValueState = ValueState::new(1, "extra");
+
+/// A bolt with the right output, which makes a mistake after each tuple.
+#[derive(Clone, Debug)]
+struct Flawed {
+    bolt: ToRetract,
+    mistake: fn(&mut dyn BoltContext),
+}
+
+impl Bolt for Flawed {
+    fn definition(&self) -> Option<&dyn Any> {
+        self.bolt.definition()
+    }
+    fn declare(&self, declarer: &mut Declarer) {
+        self.bolt.declare(declarer);
+        declarer.state(EXTRA);
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        self.bolt.execute(tuple, cx)?;
+        (self.mistake)(cx);
+        Ok(())
+    }
+}
+
+fn audit_insert_and_delete(mistake: fn(&mut dyn BoltContext)) -> Option<Mismatch> {
+    let bolt = Flawed { bolt: ToRetract::new(KEY, &["number"]), mistake };
+    let mut task = BoltHarness::new(bolt, &["key", "number"], KEY);
+    let auditor = SharedAuditor::attach_bolt(&mut task, super::specification);
+    for number in [Value::Int(1), Value::Null] {
+        task.execute(0, &["a".into(), number]).unwrap();
+    }
+    auditor.get().violation().map(|violation| violation.mismatch.clone())
+}
+
+#[test]
+fn mistakes_beside_the_output_are_found() {
+    assert_eq!(audit_insert_and_delete(|_| ()), None);
+    let leak = audit_insert_and_delete(|cx| cx.put(EXTRA, Value::Int(1)));
+    assert_eq!(leak, Some(Mismatch::LeftoverState));
+    let report = audit_insert_and_delete(|cx| cx.late(LateKind::Dropped, 0, &[]));
+    assert!(matches!(report, Some(Mismatch::LateReports { .. })), "{report:?}");
 }

@@ -73,6 +73,13 @@ pub(super) struct Arrival {
     windows: Vec<Bounds>,
 }
 
+impl Arrival {
+    /// Whether the time has passed, and no window has taken the tuple.
+    pub(super) fn is_dropped(&self, insertion: &Insertion) -> bool {
+        self.time <= self.passed && insertion.missed == self.windows.len()
+    }
+}
+
 pub(super) struct Insertion {
     pub(super) firings: Vec<Firing>,
     /// Number of the tuple's windows that were closed.

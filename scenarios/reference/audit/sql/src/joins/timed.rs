@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::time::END;
+use stormglass_api::time::{END, LateKind};
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
@@ -129,6 +129,16 @@ fn passed_time(join: &IntervalJoin, cx: &Expectation<'_>) -> i64 {
 }
 
 impl IntervalRow {
+    /// A late row counts as dropped if it can be in no result.
+    fn report_if_late(&self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
+        let passed = passed_time(join, cx);
+        if self.time <= passed {
+            let is_used = self.has_partner || self.reach > passed || join.join_type.keeps(side);
+            cx.report(Rule::LateRow, side);
+            cx.late.push(if is_used { LateKind::Processed } else { LateKind::Dropped });
+        }
+    }
+
     fn retire(self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
         if join.join_type.keeps(side) && !self.has_partner {
             cx.emit(RowKind::Insert, padded(&join.spec, side, &self.row));
@@ -193,9 +203,6 @@ impl Model for Interval {
             }
             return Ok(());
         };
-        if time <= passed_time(join, cx) {
-            cx.report(Rule::LateRow, side);
-        }
         let reach = time + join.upper_bounds[side];
         let mut new = IntervalRow { row: row.into(), time, reach, has_partner: false };
         for other in &mut self.rows[1 - side] {
@@ -205,6 +212,7 @@ impl Model for Interval {
                 cx.emit(RowKind::Insert, joined(side, row, &other.row));
             }
         }
+        new.report_if_late(join, side, cx);
         self.clean_up(join, 1 - side, cx);
         if reach <= passed_time(join, cx) {
             new.retire(join, side, cx);
@@ -294,6 +302,7 @@ impl Model for Temporal {
         }
         if time <= cx.watermark {
             cx.report([Rule::LateRow, Rule::LateVersion][input.side], input.side);
+            cx.late.push(LateKind::Processed);
         }
         self.due = Some(self.due.unwrap_or(END).min(time));
         Ok(())

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::Outcome;
+use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
+use stormglass_audit::specification::Rule;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::sessions::SessionWindows;
 
@@ -56,10 +58,13 @@ impl Model for OpenSessions {
     ) -> Outcome {
         let Some(time) = input.row[sessions.time].as_int() else { return Ok(()) };
         // A row at the end of a closed session would have extended it.
-        cx.report_if_late(time - 1, 0);
+        if time - 1 <= cx.watermark {
+            cx.report(Rule::LateRow, 0);
+        }
         let has_successor = self.changes.range(time + 1..=time + sessions.gap).next().is_some();
         if !has_successor {
             if time + sessions.gap - 1 <= cx.watermark {
+                cx.late.push(LateKind::Dropped);
                 return Ok(());
             }
             self.last_times.insert(time);
