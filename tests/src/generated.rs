@@ -8,11 +8,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
 use stormglass::text::words::{Names, instant};
+use stormglass_audit::hard_input::HardInput;
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::jobs::{Feature, GeneratedJob, paired_dimensions};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::audit::AuditCounts;
+use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
@@ -54,6 +55,8 @@ pub struct JobCounts {
     /// The probes of drawn alternatives, and whether each has fired in a judged job with its
     /// alternative.
     probes: BTreeMap<(Feature, &'static str), bool>,
+    /// The hard inputs that have arrived at an operator in a job that holds.
+    hard_inputs: BTreeSet<HardInput>,
 }
 
 impl JobCounts {
@@ -73,6 +76,13 @@ impl JobCounts {
     /// Returns the alternatives that never led to the hard case for which they stand.
     pub fn silent_probes(&self) -> Vec<(Feature, &'static str)> {
         self.probes.iter().filter(|(_, has_fired)| !**has_fired).map(|(probe, _)| *probe).collect()
+    }
+
+    /// Returns the declared hard inputs that have not arrived at their operator.
+    pub fn missing_hard_inputs(&self) -> Vec<String> {
+        let mut missing = declared_hard_inputs();
+        missing.retain(|input| !self.hard_inputs.contains(input));
+        missing.iter().map(HardInput::to_string).collect()
     }
 
     /// Runs those jobs of further seeds that have an alternative that was never judged, or whose
@@ -206,6 +216,7 @@ fn run_one(seed: u64) -> (Option<GeneratedJob>, JobRun) {
         let setup = setup_of(drawn.insert(GeneratedJob::draw(seed)), &[]);
         let mut setup = setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?;
         setup.record.disabled_bugs = true;
+        setup.record.hard_inputs = true;
         checked_outcome(setup, &mut audit)
     }));
     let verdict = verdict.unwrap_or_else(|panic| {
@@ -220,6 +231,9 @@ impl JobCounts {
     fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, JobRun { verdict, audit }: JobRun) {
         self.jobs += 1;
         self.audit += audit;
+        if let Ok(outcome) = &verdict {
+            self.hard_inputs.extend(outcome.hard_inputs.keys());
+        }
         self.published += u64::from(
             verdict
                 .as_ref()

@@ -38,9 +38,10 @@ fn generated_jobs_hold() {
     assert!(audit.open_cells * 3 <= audit.cells, "over a third of the cells are open: {audit:?}");
     if seeds == DEFAULT_SEEDS || counts.jobs >= FULL_COVERAGE_JOBS {
         assert_eq!(
-            (never_judged, counts.silent_probes()),
-            (vec![], vec![]),
-            "no job with these alternatives was judged, or reached their hard case"
+            (never_judged, counts.silent_probes(), counts.missing_hard_inputs()),
+            (vec![], vec![], vec![]),
+            "no job with these alternatives was judged, or reached their hard case, \
+             or brought these hard inputs to their operator"
         );
         assert!(audit.sinks >= counts.jobs, "too few sinks are audited: {audit:?}");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");

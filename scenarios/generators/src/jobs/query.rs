@@ -365,10 +365,12 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         let format = draft.weighted("format", &offered);
         let key = records::settings_key(topic);
         if !matches!(format, "none" | "csv") {
-            draft.set(&format!("{key}.generator.name"), format!("'{format}'"));
+            let generator = format.trim_end_matches("-json");
+            draft.set(&format!("{key}.generator.name"), format!("'grid-{generator}'"));
         }
         let (id, option) = match format {
             "none" => Default::default(),
+            "csv" => ("", ", 'format' = 'csv', 'csv.null-literal' = ''".to_string()),
             "database" => {
                 let service = "{ kind = 'debezium', snapshot-at = '<<0%|30%>>' }";
                 draft.set_all(&[

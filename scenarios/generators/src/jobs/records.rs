@@ -1,8 +1,15 @@
 //! Draws the topics of generated topologies, queries and scripts.
 
-use super::draft::Draft;
+use super::draft::{Draft, Weighted};
 
 const TOPICS: [&str; 3] = ["input", "second", "third"];
+/// The generators of events in CSV.
+const ORDERS: [Weighted<&str>; 4] = [
+    ("ties", 1, "grid"),
+    ("nulls", 2, "grid-nulls"),
+    ("late", 3, "grid-late"),
+    ("many keys", 1, "grid-many-keys"),
+];
 
 pub(super) fn settings_key(topic: &str) -> String {
     if topic == "input" { topic.to_string() } else { format!("topics.{topic}") }
@@ -11,7 +18,7 @@ pub(super) fn settings_key(topic: &str) -> String {
 /// Draws the properties of all times, for a job that depends on them.
 pub(super) fn draw_times(draft: &mut Draft<'_>) {
     // Only without ties and disorder do versions of rows and frames of rows have one result.
-    draft.weighted("times", &[("any", 1, ()), ("one sequence", 1, ())]);
+    draft.weighted("times", &[("any", 3, ()), ("one sequence", 1, ())]);
 }
 
 /// Draws the topics, and returns the one that each source reads.
@@ -24,19 +31,19 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<&'static str> {
     ];
     let sources = draft.weighted("topics", &all);
     for topic in TOPICS.into_iter().filter(|topic| sources.contains(topic)) {
-        let generator = draft.has(("topics", "one with two sources")).then_some("two-tables");
+        let generator = draft.has(("topics", "one with two sources")).then_some("grid-two-tables");
         draw_topic(draft, &settings_key(topic), generator);
     }
     sources.to_vec()
 }
 
 /// Draws the size and the partitions of the topic under `key`. Without a `generator` it has events
-/// in CSV.
+/// in CSV, whose nulls need `'csv.null-literal' = ''` in a table with that format.
 pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&str>) {
     let is_sequence = draft.has(("times", "one sequence"));
-    let generator = generator.or(is_sequence.then_some("ordered")).unwrap_or_else(|| {
-        draft.choose("order", &["ordered", "disordered", "late", "edges", "many-keys"])
-    });
+    let generator = generator
+        .or(is_sequence.then_some("grid-sequence"))
+        .unwrap_or_else(|| draft.weighted("order", &ORDERS));
     let partitions = draft.between(1, if is_sequence { 1 } else { 3 });
     let records = draft.between(40, 120);
     let (records, seconds) =

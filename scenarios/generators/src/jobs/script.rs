@@ -294,7 +294,8 @@ fn add_source(
     let time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '0.5' SECOND";
     let columns = if fragments.is_empty() {
         records::draw_topic(draft, &key, None);
-        format!("v INT, {time})\n    WITH ('connector' = 'kafka', 'format' = 'csv'")
+        let options = "'connector' = 'kafka', 'format' = 'csv', 'csv.null-literal' = ''";
+        format!("v INT, {time})\n    WITH ({options}")
     } else {
         let (rest, Fragment { generator, property, .. }) = part(draft, "source table", fragments);
         match generator {

@@ -41,7 +41,7 @@ impl Spout for Events {
         if let Events::Counted = self {
             *out.state() = Value::Int(out.state().as_int().unwrap_or(0) + 1);
         }
-        out.emit(&event.map(Value::Int));
+        out.emit(&event);
         Ok(())
     }
 }

@@ -6,25 +6,40 @@ use stormglass_api::value::Value;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 
+use self::grid::Grid;
+
+mod grid;
+
 /// Generates the record for a seed, partition and offset; `None` past the end of the partition.
 pub(crate) type Generator = fn(u64, Root) -> Option<String>;
 
 /// Milliseconds of event time from one record of a partition to the next.
 const STEP: u64 = 100;
+const HOUR: i64 = 3_600_000;
 /// The disorder that watermarks allow, in milliseconds.
 pub const DISORDER: u64 = 500;
 
-/// The fields of an event, all of them integers.
+/// The fields of an event, all of them integers. The key and the value can be null.
 pub(super) const FIELDS: [&str; 3] = ["key", "value", "time"];
 /// The second stream of the bolt `split`.
 pub const ODD: &str = "odd";
 
-/// Returns the key, value and time of an event.
+/// Returns the key, value and time of an event, with 0 for a null.
 pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
     FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
 }
 
+/// Saved jobs name these generators, so the output of a name never changes.
 pub(crate) const GENERATORS: &[(&str, Generator)] = &[
+    ("grid", |seed, at| Some(Grid::Ties.csv(seed, at))),
+    ("grid-sequence", |seed, at| Some(Grid::Sequence.csv(seed, at))),
+    ("grid-nulls", |seed, at| Some(Grid::Nulls.csv(seed, at))),
+    ("grid-late", |seed, at| Some(Grid::Late.csv(seed, at))),
+    ("grid-many-keys", |seed, at| Some(Grid::ManyKeys.csv(seed, at))),
+    ("grid-json", |seed, at| Some(grid::json(seed, at))),
+    ("grid-debezium", |seed, at| Some(grid::debezium(seed, at))),
+    ("grid-database", |seed, at| Some(statement(at, &Grid::Nulls.csv(seed, at)))),
+    ("grid-two-tables", |seed, at| Some(with_table(at, &Grid::Nulls.csv(seed, at)))),
     ("ordered", |seed, at| Some(delayed_event(seed, at, 0))),
     ("disordered", |seed, at| Some(delayed_event(seed, at, DISORDER))),
     ("late", |seed, at| Some(delayed_event(seed, at, 5 * DISORDER))),
@@ -33,16 +48,18 @@ pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("json", |seed, at| Some(json_event(seed, at))),
     ("json-nulls", |seed, at| Some(sparse_event(seed, at))),
     ("debezium-json", |seed, at| Some(change_event(seed, at))),
-    ("database", |seed, at| Some(statement(seed, at))),
+    ("database", |seed, at| Some(statement(at, &delayed_event(seed, at, DISORDER)))),
     // Values of all types in many notations. The first field is what Flink 2.3.0 reads from them.
     ("typed-json", |_, at| line(include_str!("typed.jsonl"), at)),
     ("typed-csv", |_, at| line(include_str!("typed.csv"), at)),
     ("labels", |_, at| Some(format!(r#"{{"k":{},"name":"{}"}}"#, at.offset() % 5, at.offset()))),
-    ("two-tables", |seed, at| {
-        let table = ["a", "b", "a"][(at.offset() % 3) as usize];
-        Some(format!("{table},{}", delayed_event(seed, at, DISORDER)))
-    }),
+    ("two-tables", |seed, at| Some(with_table(at, &delayed_event(seed, at, DISORDER)))),
 ];
+
+/// Puts the name of one of two tables before a row.
+fn with_table(at: Root, row: &str) -> String {
+    format!("{},{row}", ["a", "b", "a"][(at.offset() % 3) as usize])
+}
 
 fn line(text: &str, at: Root) -> Option<String> {
     text.lines().nth(at.offset() as usize).map(String::from)
@@ -59,8 +76,13 @@ fn delayed_event(seed: u64, at: Root, delay: u64) -> String {
 }
 
 fn format_event(key: i64, value: i64, ms: u64) -> String {
-    let (minute, second) = (ms / 60_000, ms / 1_000 % 60);
-    format!("{key},{value},1970-01-01 00:{minute:02}:{second:02}.{:03}", ms % 1_000)
+    format!("{key},{value},{}", timestamp(ms as i64))
+}
+
+/// Formats a time within an hour of 1970.
+fn timestamp(ms: i64) -> String {
+    let (hour, ms) = if ms < 0 { ("1969-12-31 23", ms + HOUR) } else { ("1970-01-01 00", ms) };
+    format!("{hour}:{:02}:{:02}.{:03}", ms / 60_000, ms / 1_000 % 60, ms % 1_000)
 }
 
 /// Returns an event with the limits of `INT`, at or next to a border of windows and watermarks. The
@@ -118,8 +140,8 @@ fn change_event(seed: u64, at: Root) -> String {
 
 /// Returns a statement for a table with a key and an event. A row is inserted, updated and given
 /// another key, and every second is deleted.
-fn statement(seed: u64, at: Root) -> String {
-    let (offset, row) = (at.offset(), delayed_event(seed, at, DISORDER));
+fn statement(at: Root, row: &str) -> String {
+    let offset = at.offset();
     let (transaction, id) = (offset / 3, offset / 4 * 2);
     match offset % 8 {
         0 | 4 => format!("{transaction},insert,,{id},{row}"),
@@ -131,10 +153,16 @@ fn statement(seed: u64, at: Root) -> String {
 }
 
 /// Parses the key, value and time in milliseconds of a record.
-pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
-    let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
-    let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);
-    // Skip the hour and the date.
-    let (value, key) = (numbers.nth(2)??, numbers.next()??);
-    Some([key, value, (minute * 60 + second) * 1_000 + milli])
+pub(super) fn parse(text: &str) -> Option<[Value; 3]> {
+    let mut parts = text.rsplit([',', ' ', ':', '.']);
+    let mut number = || parts.next()?.parse::<i64>().ok();
+    let (milli, second, minute) = (number()?, number()?, number()?);
+    let hour = if number() == Some(23) { -HOUR } else { 0 };
+    let field = |text: &str| match text {
+        "" => Some(Value::Null),
+        _ => text.parse::<i64>().ok().map(Value::Int),
+    };
+    // Skip the date.
+    let (value, key) = (field(parts.nth(1)?)?, field(parts.next()?)?);
+    Some([key, value, Value::Int(hour + (minute * 60 + second) * 1_000 + milli)])
 }
