@@ -47,7 +47,7 @@ pub(crate) mod control_plane;
 pub(crate) mod data_plane;
 pub mod delivery_guarantee;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod whole_input;
 
 use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};

@@ -14,7 +14,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::records;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 use stormglass_sim::watch::Stamp;
@@ -106,8 +106,10 @@ pub(crate) struct Metrics {
     last_trigger: Instant,
     /// Number of checkpoint aborts since the last completed checkpoint, by reason.
     aborted: SortedMap<AbortReason, u64>,
-    /// Number of suspicions since the last completed checkpoint, by reason.
-    suspected: SortedMap<Suspicion, u64>,
+    /// Reasons for which workers of the newest generation are suspected.
+    suspicions: SortedSet<Suspicion>,
+    /// Number of restarts since the last completed checkpoint, by reason.
+    restarted: SortedMap<Suspicion, u64>,
     published: Vec<u64>,
     /// Number of messages that workers refused, by defect.
     pub(crate) refused: SortedMap<&'static str, u64>,
@@ -165,7 +167,8 @@ impl Metrics {
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
             aborted: SortedMap::new(),
-            suspected: SortedMap::new(),
+            suspicions: SortedSet::new(),
+            restarted: SortedMap::new(),
             published: vec![0; topology.components().len()],
             refused: SortedMap::new(),
             faults_start: fault_phase.min,
@@ -361,6 +364,9 @@ impl Metrics {
                 self.on_task_continued(task)
             }
             Observation::Granted { generation, restore, .. } => {
+                for reason in std::mem::take(&mut self.suspicions) {
+                    *self.restarted.entry(reason).or_default() += 1;
+                }
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
                 match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
@@ -377,7 +383,7 @@ impl Metrics {
             }
             Observation::CheckpointCompleted { checkpoint, kind, bytes, .. } => {
                 self.checkpoints.completed += 1;
-                (self.aborted, self.suspected) = Default::default();
+                (self.aborted, self.suspicions, self.restarted) = Default::default();
                 self.checkpoints.savepoints += u64::from(kind.is_savepoint());
                 if let Some(positions) = self.pending_offsets.remove(&checkpoint) {
                     self.retained.push(checkpoint, kind, positions);
@@ -401,9 +407,7 @@ impl Metrics {
                 *self.checkpoints.aborted.entry(reason).or_default() += 1;
                 *self.aborted.entry(reason).or_default() += 1;
             }
-            Observation::Suspected { reason, .. } => {
-                *self.suspected.entry(reason).or_default() += 1;
-            }
+            Observation::Suspected { reason, .. } => _ = self.suspicions.insert(reason),
             Observation::Wire(WireEvent::FrameRefused { fault, .. }) => {
                 *self.refused.entry(fault.text()).or_default() += 1;
             }
@@ -565,7 +569,7 @@ impl Metrics {
             return Some(decision);
         }
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
-        if let Some((times, reason)) = self.suspected.iter().map(by_count).max()
+        if let Some((times, reason)) = self.restarted.iter().map(by_count).max()
             && times > 2
         {
             let timeout = scenario.cluster.deploy_timeout;

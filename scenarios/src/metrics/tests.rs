@@ -6,12 +6,15 @@ use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 use stormglass_sim::watch::Stamp;
 
+use super::Metrics;
 use super::detection::DetectionMetrics;
 use super::leaders::LeaderMetrics;
+use crate::checkers::tests::with_settings;
 use crate::outcome::LeaderFacts;
-use crate::protocol_state::LeaderTracker;
+use crate::protocol_state::{LeaderTracker, ProtocolTracker};
 
 const A: NodeId = NodeId::new(0, 1);
 const B: NodeId = NodeId::new(1, 1);
@@ -209,4 +212,20 @@ fn suspecting_a_paused_or_cut_off_worker_is_right() {
     assert_eq!(suspect(cut(A, WORKER), 10, SILENT), (1, 0, Span::secs(5)));
     assert_eq!(suspect(cut(B, WORKER), 10, SILENT), (1, 1, Span::ZERO));
     assert_eq!(suspect(cut(WORKER, A), 11, SILENT), (1, 1, Span::ZERO));
+}
+
+#[test]
+fn a_restart_counts_once_however_many_workers_were_suspected() {
+    let run = with_settings(&[], 1);
+    let acking = false;
+    let mut protocols = ProtocolTracker::new(&run.dataflow.topology, acking);
+    let mut metrics = Metrics::new(&run, Between { min: second(1), max: second(2) });
+    let reason = Suspicion::ConnectionLost;
+    let suspected = |machine| O::Suspected { node: NodeId::new(machine, 2), reason };
+    let granted = |id| O::Granted { generation: Generation(id), workers: 3, restore: None };
+    for observation in [granted(1), suspected(5), suspected(6), suspected(7), granted(2)] {
+        protocols.on_observation(second(1), A, &observation);
+        metrics.on_observation(stamp(1, A), &observation, &protocols);
+    }
+    assert_eq!(metrics.restarted.get(&reason), Some(&1));
 }
