@@ -720,7 +720,7 @@ impl Worker {
     fn on_credit(&mut self, credits: &[Credit], cx: &mut Cx) {
         for &Credit { generation, from, to, tuples } in credits {
             self.with_task(from, generation, cx, |task, env| {
-                if task.runtime.outbox.add_credit(to, tuples) {
+                if task.runtime.outbox.add_credit(to, tuples, env) {
                     // The task may be busy, so resume it on its own lane.
                     let resume = Message::Resume { task: from, generation };
                     let lane = env.lane(from);
@@ -749,7 +749,11 @@ impl Worker {
         f: impl FnOnce(&mut Task, &mut Env) -> TaskResult,
     ) {
         if let Some((index, at)) = self.task_index(task, generation) {
-            self.with_region(index, cx, |tasks, env| f(&mut tasks[at], env));
+            self.with_region(index, cx, |tasks, env| {
+                f(&mut tasks[at], env)?;
+                tasks[at].runtime.outbox.assert_flush_is_scheduled(env);
+                Ok(())
+            });
         }
     }
 

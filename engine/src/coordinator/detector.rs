@@ -104,6 +104,10 @@ impl Heartbeats {
             self.sum <= self.intervals.len() as u128 * u128::from(MAX_INTERVAL),
             "no interval is longer than a day"
         );
+        let intervals = || self.intervals.iter().copied().map(u128::from);
+        assert_eq!(self.sum, intervals().sum::<u128>(), "the sum is that of the window");
+        let squares: u128 = intervals().map(|interval| interval * interval).sum();
+        assert_eq!(self.sum_of_squares, squares, "the squares are those of the window");
     }
 
     /// Time of the last heartbeat, or the start of monitoring if there was none.

@@ -538,6 +538,15 @@ impl Leader {
     fn reassign(&mut self, workers: &[NodeId], env: &mut Env) {
         assert!(env.job.stage != Stage::Deciding, "one decision is replicated at a time");
         assert!(env.job.stage != Stage::Stopped, "a stopped job gets no new generation");
+        if env.cluster().restart.is_some()
+            && matches!(env.job.stage, Stage::Fencing | Stage::Deploying | Stage::Running)
+        {
+            let lost_worker = self.staffing.slots.values().any(|slot| slot.suspected.is_some());
+            assert!(
+                !lost_worker && !env.job.checkpoints_failed,
+                "the restart strategy counts each failure"
+            );
+        }
         let Some((tasks, executors)) = self.staffing.assign(workers, env) else { return };
         assert_eq!(
             tasks.len(),

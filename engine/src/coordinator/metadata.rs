@@ -425,6 +425,7 @@ impl Metadata {
         let is_stopping = self.final_savepoint().is_some();
         let base = self.latest_checkpoint().map(|base| base.checkpoint).filter(|_| !is_stopping);
         let newest = self.latest().map(|latest| latest.checkpoint);
+        let at_least = self.completed.len().min(retained.into());
         let mut surplus = self.completed.len().saturating_sub(usize::from(retained.max(1)));
         self.completed.retain(|completed| {
             let is_pinned = [base, newest].contains(&Some(completed.checkpoint));
@@ -441,6 +442,7 @@ impl Metadata {
             self.completed.len() <= usize::from(retained.max(2)),
             "older checkpoints are subsumed"
         );
+        assert!(self.completed.len() >= at_least, "as many checkpoints are retained as requested");
     }
 
     fn stop(&mut self, generation: Generation, checkpoint: CheckpointId) -> ApplyResult {

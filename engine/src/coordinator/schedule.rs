@@ -20,7 +20,7 @@ use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
 
-use crate::coordinator::schedule::request::integer_divided;
+use crate::coordinator::schedule::request::{executors_per_slot, integer_divided};
 
 mod even;
 pub mod load;
@@ -51,8 +51,19 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
         placed.iter().all(|slot| slots.binary_search(slot).is_ok()),
         "executors are placed only in usable slots"
     );
+    let has_equal_shares = scheduler != Scheduler::SlotSharing && request.loads.is_empty();
+    if has_equal_shares && request.current.is_none() {
+        assert_balanced(&placed, request.worker_count());
+    }
     let tasks = request.executors.iter().zip(&placed);
     tasks.flat_map(|(executor, worker)| executor.tasks().map(|_| *worker)).collect()
+}
+
+fn assert_balanced(placed: &[NodeId], workers: usize) {
+    let counts = executors_per_slot(&Vec::from_iter(placed.iter().copied().map(Some)));
+    assert_eq!(counts.len(), workers.min(placed.len()), "a new schedule uses all its workers");
+    let share = placed.len() / workers..=placed.len().div_ceil(workers);
+    assert!(counts.values().all(|count| share.contains(count)), "a new schedule is balanced");
 }
 
 /// Splits the tasks of each component into executors, as Storm's `Nimbus.computeExecutors` does.

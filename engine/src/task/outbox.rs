@@ -366,6 +366,8 @@ impl Outbox {
             }
         }
         if self.open_batches > 0 && self.flush_timer.is_none() {
+            let has_room = |channel: &Channel| channel.open.len() < channel.batch_size;
+            assert!(self.channels.iter().all(has_room), "a full batch waits for no timer");
             if env.cx.rare(RareEvent::BatchLeavesEarly) {
                 return self.flush(env);
             }
@@ -407,6 +409,17 @@ impl Outbox {
             env.observe_step(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
         }
         self.cancel_flush(env);
+    }
+
+    /// Holds between events. Otherwise only the next tuple or barrier would send an open batch.
+    #[inline]
+    pub(crate) fn assert_flush_is_scheduled(&self, env: &Env) {
+        assert!(
+            self.open_batches == 0
+                || self.flush_timer.is_some()
+                || env.cx.bug_is_on(bugs::OPEN_BATCH_LEFT_BEHIND),
+            "an open batch has a flush timer"
+        );
     }
 
     fn assert_invariants(&self) {

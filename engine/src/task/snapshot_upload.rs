@@ -92,6 +92,11 @@ impl SnapshotUploads {
             snapshot.increment.as_ref().is_none_or(|increment| !increment.needs_merge),
             "an increment is merged before its upload"
         );
+        assert!(
+            matches!(env.cluster.state.backend, Backend::Remote)
+                || snapshot.base().len() < usize::from(env.cluster.state.max_files.max(1)),
+            "a chain of increments has at most `max-files` files"
+        );
         if let Some(base) = barrier.base {
             self.forget_before(base);
         }

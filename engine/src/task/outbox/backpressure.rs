@@ -54,10 +54,15 @@ impl Outbox {
     }
 
     /// Adds credit to a channel. Returns whether queued batches can now be sent.
-    pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32) -> bool {
+    pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32, env: &Env) -> bool {
         let at = self.channel_to[to.index()];
         let channel = &mut self.channels[usize::from(at)];
         channel.credit += i64::from(tuples);
+        // A topic takes no credit, and a message of another worker can be forged.
+        if self.topic_output.is_none() && env.location(to) == TaskLocation::Local {
+            let window = i64::from(env.cluster.flow.credits);
+            assert!(channel.credit <= window, "a receiver returns only the credit that was used");
+        }
         !channel.queue.is_empty() && channel.credit > 0
     }
 
