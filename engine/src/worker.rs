@@ -20,6 +20,7 @@ use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::message::{Credit, Deployment, Message, not_to, to};
 use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::probes::{Probe, Site};
 use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
@@ -203,6 +204,11 @@ impl Worker {
         rows.map(meter::footprint).sum()
     }
 
+    /// Whether a task has data for which it may hold memory at `site` between two events.
+    pub fn needs_memory(&self, site: Site) -> bool {
+        self.regions.iter().flat_map(|region| &region.tasks).any(|task| task.needs_memory(site))
+    }
+
     /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
     /// memory. Scans all of that state.
     pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
@@ -369,6 +375,7 @@ impl Worker {
             }
             // Tuples may have been lost, so a new generation is required.
             None => self.with_region(index, cx, |_, env| {
+                env.cx.detail(&Detail::TasksDisconnected { generation });
                 env.report_broken(peer, None);
                 Ok(())
             }),
@@ -711,6 +718,7 @@ impl Worker {
             .for_each(|region| region.is_running |= region.generation == generation);
         self.with_tasks(cx, |tasks, env| {
             if env.generation == generation {
+                env.cx.detail(&Detail::TasksStarted { generation });
                 tasks.iter_mut().for_each(|task| task.start(env));
             }
             Ok(())

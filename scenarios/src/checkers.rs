@@ -6,7 +6,7 @@
 //!
 //! * [`delivery_guarantee`]: no record is lost or counted twice, under each recovery mechanism.
 //! * `control_plane`: Raft, the failure detector, restarts and fencing.
-//! * `checkpoints`: the files of checkpoints, and the stores.
+//! * `checkpoints`: the schedule and the files of checkpoints, and the stores.
 //! * `data_plane`: tasks, queries and messages between workers.
 //! * `connectors`: the external systems.
 //!
@@ -28,13 +28,16 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::expectations::Expectations;
 
-use crate::checkers::checkpoints::{data_loss, files, store_memory, tolerated_failures};
+use crate::checkers::checkpoints::{
+    data_loss, files, obsolete_files, schedule, store_memory, tolerated_failures,
+};
 use crate::checkers::connectors::{
     cassandra, hdfs, kafka, lookups, postgres, rabbitmq_sink, rabbitmq_source, service_rules,
 };
 use crate::checkers::control_plane::{
     availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
-    membership, missed_failure, raft, restart_delay, restart_reason, task_ownership,
+    membership, missed_failure, raft, rebalance, restart_delay, restart_reason, stable_leader,
+    task_ownership,
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
@@ -46,6 +49,7 @@ pub(crate) mod connectors;
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;
 pub mod delivery_guarantee;
+mod serving_leader;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod whole_input;
@@ -169,6 +173,10 @@ checkers! {
     activity: deactivation::ActivityChecker,
     databases: postgres::DatabaseViewChecker,
     nonces: nonces::NonceChecker,
+    schedule: schedule::ScheduleChecker,
+    obsolete_files: obsolete_files::ObsoleteFileChecker,
+    stable_leader: stable_leader::StableLeaderChecker,
+    rebalance: rebalance::RebalanceChecker,
     services: service_rules::ServiceRules,
 }
 

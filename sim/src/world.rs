@@ -25,7 +25,7 @@ use crate::net::conn::{Conns, SegmentBody};
 use crate::net::{CorruptionStats, Net, NetworkSpec};
 use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
-    RareEventOf, Work,
+    RareEventOf, SiteOf, Work,
 };
 use crate::payload::Payload;
 use crate::time::Instant;
@@ -584,6 +584,11 @@ impl<P: Process, W> World<P, W> {
     pub fn memory_held(&self, node: NodeId) -> u64 {
         let slot = self.kernel.slot(node);
         slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total())
+    }
+    /// The part of [`World::memory_held`] that is reserved at `site`.
+    pub fn memory_held_at(&self, node: NodeId, site: SiteOf<P>) -> u64 {
+        let slot = self.kernel.slot(node);
+        slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total_at(site.index() as u16))
     }
     /// Bytes of memory that all processes have reserved.
     pub fn memory_in_use(&self) -> u64 {

@@ -7,6 +7,8 @@ use alloc::sync::Arc;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
+use stormglass_cluster::model::command::Command;
+use stormglass_cluster::observation::detail::{AcceptedRebalance, Detail};
 use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
 use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome};
 use stormglass_sim::node::Event;
@@ -62,9 +64,8 @@ impl Client {
                 let Some((request, answer)) = self.pending.on_message(from, &message, cx) else {
                     return;
                 };
-                if let (ClientOperation::Call(..), Some(value)) = (&request.operation, answer) {
-                    let operation = OperationId { client: cx.me(), number: request.number };
-                    cx.observe(Observation::Responded { operation, value });
+                if let Some(value) = answer {
+                    report_answer(&request, value, cx);
                 }
                 self.schedule_next(cx);
             }
@@ -119,5 +120,22 @@ impl Client {
             cx.observe(Observation::Invoked { operation, key, call });
         }
         self.pending.start(ClientRequest { number, operation: request }, deadline, cx);
+    }
+}
+
+fn report_answer(request: &ClientRequest, value: u64, cx: &mut Cx) {
+    match &request.operation {
+        ClientOperation::Call(..) => {
+            let operation = OperationId { client: cx.me(), number: request.number };
+            cx.observe(Observation::Responded { operation, value });
+        }
+        ClientOperation::Command(Command::Rebalance { workers, executors }) => {
+            cx.detail(&Detail::RebalanceAccepted(AcceptedRebalance {
+                goal_version: value,
+                workers: *workers,
+                executors: executors.clone(),
+            }));
+        }
+        _ => {}
     }
 }

@@ -19,6 +19,7 @@ use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint}
 use stormglass_cluster::model::command::JobFailures;
 use stormglass_cluster::model::command::{ClientRequestId, Command, Request};
 use stormglass_cluster::model::permit::CommitPermit;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::replies::Replies;
@@ -479,6 +480,7 @@ impl Leader {
                 env.cx.probe(Probe::Rebalanced);
                 let since = env.cx.now();
                 self.staffing.rebalancing = Some(Rebalance::AwaitingCheckpoint { since });
+                env.cx.detail(&Detail::CheckpointRequested);
                 self.recovery.request_checkpoint(env);
             }
             Decision::Fail => self.count_failure(env),

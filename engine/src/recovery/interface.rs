@@ -119,6 +119,11 @@ pub(crate) trait TaskRecovery: TaskRecoveryClone + fmt::Debug + Send + Sync {
     fn may_execute(&self) -> bool {
         true
     }
+    /// Whether a snapshot waits for in-flight data or for its barriers to leave.
+    fn has_open_snapshot(&self) -> bool {
+        false
+    }
+
     /// Whether a source may process fetched records now. If not, the mechanism passes them on
     /// later.
     fn accepts_records(&mut self, _: &Arc<Records>, _: &mut TaskRuntime, _: &mut Env) -> bool {

@@ -55,6 +55,10 @@ impl SnapshotUploads {
         SnapshotUploads { task, pending: Vec::new(), acknowledged: Vec::new() }
     }
 
+    pub(crate) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Returns the memory held by pending snapshots.
     fn pending_bytes(&self) -> u64 {
         self.pending.iter().map(|waiting| waiting.bytes).sum()

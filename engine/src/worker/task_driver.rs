@@ -132,6 +132,17 @@ impl Task {
         }
     }
 
+    pub(crate) fn needs_memory(&self, site: Site) -> bool {
+        match (site, &self.runtime.role) {
+            (Site::TaskState, role) => matches!(role, Role::Bolt(_)),
+            (Site::Snapshot, _) => self.runtime.uploads.has_pending(),
+            (Site::InFlight, _) => self.recovery.has_open_snapshot(),
+            (Site::InputBuffers, Role::Bolt(bolt)) => bolt.inputs.queued_at(0).is_some(),
+            (Site::InputBuffers, Role::Sink(sink)) => sink.inputs.queued_at(0).is_some(),
+            (Site::InputBuffers | Site::Fetch | Site::StoreBuffers, _) => false,
+        }
+    }
+
     /// Whether this task handles a message that the coordinator sent to all tasks.
     pub(crate) fn handles(&self, message: &Message) -> bool {
         self.recovery.handles(message, &self.runtime)

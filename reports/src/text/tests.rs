@@ -458,20 +458,30 @@ fn every_finding_about_the_cluster_has_its_sentence() {
     let (table, key) = (cluster.component("publish"), KEY);
     let (task, checkpoint, waited) = (cluster.task("words"), CHECKPOINT, Span::secs(3));
     let file = Name("checkpoint/0000000004/g1-a1-t1-0".to_string());
+    let setting = Name("checkpoint.interval".into());
     let all = [
         (worker, C::FollowsOldLeader { term: Term(2), newer: Term(3) }),
         (store, C::FileNotDurable { checkpoint, task }),
         (store, C::ReplicaMissing { checkpoint, task }),
-        (store, C::FileGone { checkpoint, file }),
+        (store, C::FileGone { checkpoint, file: file.clone() }),
         (store, C::ReplicaNotReplaced { checkpoint, task, waited }),
         (leader, C::TooFewReplicas { checkpoint, task, waited }),
         (node(Role::Coordinator), C::CoordinatorLags { entries: 7, waited }),
+        (leader, C::SteppedDownInVain { term: Term(2) }),
         (node(Role::Client), C::NothingCommitted { waited }),
         (worker, C::SuspectedWhileRestoring { silence: waited, timeout: Span::secs(10) }),
         (worker, C::NotSuspected { silence: Span::secs(13), generation: G1 }),
         (leader, C::RestartedInVain { generation: G2 }),
         (leader, C::StrategyIgnored { generation: G2, found: Some(waited), expected: None }),
         (leader, C::RestartedEarly { generation: G2, waited, delay: Span::secs(10) }),
+        (leader, C::TriggeredEarly { checkpoint, waited, setting, least: Span::secs(10) }),
+        (leader, C::TooManyCheckpoints { checkpoint, most: 2 }),
+        (leader, C::NotTriggered { waited, interval: Span::secs(1) }),
+        (leader, C::NotExpired { checkpoint, timeout: waited }),
+        (leader, C::NotFailedOver { generation: G1, tolerated: 2 }),
+        (leader, C::TooManyWorkers { generation: G2, found: 3, requested: 2 }),
+        (leader, C::OtherExecutors { component: table, found: 3, requested: 2 }),
+        (leader, C::NotRebalanced { generation: G1, waited }),
         (worker, C::ReadAgain { task, root: root(17), generation: G1 }),
         (leader, C::NothingExecuted { tasks: 2, waited }),
         (worker, C::TaskIdle { task, waited }),
@@ -503,6 +513,8 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (worker, C::NonceAgain { life: 2, count: 17 }),
         (node(Role::Worker), C::StateLeaked { task, key: Name("7".into()) }),
         (store, C::MemoryHeld { bytes: 14_600 }),
+        (worker, C::MemoryLeaked { bytes: 600, site: Name("snapshot".into()) }),
+        (store, C::FileKept { file, waited }),
         (store, C::UploadKept { parts: 3, checkpoint, task, waited }),
         (worker, C::TreesKept { task, trees: 12, lifetime: Span::secs(10) }),
     ];

@@ -8,9 +8,11 @@ use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::audit::KeySample;
 use stormglass_api::topology::Topology;
+use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::probes::Site;
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_format::plan::{Plan, PlannedAction};
 use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
@@ -108,6 +110,8 @@ pub(crate) struct FaultEffects {
     pub(crate) trimmed: bool,
     /// Maximum clock drift so far, in parts per million.
     pub(crate) clock_ppm: u32,
+    /// Largest rate by which a fault has slowed a clock, in parts per million.
+    pub(crate) slowed_ppm: u32,
     pub(crate) clock_jumped: bool,
 }
 
@@ -123,6 +127,7 @@ impl FaultEffects {
                     unreachable!("the checkers need the rate error of `{}`", action.kind().name())
                 };
                 self.clock_ppm = self.clock_ppm.max(u32::try_from(*ppm).unwrap_or(0));
+                self.slowed_ppm = self.slowed_ppm.max((*ppm).min(0).unsigned_abs());
             }
             Harm::Delay
             | Harm::ProcessCrash
@@ -131,6 +136,36 @@ impl FaultEffects {
             | Harm::LostChanges
             | Harm::Load => {}
         }
+    }
+}
+
+/// Bounds of the rates of all clocks so far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClockRates {
+    fast_ppm: u32,
+    slow_ppm: u32,
+}
+
+impl ClockRates {
+    pub(crate) fn new(run: &RunDescription) -> Self {
+        ClockRates { fast_ppm: run.clock_ppm, slow_ppm: run.clock_ppm }
+    }
+
+    pub(crate) fn on_fault(&mut self, effects: &FaultEffects) {
+        self.fast_ppm = effects.clock_ppm;
+        self.slow_ppm = self.slow_ppm.max(effects.slowed_ppm);
+    }
+
+    /// Returns the true time in which the fastest clock measures `span`.
+    pub(crate) fn shortest(self, span: Span) -> Span {
+        let exact = span.scale(1_000_000, 1_000_000 + u64::from(self.fast_ppm));
+        // Each of the two clock readings is truncated to whole nanoseconds.
+        Span::nanos(exact.as_nanos().saturating_sub(2))
+    }
+
+    /// Returns the true time in which the slowest clock measures `span`.
+    pub(crate) fn longest(self, span: Span) -> Span {
+        span.scale(1_000_000, 1_000_000 - u64::from(self.slow_ppm.min(999_999)))
     }
 }
 
@@ -175,6 +210,33 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) file_defects: Vec<FileDefect>,
     /// Number of files of retained checkpoints; 0 if no file has a defect.
     pub(crate) retained_files: u64,
+    /// A file of a subsumed checkpoint that a store with an idle disk and network still has.
+    pub(crate) obsolete_file: Option<StoredFile>,
+    pub(crate) leaked_memory: Option<LeakedMemory>,
+    pub(crate) placement: Option<Placement>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct StoredFile {
+    pub(crate) store: NodeId,
+    pub(crate) id: FileId,
+}
+
+/// Memory that a worker has reserved at a site for which none of its tasks has data.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeakedMemory {
+    pub(crate) worker: NodeId,
+    pub(crate) site: Site,
+    pub(crate) bytes: u64,
+}
+
+/// The newest assignment that a coordinator knows.
+#[derive(Clone, Debug)]
+pub(crate) struct Placement {
+    pub(crate) coordinator: NodeId,
+    pub(crate) assignment: Arc<Assignment>,
+    /// Whether the goal has changed since, and one of the assigned workers may still be used.
+    pub(crate) must_change: bool,
 }
 
 /// An incomplete upload: the object store, the file, the upload number, the number of parts

@@ -1,6 +1,8 @@
-//! Checkers of checkpoint storage: files, stores, tolerated failures and lost data.
+//! Checkers of checkpoints: schedule, files, stores, tolerated failures and lost data.
 
 pub(crate) mod data_loss;
 pub(crate) mod files;
+pub(crate) mod obsolete_files;
+pub(crate) mod schedule;
 pub(crate) mod store_memory;
 pub(crate) mod tolerated_failures;

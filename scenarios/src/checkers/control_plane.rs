@@ -10,6 +10,8 @@ pub(crate) mod linearizability;
 pub(crate) mod membership;
 pub(crate) mod missed_failure;
 pub(crate) mod raft;
+pub(crate) mod rebalance;
 pub(crate) mod restart_delay;
 pub(crate) mod restart_reason;
+pub(crate) mod stable_leader;
 pub(crate) mod task_ownership;

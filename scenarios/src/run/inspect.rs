@@ -4,6 +4,7 @@
 use stormglass_api::ids::{Generation, Partition, Root};
 use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
+use stormglass_cluster::probes::Site;
 use stormglass_cluster::raft::{Membership, ReplicaId};
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_connectors::cassandra::node::TableNode;
@@ -25,7 +26,8 @@ use super::cluster::SimulatedCluster;
 use super::faults::{FaultInjector, FaultState};
 use super::warnings;
 use crate::checkers::checker::{
-    AckerStatus, ClusterSnapshot, MembershipSize, ReplicaStatus, RunnableTask, UploadStatus,
+    AckerStatus, ClusterSnapshot, LeakedMemory, MembershipSize, Placement, ReplicaStatus,
+    RunnableTask, UploadStatus,
 };
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::metrics::event_times::EventTimes;
@@ -169,6 +171,9 @@ impl Inspector {
                 checkpoint_files::retained_file_count(cluster)
             },
             file_defects: files,
+            obsolete_file: self.files.obsolete_file(cluster),
+            leaked_memory: leaked_memory(cluster),
+            placement: placement(cluster),
         };
         cluster.world.watcher_mut().checkers.on_cluster_snapshot(&snapshot);
     }
@@ -355,6 +360,32 @@ fn runnable_tasks(
         }
     }
     runnable
+}
+
+fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
+    cluster.workers().find_map(|(node, worker)| {
+        Site::ALL.iter().find_map(|&site| {
+            let bytes = cluster.world.memory_held_at(node, site);
+            let is_leaked = bytes > 0 && !worker.needs_memory(site);
+            is_leaked.then_some(LeakedMemory { worker: node, site, bytes })
+        })
+    })
+}
+
+fn placement(cluster: &SimulatedCluster) -> Option<Placement> {
+    let replicas = cluster.layout.iter_nodes(Role::Coordinator).filter_map(|node| {
+        let Node::Coordinator(coordinator) = cluster.world.process(node)? else { return None };
+        Some((node, coordinator.metadata()))
+    });
+    let (coordinator, metadata) =
+        replicas.max_by_key(|(_, metadata)| (metadata.generation(), metadata.goal().version))?;
+    let assignment = metadata.assignment()?.clone();
+    let has_tasks = |member: NodeId| {
+        assignment.workers.iter().any(|(worker, _)| worker.machine == member.machine)
+    };
+    let must_change =
+        assignment.goal_version != metadata.goal().version && metadata.supervisors().any(has_tasks);
+    Some(Placement { coordinator, assignment, must_change })
 }
 
 /// Returns a worker in the current assignment whose supervisor is not a cluster member.

@@ -53,6 +53,10 @@ impl Memory {
         self.total
     }
 
+    pub(crate) fn total_at(&self, site: u16) -> u64 {
+        self.reserved.iter().filter(|((other, _), _)| *other == site).map(|(_, bytes)| bytes).sum()
+    }
+
     /// Sets the reservation of `part` at `site` to `bytes`.
     pub(crate) fn reserve(
         &mut self,

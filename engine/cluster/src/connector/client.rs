@@ -13,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::context::Cx;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
+use crate::observation::detail::Detail;
 use crate::services::link::Link;
 
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +136,7 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
             return;
         }
         self.links.failed.push(self.id);
+        self.cx.detail(&Detail::TasksDisconnected { generation: self.id.generation });
         self.close(|_| true);
         let (generation, peer) = (self.id.generation, self.nodes()[0]);
         if let Some(control) = self.control {

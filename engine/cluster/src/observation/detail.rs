@@ -1,12 +1,14 @@
 //! Reports for checkers that do not fit into an [`Observation`](super::Observation).
 
+use alloc::vec::Vec;
+
 use stormglass_api::component::ComponentError;
-use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
+use stormglass_api::ids::{Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::time::LateTuple;
 
 use crate::message::service::ClientId;
 
-/// A report with a text or a row. Details are not part of a run's digest.
+/// A report that only checkers read. Details are not part of a run's digest.
 #[derive(Clone, Debug)]
 pub enum Detail {
     /// The error of a spout or bolt. `TaskFailed` follows.
@@ -25,6 +27,14 @@ pub enum Detail {
         execution: (Root, Child, u32),
         tuple: LateTuple,
     },
+    /// A worker has received the order to start its tasks.
+    TasksStarted { generation: Generation },
+    /// Tasks have lost a connection that only a new generation can replace.
+    TasksDisconnected { generation: Generation },
+    /// The leader wants a checkpoint at once, because it is about to move tasks.
+    CheckpointRequested,
+    /// An operator has received the answer to a rebalance.
+    RebalanceAccepted(AcceptedRebalance),
     /// A node of the distributed table adds a number to a counter.
     Increment {
         /// The client, its request, and the number of earlier attempts. All three are unchanged in
@@ -37,4 +47,12 @@ pub enum Detail {
         key: u64,
         number: i64,
     },
+}
+
+#[derive(Clone, Debug)]
+pub struct AcceptedRebalance {
+    /// Version of the goal that includes the request.
+    pub goal_version: u64,
+    pub workers: Option<u16>,
+    pub executors: Vec<(ComponentId, u16)>,
 }

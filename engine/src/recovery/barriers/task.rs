@@ -194,6 +194,10 @@ impl TaskRecovery for TaskCheckpointer {
         }
     }
 
+    fn has_open_snapshot(&self) -> bool {
+        self.pending.is_some()
+    }
+
     /// Takes an unaligned snapshot if one is due.
     fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> TaskResult {
         match runtime.due_barrier(env) {

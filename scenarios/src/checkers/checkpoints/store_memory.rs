@@ -1,5 +1,6 @@
-//! Verifies that idle stores release all write buffers, that object stores remove abandoned
-//! uploads, and that ackers expire incomplete trees (`memory-released`).
+//! Verifies that idle stores release all write buffers, that workers hold no memory for snapshots,
+//! input or tasks that they no longer have, that object stores remove abandoned uploads, and that
+//! ackers expire incomplete trees (`memory-released`).
 //!
 //! Does not verify: the state that processes keep in memory.
 
@@ -8,6 +9,7 @@ use std::collections::VecDeque;
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::observation::Observation;
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::Role;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -15,7 +17,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
-    AckerStatus, Checker, ClusterSnapshot, FaultEffects, RunDescription, UploadStatus,
+    AckerStatus, Checker, ClusterSnapshot, FaultEffects, LeakedMemory, RunDescription, UploadStatus,
 };
 
 /// Allowed delay of a periodic timer.
@@ -67,6 +69,10 @@ impl Checker for MemoryChecker {
         if let Some(&(store, bytes)) = snapshot.idle_stores.iter().find(|(_, bytes)| *bytes > 0) {
             let finding = ClusterFinding::MemoryHeld { bytes }.for_process(store);
             findings.report(Subject::Role(Role::Store), finding, []);
+        }
+        if let Some(LeakedMemory { worker, site, bytes }) = snapshot.leaked_memory {
+            let finding = ClusterFinding::MemoryLeaked { bytes, site: Name(site.name().into()) };
+            findings.report(Subject::Role(Role::Worker), finding.for_process(worker), []);
         }
         self.check_uploads(snapshot, findings);
         for acker in &snapshot.ackers {

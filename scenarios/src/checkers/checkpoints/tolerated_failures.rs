@@ -42,16 +42,9 @@ impl Checker for ToleranceChecker {
                 self.failed.clear();
             }
             Observation::CheckpointAborted { checkpoint, reason, .. } => {
-                let is_counted = matches!(
-                    reason,
-                    AbortReason::Expired
-                        | AbortReason::Declined
-                        | AbortReason::Io
-                        | AbortReason::Async
-                );
                 let is_checkpoint =
                     self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
-                if is_counted && is_checkpoint {
+                if is_failure(reason) && is_checkpoint {
                     self.failed.insert(checkpoint);
                 }
             }
@@ -77,4 +70,12 @@ impl ToleranceChecker {
             event.report(Subject::COORDINATOR, finding, []);
         }
     }
+}
+
+/// Whether an abort counts against `checkpoint.tolerated-failures`.
+pub(super) const fn is_failure(reason: AbortReason) -> bool {
+    matches!(
+        reason,
+        AbortReason::Expired | AbortReason::Declined | AbortReason::Io | AbortReason::Async
+    )
 }

@@ -27,16 +27,16 @@ impl Checker for CatchUpChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Available];
 
     fn new(run: &RunDescription) -> Self {
-        let Scenario { raft, network, disk, .. } = &*run.scenario;
-        let is_unhindered = network.loss.0 == 0
-            && network.bandwidth.is_none()
-            && raft.inflight.0 >= 1 << 20
-            && disk.bandwidth.0 >= 1 << 20;
-        let step = network.latency.max + network.between_zones + disk.sync + disk.latency;
-        let limit = Span::secs(1) + raft.election_timeout.max * 3 + step * 50;
+        let scenario = &*run.scenario;
+        let limit =
+            Span::secs(1) + scenario.raft.election_timeout.max * 3 + step_time(scenario) * 50;
         let replicas =
             run.coordinators.iter().map(|node| (*node, Index(0), Instant::ZERO)).collect();
-        CatchUpChecker { limit: is_unhindered.then_some(limit), committed: Index(0), replicas }
+        CatchUpChecker {
+            limit: is_unhindered(scenario).then_some(limit),
+            committed: Index(0),
+            replicas,
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -85,4 +85,17 @@ impl Checker for CatchUpChecker {
             }
         }
     }
+}
+
+/// Whether Raft's messages are neither lost nor held up by a limit.
+pub(super) fn is_unhindered(Scenario { raft, network, disk, .. }: &Scenario) -> bool {
+    network.loss.0 == 0
+        && network.bandwidth.is_none()
+        && raft.inflight.0 >= 1 << 20
+        && disk.bandwidth.0 >= 1 << 20
+}
+
+/// Returns the longest time for a small message to arrive and become durable.
+pub(super) fn step_time(Scenario { network, disk, .. }: &Scenario) -> Span {
+    network.latency.max + network.between_zones + disk.sync + disk.latency
 }

@@ -1,6 +1,6 @@
 //! Verifies that each generation after the first was necessary (`no-needless-restart`). Since the
 //! previous generation, a worker with tasks was suspected, the job failed, a checkpoint was
-//! unreadable, a new leader has not triggered a checkpoint, or an operator requested a rebalance. A
+//! unreadable, a new leader could not adopt the tasks, or an operator requested a rebalance. A
 //! restart is also allowed if it spreads tasks over more workers, or if the scheduler is
 //! load-based.
 //!
@@ -9,16 +9,20 @@
 
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{Checker, RunDescription};
+use self::takeover::Takeover;
+use crate::checkers::checker::{Checker, ClockRates, FaultEffects, RunDescription};
+
+mod takeover;
 
 /// Tracks the reasons for a restart since the last generation was granted.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct RestartReasonChecker {
     /// Whether the scheduler may reassign tasks because of load.
     is_load_based: bool,
@@ -27,8 +31,10 @@ pub(crate) struct RestartReasonChecker {
     /// Times of operator requests, latest first. Each request justifies one restart.
     requests: Vec<Instant>,
     has_reason: bool,
-    /// Whether a new leader has not yet triggered a checkpoint in the generation that it found.
-    is_inherited: bool,
+    takeover: Takeover,
+    /// Time that any failure detector gives a worker.
+    min_silence: Span,
+    clocks: ClockRates,
     /// The workers with tasks; `None` if any can have standby replicas.
     assigned: Option<SortedSet<NodeId>>,
     /// Number of workers with tasks.
@@ -43,6 +49,7 @@ impl Checker for RestartReasonChecker {
         requests.cold_sort_by(|a, b| b.cmp(a));
         let is_load_based = run.scenario.cluster.scheduler == Scheduler::Load;
         let may_spread = run.scenario.cluster.spread_tasks;
+        let cluster = &run.scenario.cluster;
         let recovery = run.scenario.recovery;
         let assigned =
             (recovery.takes_checkpoints() || recovery.uses_acking()).then(SortedSet::new);
@@ -52,8 +59,19 @@ impl Checker for RestartReasonChecker {
             requests,
             has_reason: true,
             assigned,
-            ..Default::default()
+            workers: 0,
+            takeover: Takeover::default(),
+            min_silence: cluster.heartbeat_interval.min(cluster.heartbeat_timeout),
+            clocks: ClockRates::new(run),
         }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+    }
+
+    fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+        self.takeover.on_detail(node, detail);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -64,24 +82,26 @@ impl Checker for RestartReasonChecker {
             Observation::JobFailed { .. } | Observation::CheckpointUnreadable { .. } => {
                 self.has_reason = true
             }
-            Observation::Leads { .. } => self.is_inherited = true,
-            Observation::CheckpointTriggered { .. } => self.is_inherited = false,
             Observation::Assigned { node, .. } => {
                 self.assigned.iter_mut().for_each(|nodes| _ = nodes.insert(node))
             }
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
-                let is_needed =
-                    self.has_reason || self.is_inherited || spreads || self.is_load_based;
+                let patience = self.clocks.shortest(self.min_silence);
+                let is_needed = self.has_reason
+                    || self.takeover.explains(event, patience)
+                    || spreads
+                    || self.is_load_based;
                 if !is_needed && self.requests.pop_if(|at| *at <= event.at).is_none() {
                     let finding =
                         ClusterFinding::RestartedInVain { generation }.for_process(event.node);
                     event.report(Subject::COORDINATOR, finding, []);
                 }
-                (self.has_reason, self.is_inherited, self.workers) = (false, false, workers);
+                (self.has_reason, self.workers) = (false, workers);
                 self.assigned.iter_mut().for_each(|nodes| *nodes = SortedSet::new());
             }
             _ => {}
         }
+        self.takeover.on_observation(event);
     }
 }

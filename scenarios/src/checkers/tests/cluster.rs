@@ -24,6 +24,8 @@ use crate::checkers::checker::{
 };
 use crate::checkers::checkpoints::files::FileDefect;
 
+mod settings;
+
 const LEADER: NodeId = NodeId::new(0, 9);
 const CLIENT: NodeId = NodeId::new(40, 1);
 const WORKER: NodeId = NodeId::new(7, 2);
@@ -86,6 +88,9 @@ impl History {
                 in_sync: Vec::new(),
                 file_defects: Vec::new(),
                 retained_files: 0,
+                obsolete_file: None,
+                leaked_memory: None,
+                placement: None,
             };
             change(&mut look);
             self.checkers.on_cluster_snapshot(&look);

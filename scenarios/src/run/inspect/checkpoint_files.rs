@@ -9,10 +9,12 @@ use stormglass_cluster::model::files::{FileId, FileRef};
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
+use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 
 use super::loss_proofs;
+use crate::checkers::checker::StoredFile;
 use crate::checkers::checkpoints::files::FileDefect;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
@@ -31,11 +33,14 @@ pub(crate) struct FileInspector {
     intact: SortedSet<(FileId, u64)>,
     /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
     all_intact: Option<CheckpointId>,
+    /// One file of a subsumed checkpoint, which is watched until all stores have removed it.
+    obsolete: Option<FileId>,
 }
 
 impl FileInspector {
     /// Checks the files of a checkpoint that has just completed, and those of the retained ones.
     pub(crate) fn on_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
+        self.obsolete = self.obsolete.or_else(|| self.subsumed_file(cluster));
         // Keep every coordinator's entry: some may have newer replica lists.
         self.completed = cluster.metadata().flat_map(Metadata::retained).cloned().collect();
         self.completed.cold_sort_by_key(|completed| completed.checkpoint);
@@ -44,6 +49,28 @@ impl FileInspector {
         for file in self.damaged_files(cluster, faults) {
             cluster.world.watcher_mut().checkers.check_file(&file);
         }
+    }
+
+    /// Returns a full snapshot that was retained at the previous completion, and no longer is.
+    fn subsumed_file(&self, cluster: &SimulatedCluster) -> Option<FileId> {
+        let metadata = cluster.newest_metadata()?;
+        let mut parts = self.completed.first()?.parts.iter();
+        parts.find_map(|part| {
+            let id = part.files.first()?.id;
+            (!is_referenced(id, metadata)).then_some(id)
+        })
+    }
+
+    /// Returns a copy of the watched file that no backlog keeps its store from removing.
+    pub(crate) fn obsolete_file(&mut self, cluster: &SimulatedCluster) -> Option<StoredFile> {
+        let (world, metadata) = (&cluster.world, cluster.newest_metadata()?);
+        let id = self.obsolete.take().filter(|id| !is_referenced(*id, metadata))?;
+        let mut stores = cluster.layout.iter_nodes(Role::Store);
+        let store =
+            stores.find(|store| world.cached_file(store.machine, &path_of(id)).is_some())?;
+        self.obsolete = Some(id);
+        let is_busy = |device| world.is_busy(store.machine, device);
+        (!is_busy(Device::Disk) && !is_busy(Device::Network)).then_some(StoredFile { store, id })
     }
 
     /// Gives the checkers a proof if faults have destroyed the unreadable checkpoint.
@@ -223,4 +250,11 @@ pub(crate) fn retained_file_count(cluster: &SimulatedCluster) -> u64 {
 
 fn files_of(completed: &CompletedCheckpoint) -> impl Iterator<Item = &FileRef> {
     completed.parts.iter().flat_map(|part| &part.files)
+}
+
+fn is_referenced(id: FileId, metadata: &Metadata) -> bool {
+    let Some((task, _)) = id.writer() else { return true };
+    let kept = metadata.retained().iter().chain(metadata.savepoints());
+    let parts = kept.filter_map(|completed| completed.parts.get(task.index()));
+    parts.flat_map(|part| &part.files).any(|file| file.id == id)
 }

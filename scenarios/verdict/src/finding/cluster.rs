@@ -45,6 +45,9 @@ findings! {
     CoordinatorLags { entries: u64, waited: Span } = "coordinator-lags":
         "is {entries} behind the committed index and has not advanced for {waited}, though all \
         coordinators are up and connected",
+    /// A leader stepped down without a fault, load or request.
+    SteppedDownInVain { term: Term } = "stepped-down-in-vain":
+        "stepped down as the leader of term {term}, though all coordinators were up and connected",
     /// Coordinators committed nothing, though a majority of them could.
     NothingCommitted { waited: Span } = "nothing-committed":
         "has waited {waited} for an answer, in which nothing was committed, though a majority of \
@@ -78,6 +81,41 @@ findings! {
     RestartedEarly { generation: Generation, waited: Span, delay: Span } = "restarted-early":
         "restarted the job {waited} after its failure, as generation {generation:#}; the delay of \
         its restart strategy is {delay}",
+
+    [CheckpointSchedule]
+    /// A periodic checkpoint began before the interval or the pause was over.
+    TriggeredEarly { checkpoint: CheckpointId, waited: Span, setting: Name, least: Span }
+        = "triggered-early":
+        "triggered checkpoint {checkpoint:#} after {waited}; `{setting}` is {least:=}",
+    /// A checkpoint began while the maximum number was in progress.
+    TooManyCheckpoints { checkpoint: CheckpointId, most: u16 } = "too-many-checkpoints":
+        "triggered checkpoint {checkpoint:#} beyond `checkpoint.max-concurrent`, which is {most}",
+    /// A checkpoint that was due did not begin.
+    NotTriggered { waited: Span, interval: Span } = "not-triggered":
+        "has triggered no checkpoint for {waited}, though the interval is at most {interval:=} and \
+        nothing is in the way",
+    /// A checkpoint outlived its timeout.
+    NotExpired { checkpoint: CheckpointId, timeout: Span } = "not-expired":
+        "still waits for checkpoint {checkpoint:#} after `checkpoint.timeout`, which is \
+        {timeout:=}",
+
+    [Tolerance]
+    /// A generation continued after too many failed checkpoints.
+    NotFailedOver { generation: Generation, tolerated: u32 } = "not-failed-over":
+        "continued generation {generation:#} after more failed checkpoints in a row than \
+        `checkpoint.tolerated-failures`, which is {tolerated}",
+
+    [Rebalance]
+    /// An assignment has more workers than a rebalance allows.
+    TooManyWorkers { generation: Generation, found: u64, requested: u64 } = "too-many-workers":
+        "assigned generation {generation:#} to {found:worker} after a rebalance to {requested}",
+    /// A component has another number of executors than a rebalance has requested.
+    OtherExecutors { component: ComponentId, found: u64, requested: u64 } = "other-executors":
+        "gave {component} {found:executor} after a rebalance to {requested}",
+    /// A generation continues though its workers or executors were changed.
+    NotRebalanced { generation: Generation, waited: Span } = "not-rebalanced":
+        "still completes checkpoints of generation {generation:#}, {waited} after a change of \
+        workers or executors",
 
     [ReadOnce]
     /// A source read a record again that had not failed.
@@ -218,6 +256,12 @@ findings! {
     /// An idle store still holds memory for writes.
     MemoryHeld { bytes: u64 } = "memory-held":
         "holds {bytes:byte} of memory, though nothing is being written",
+    /// A worker holds memory for data that it no longer has.
+    MemoryLeaked { bytes: u64, site: Name } = "memory-leaked":
+        "holds {bytes:byte} of memory for `{site}`, though none of its tasks has such data",
+    /// A store kept a file of a subsumed checkpoint.
+    FileKept { file: Name, waited: Span } = "file-kept":
+        "still has {file}, which no checkpoint has needed for {waited}",
     /// An object store kept an upload that its writer had abandoned.
     UploadKept { parts: u64, checkpoint: CheckpointId, task: TaskId, waited: Span } = "upload-kept":
         "still has {parts:part} of a file of {task} for checkpoint {checkpoint:#}, whose upload \

@@ -63,7 +63,8 @@ invariants! {
     Linearizable = "linearizable":
         "one order of all operations on a register explains every answer",
     Available = "available":
-        "while a majority of coordinators is up and connected, requests are committed",
+        "while a majority of coordinators is up and connected, requests are committed; a leader \
+         steps down only for a reason",
     FairSuspicion = "fair-suspicion": "no worker is suspected while it reports in time",
     Detection = "detection": "a worker that falls silent is suspected in time",
     NoNeedlessRestart = "no-needless-restart":
@@ -73,7 +74,10 @@ invariants! {
     SingleOwner = "single-owner": "a worker that lost its tasks soon stops claiming them",
     OnlyMembers = "only-members": "tasks run only on workers of supervisors that are members",
     Tolerance = "tolerance":
-        "the job fails over only after more failed checkpoints in a row than it tolerates",
+        "the job fails over exactly when more checkpoints fail in a row than it tolerates",
+    CheckpointSchedule = "checkpoint-schedule":
+        "checkpoints begin and expire when their settings say",
+    Rebalance = "rebalance": "a change of workers or executors takes effect as it was requested",
     CurrentAnswers = "current-answers":
         "a query result that claims to be current comes from the task that owns the key",
     ReadOnce = "read-once": "a record is read again only after a failure",
@@ -105,8 +109,8 @@ invariants! {
     UniqueNonces = "unique-nonces":
         "no message between workers is encrypted with the nonce of an earlier one",
     MemoryReleased = "memory-released":
-        "a store without work holds no memory, object stores remove abandoned uploads, ackers \
-         forget old trees, and closed windows leave no state",
+        "stores and workers hold no memory without data, stores remove obsolete files and \
+         abandoned uploads, ackers forget old trees, and closed windows leave no state",
     PendingLimit = "pending-limit":
         "a source has no more records under way than `acking.max-pending`",
     PatientSpout = "patient-spout": "no record is given up before its message timeout is over",

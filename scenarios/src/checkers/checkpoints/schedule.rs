@@ -1,0 +1,220 @@
+//! Verifies, for each leader and generation of a job with barriers:
+//!
+//! * A checkpoint begins neither before nor long after the interval and the pause are over, and
+//!   only below `max-concurrent`. It ends within its timeout (`checkpoint-schedule`).
+//! * The generation ends when more checkpoints fail in a row than it tolerates (`tolerance`).
+//!
+//! Does not verify: that an adaptive interval is the best within its bounds (the engine's tests of
+//! the formulas do), or why a checkpoint fails. Load can be the cause, so only a threshold on
+//! `aborted-checkpoints` can forbid that.
+
+use stormglass_api::ids::{CheckpointId, Generation};
+use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::{AbortReason, Observation};
+use stormglass_format::budget::Name;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
+
+use super::tolerated_failures::is_failure;
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+};
+use crate::checkers::serving_leader::ServingLeader;
+
+/// Allowed delay of a timer.
+const SLACK: Span = Span::millis(200);
+
+#[derive(Clone, Debug)]
+pub(crate) struct ScheduleChecker {
+    has_barriers: bool,
+    settings: CheckpointSettings,
+    clocks: ClockRates,
+    leader: ServingLeader,
+    current: Schedule,
+}
+
+/// The checkpoints of one leader in one generation.
+#[derive(Clone, Debug, Default)]
+struct Schedule {
+    /// First sign that the generation runs; `None` if no checkpoint is expected.
+    running: Option<Witness>,
+    pending: SortedMap<CheckpointId, PendingCheckpoint>,
+    /// Last trigger that was not for a savepoint.
+    last_trigger: Option<Witness>,
+    last_completion: Option<Witness>,
+    /// Number of checkpoints that may still begin early, each for a rebalance.
+    requested: u32,
+    failures_in_a_row: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PendingCheckpoint {
+    kind: CheckpointKind,
+    trigger: Witness,
+    failures_before: u32,
+}
+
+impl Checker for ScheduleChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::CheckpointSchedule, Invariant::Tolerance];
+
+    fn new(run: &RunDescription) -> Self {
+        ScheduleChecker {
+            has_barriers: run.scenario.recovery.takes_checkpoints(),
+            settings: run.scenario.checkpoint,
+            clocks: ClockRates::new(run),
+            leader: ServingLeader::default(),
+            current: Schedule::default(),
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+    }
+
+    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+        self.current.requested += u32::from(matches!(detail, Detail::CheckpointRequested));
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        if !self.has_barriers {
+            return;
+        }
+        self.leader.on_observation(event);
+        match event.observation {
+            // Any coordinator can be the first to report a decision.
+            Observation::Granted { .. }
+            | Observation::FailureCounted { .. }
+            | Observation::Killed { .. } => self.current = Schedule::default(),
+            Observation::CheckpointCompleted { checkpoint, generation, .. } => {
+                self.on_completed(checkpoint, generation, event)
+            }
+            _ if !self.leader.is(event.node) => {}
+            Observation::Leads { .. } => self.current = Schedule::default(),
+            Observation::Running { .. } => self.current.running = Some(**event),
+            Observation::CheckpointTriggered { checkpoint, kind, .. } => {
+                self.on_triggered(checkpoint, kind, event)
+            }
+            Observation::CheckpointAborted { checkpoint, reason, .. } => {
+                self.on_aborted(checkpoint, reason)
+            }
+            Observation::JobFailed { .. } => self.current.failures_in_a_row = 0,
+            _ => {}
+        }
+    }
+
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let (Some(leader), Some(running)) = (self.leader.if_idle(), self.current.running) else {
+            return;
+        };
+        let CheckpointSettings { timeout, min_pause, adaptive, interval, .. } = self.settings;
+        let has_passed = |span: Span, since: Instant| {
+            let waited = snapshot.now.since(since.max(snapshot.healthy_since(leader)));
+            waited > self.clocks.longest(span) + SLACK
+        };
+        if let Some((&checkpoint, oldest)) = self.current.pending.iter().next()
+            && has_passed(timeout, oldest.trigger.at)
+        {
+            let finding = ClusterFinding::NotExpired { checkpoint, timeout };
+            findings.report(Subject::COORDINATOR, finding.for_process(leader), [oldest.trigger]);
+        }
+        let interval = adaptive.map_or(interval, |adaptive| adaptive.max);
+        let last = self.current.last_trigger.unwrap_or(running);
+        let is_due = has_passed(interval, last.at)
+            && self.current.last_completion.is_none_or(|end| has_passed(min_pause, end.at));
+        let awaits_savepoint =
+            self.current.pending.values().any(|pending| pending.kind.is_savepoint());
+        if is_due && !self.is_full() && !awaits_savepoint {
+            let waited = snapshot.now.since(last.at);
+            let finding = ClusterFinding::NotTriggered { waited, interval };
+            findings.report(Subject::COORDINATOR, finding.for_process(leader), [last]);
+        }
+    }
+}
+
+impl ScheduleChecker {
+    fn is_full(&self) -> bool {
+        self.current.pending.len() >= usize::from(self.settings.max_concurrent)
+    }
+
+    fn on_triggered(
+        &mut self,
+        checkpoint: CheckpointId,
+        kind: CheckpointKind,
+        event: &mut CheckedEvent<'_>,
+    ) {
+        if !kind.is_savepoint() {
+            if let Some(finding) = self.check_trigger(checkpoint, event.at) {
+                let finding = finding.for_process(event.node);
+                event.report(Subject::COORDINATOR, finding, self.current.last_trigger);
+            }
+            self.current.last_trigger = Some(**event);
+        }
+        self.current.running.get_or_insert(**event);
+        let failures_before = self.current.failures_in_a_row;
+        let pending = PendingCheckpoint { kind, trigger: **event, failures_before };
+        self.current.pending.insert(checkpoint, pending);
+    }
+
+    fn check_trigger(&mut self, checkpoint: CheckpointId, now: Instant) -> Option<ClusterFinding> {
+        let CheckpointSettings { interval, adaptive, min_pause, max_concurrent, .. } =
+            self.settings;
+        if self.is_full() {
+            return Some(ClusterFinding::TooManyCheckpoints { checkpoint, most: max_concurrent });
+        }
+        let check_wait = |setting: &str, least: Span, since: Option<Witness>| {
+            let waited = now.since(since?.at);
+            (waited < self.clocks.shortest(least)).then(|| ClusterFinding::TriggeredEarly {
+                checkpoint,
+                waited,
+                setting: Name(setting.into()),
+                least,
+            })
+        };
+        let last_trigger = self.current.last_trigger;
+        let by_interval = match adaptive {
+            Some(adaptive) => check_wait("checkpoint.adaptive.min", adaptive.min, last_trigger),
+            None => check_wait("checkpoint.interval", interval, last_trigger),
+        };
+        // A concurrent checkpoint can complete while the id of this one is being reserved.
+        let completion = self.current.last_completion.filter(|_| max_concurrent == 1);
+        let early =
+            by_interval.or_else(|| check_wait("checkpoint.min-pause", min_pause, completion))?;
+        if self.current.requested == 0 {
+            return Some(early);
+        }
+        self.current.requested -= 1;
+        None
+    }
+
+    fn on_aborted(&mut self, checkpoint: CheckpointId, reason: AbortReason) {
+        let Some(aborted) = self.current.pending.remove(&checkpoint) else { return };
+        self.current.failures_in_a_row +=
+            u32::from(is_failure(reason) && !aborted.kind.is_savepoint());
+    }
+
+    fn on_completed(
+        &mut self,
+        checkpoint: CheckpointId,
+        generation: Generation,
+        event: &mut CheckedEvent<'_>,
+    ) {
+        let Some(completed) = self.current.pending.remove(&checkpoint) else { return };
+        // A generation that is being replaced does not fail over. It can still trigger a
+        // checkpoint, but cannot complete it.
+        if let Some(tolerated) = self.settings.tolerated_failures
+            && completed.failures_before > tolerated
+        {
+            let finding = ClusterFinding::NotFailedOver { generation, tolerated };
+            let finding = finding.for_process(completed.trigger.node);
+            event.report(Subject::COORDINATOR, finding, [completed.trigger]);
+        }
+        self.current.failures_in_a_row = 0;
+        self.current.last_completion = Some(**event);
+        self.current.running.take_if(|_| completed.kind.stops_job());
+    }
+}

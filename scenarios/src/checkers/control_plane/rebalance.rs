@@ -1,0 +1,127 @@
+//! Verifies `rebalance`:
+//!
+//! * The assignment for an accepted rebalance has the requested executors, and no more workers.
+//! * After a rebalance, join or leave, a generation stops completing checkpoints once the wait for
+//!   workers is over.
+//!
+//! Does not verify: how soon a job without checkpoints is rebalanced, or the number of workers
+//! with changelogs, where the worker that has a task's copy takes precedence.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::Generation;
+use stormglass_api::topology::Topology;
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::{AcceptedRebalance, Detail};
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::ascending;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
+
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+};
+
+#[derive(Clone, Debug)]
+pub(crate) struct RebalanceChecker {
+    topology: Arc<Topology>,
+    may_have_copies: bool,
+    clocks: ClockRates,
+    max_wait: Span,
+    /// Number of checkpoints that may complete after the wait.
+    max_completions: u32,
+    accepted: Option<AcceptedRebalance>,
+    outdated: Option<OutdatedGeneration>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct OutdatedGeneration {
+    generation: Generation,
+    /// Time of the first completed checkpoint, by which the wait for workers has begun.
+    running_at: Option<Instant>,
+    late_completions: u32,
+}
+
+impl Checker for RebalanceChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::Rebalance];
+
+    fn new(run: &RunDescription) -> Self {
+        let Scenario { cluster, checkpoint, recovery, .. } = &*run.scenario;
+        RebalanceChecker {
+            topology: Arc::clone(&run.dataflow.topology),
+            may_have_copies: !recovery.takes_checkpoints() && !recovery.uses_acking(),
+            clocks: ClockRates::new(run),
+            // Twice, because the leader may first begin and drop a rebalance of its own.
+            max_wait: (cluster.worker_start_timeout + cluster.monitor_interval) * 2,
+            max_completions: u32::from(checkpoint.max_concurrent) * 2,
+            accepted: None,
+            outdated: None,
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+    }
+
+    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+        if let Detail::RebalanceAccepted(request) = detail {
+            self.accepted = Some(request.clone());
+        }
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Leads { .. } | Observation::Suspected { .. } => self.outdated = None,
+            Observation::CheckpointCompleted { generation, .. } => {
+                self.on_completed(generation, event)
+            }
+            _ => {}
+        }
+    }
+
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let Some(placement) = &snapshot.placement else { return };
+        if let Some(finding) = self.check_assignment(&placement.assignment) {
+            findings.report(Subject::COORDINATOR, finding.for_process(placement.coordinator), []);
+        }
+        let generation = placement.assignment.generation;
+        let known = self.outdated.filter(|outdated| outdated.generation == generation);
+        let new = OutdatedGeneration { generation, running_at: None, late_completions: 0 };
+        self.outdated = placement.must_change.then_some(known.unwrap_or(new));
+    }
+}
+
+impl RebalanceChecker {
+    fn check_assignment(&self, assignment: &Assignment) -> Option<ClusterFinding> {
+        let version = u64::from(assignment.goal_version);
+        let request = self.accepted.as_ref().filter(|request| request.goal_version == version)?;
+        let (generation, found) = (assignment.generation, assignment.workers.len() as u64);
+        if let Some(requested) = request.workers.map(u64::from)
+            && found > requested
+            && !self.may_have_copies
+        {
+            return Some(ClusterFinding::TooManyWorkers { generation, found, requested });
+        }
+        request.executors.iter().find_map(|&(id, executors)| {
+            let component = self.topology.component(id);
+            let used = ascending(component.tasks().map(|task| assignment.executors[task.index()]));
+            let (found, requested) = (used.len() as u64, u64::from(executors));
+            (found != requested.min(component.parallelism.into()))
+                .then_some(ClusterFinding::OtherExecutors { component: id, found, requested })
+        })
+    }
+
+    fn on_completed(&mut self, generation: Generation, event: &mut CheckedEvent<'_>) {
+        let outdated = self.outdated.as_mut().filter(|outdated| outdated.generation == generation);
+        let Some(outdated) = outdated else { return };
+        let waited = event.at.since(*outdated.running_at.get_or_insert(event.at));
+        outdated.late_completions += u32::from(waited > self.clocks.longest(self.max_wait));
+        if outdated.late_completions > self.max_completions {
+            let finding = ClusterFinding::NotRebalanced { generation, waited };
+            event.report(Subject::COORDINATOR, finding.for_process(event.node), []);
+        }
+    }
+}

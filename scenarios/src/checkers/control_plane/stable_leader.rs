@@ -1,0 +1,100 @@
+//! Verifies that a leader steps down only after a fault of a coordinator, a transfer, a change of
+//! the membership, or while entries wait to be committed (`available`).
+//!
+//! Does not verify: clusters whose network or disks can delay heartbeats for an election timeout.
+//! Raft promises them no stable leader.
+
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::{RaftPoint, Term};
+use stormglass_format::scenario::{Scenario, StateBackend};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
+
+use super::catch_up::{is_unhindered, step_time};
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+};
+use crate::checkers::serving_leader::ServingLeader;
+
+#[derive(Clone, Debug)]
+pub(crate) struct StableLeaderChecker {
+    coordinators: Vec<NodeId>,
+    clocks: ClockRates,
+    /// Longest time between two answered heartbeats if one is lost; `None` without a limit.
+    max_silence: Option<Span>,
+    min_election_timeout: Span,
+    /// Time in which the elections that a fault has caused are over.
+    settling_time: Span,
+    leader: ServingLeader,
+    /// Time of the last election or restart; `None` if the leader may have been asked to leave.
+    stable_since: Option<Instant>,
+    /// Judged at the next snapshot, which knows the faults.
+    step_down: Option<StepDown>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct StepDown {
+    term: Term,
+    witness: Witness,
+    stable_since: Instant,
+}
+
+impl Checker for StableLeaderChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::Available];
+
+    fn new(run: &RunDescription) -> Self {
+        let Scenario { raft, state, .. } = &*run.scenario;
+        let is_state_in_log = matches!(state.backend, StateBackend::Memory);
+        let is_bounded = is_unhindered(&run.scenario) && !is_state_in_log;
+        StableLeaderChecker {
+            coordinators: run.coordinators.clone(),
+            clocks: ClockRates::new(run),
+            max_silence: is_bounded.then(|| raft.heartbeat * 2 + step_time(&run.scenario) * 4),
+            min_election_timeout: raft.election_timeout.min,
+            settling_time: Span::secs(1) + raft.election_timeout.max * 3,
+            leader: ServingLeader::default(),
+            stable_since: None,
+            step_down: None,
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let was_idle_leader = self.leader.if_idle() == Some(event.node);
+        self.leader.on_observation(event);
+        match event.observation {
+            Observation::Leads { .. } if self.leader.is(event.node) => {
+                self.stable_since = Some(event.at)
+            }
+            Observation::Raft(RaftPoint::Recovered { .. }) => {
+                self.stable_since = self.stable_since.and(Some(event.at))
+            }
+            Observation::Raft(
+                RaftPoint::TransferBegan { .. } | RaftPoint::MembershipChanged { .. },
+            ) => self.stable_since = None,
+            Observation::Raft(RaftPoint::SteppedDown { term }) if was_idle_leader => {
+                let witness = **event;
+                self.step_down =
+                    self.stable_since.map(|stable_since| StepDown { term, witness, stable_since });
+            }
+            _ => {}
+        }
+    }
+
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let Some(StepDown { term, witness, stable_since }) = self.step_down.take() else { return };
+        let timeout = self.clocks.shortest(self.min_election_timeout);
+        let is_timely =
+            self.max_silence.is_some_and(|silence| self.clocks.longest(silence) < timeout);
+        let healthy = self.coordinators.iter().map(|node| snapshot.healthy_since(*node));
+        if is_timely && witness.at > healthy.fold(stable_since, Ord::max) + self.settling_time {
+            let finding = ClusterFinding::SteppedDownInVain { term }.for_process(witness.node);
+            findings.report(Subject::COORDINATOR, finding, [witness]);
+        }
+    }
+}
