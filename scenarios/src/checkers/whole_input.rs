@@ -4,7 +4,8 @@
 //! of a `sql` query, or the rows that a Rust topology has `computed` without its bolts. Replays and
 //! losses excuse no row that only `exact_records` reach.
 //!
-//! Does not verify the rows that a sink shows before the end.
+//! Does not verify: the rows that a sink shows before the end. The audit and `output-equals-oracle`
+//! judge each change.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -3,7 +3,8 @@
 //! proof of permanent data loss (`progress`). A proof excuses only the loss that it names: never
 //! another checkpoint, and never a broken safety invariant.
 //!
-//! Does not verify: that the disks match a proof. The runner inspects the disks.
+//! Does not verify: that the disks match a proof. `run::inspect::loss_proofs` builds each proof
+//! from the disks.
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::observation::Observation;

@@ -2,7 +2,8 @@
 //! input or tasks that they no longer have, that object stores remove abandoned uploads, and that
 //! ackers expire incomplete trees (`memory-released`).
 //!
-//! Does not verify: the state that processes keep in memory.
+//! Does not verify: the size of keyed state. `state-equals-oracle` covers its rows, and
+//! `run::inspect` finds those that no timer will clear.
 
 use std::collections::VecDeque;
 

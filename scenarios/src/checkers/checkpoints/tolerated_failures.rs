@@ -3,8 +3,7 @@
 //! checker keeps its own count since the last completed checkpoint. Each checkpoint counts once,
 //! and only if it expired, was declined, or failed in I/O or in its asynchronous part.
 //!
-//! Does not verify that the failover then happens (another failure may come first), or why a
-//! checkpoint was aborted.
+//! Does not verify: that the failover then happens, which `schedule` does.
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::model::checkpoint::CheckpointKind;

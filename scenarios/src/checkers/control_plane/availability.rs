@@ -3,8 +3,8 @@
 //! the last candidacy, and ten election timeouts overall. Clients get two more seconds to find the
 //! leader.
 //!
-//! Does not verify that a particular client gets its reply (the progress check covers that), or
-//! anything in a run without clients.
+//! Does not verify: that a particular client gets its reply, for which no time is promised. In a
+//! run without clients, `progress` needs the commits.
 
 use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_cluster::raft::{Index, RaftPoint};

@@ -2,7 +2,8 @@
 //! voters, and free of faults (`available`). A majority hides a member that never catches up, until
 //! the next failure.
 //!
-//! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot.
+//! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot. They are
+//! promised no time.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{Index, RaftPoint};

@@ -3,8 +3,9 @@
 //! reports that it is restoring state, the coordinator must wait for the whole deploy timeout. Both
 //! checks allow for a coordinator's clock that runs fast.
 //!
-//! Does not verify that silent workers are suspected (the progress check covers that), or
-//! suspicions for other reasons.
+//! Does not verify: that silent workers are suspected (see `detection`), or the cause of a lost
+//! connection or a failed task. Load and user code can be one, so only a threshold on `restarts`
+//! can forbid them.
 
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_cluster::raft::RaftPoint;

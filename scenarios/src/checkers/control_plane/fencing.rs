@@ -11,7 +11,9 @@
 //! in its whole pipeline. A store that the fence did not reach may continue to accept packets,
 //! without effect.
 //!
-//! Does not verify: that requests are actually refused, or that the replicas of a resource agree.
+//! Does not verify: that a service reports all that it accepts. The effects of such a request break
+//! `no-duplicate` or `output-equals-oracle`. Whether replicas agree is the subject of
+//! `durable-files`, `committed-records` and `replicas-agree`.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
 //! Verifies that tasks of the current assignment run only on workers whose supervisors are cluster
 //! members (`only-members`).
 //!
-//! Does not verify: that members are used evenly.
+//! Does not verify: that members are used evenly. The scheduler asserts that for a schedule from
+//! scratch, and `rebalance` that a departure leads to one.
 
 use stormglass_format::scenario::Role;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};

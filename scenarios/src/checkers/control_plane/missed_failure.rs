@@ -1,7 +1,8 @@
 //! Verifies that a worker with tasks is suspected once its heartbeats have been missing for the
 //! timeout plus some slack, provided that the leader is unchanged and healthy (`detection`).
 //!
-//! Does not verify: the detection time of an adaptive detector, or the reaction to a suspicion.
+//! Does not verify: the detection time of an adaptive detector, which has no fixed bound, or the
+//! reaction to a suspicion (see `restart-strategy` and `progress`).
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;

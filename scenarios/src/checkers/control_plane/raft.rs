@@ -3,7 +3,8 @@
 //! `leader-completeness`, `state-machine-safety` (see `state_machine`), `durable-quorum` and
 //! `one-change` (see `durable`). A replica is identified by the reporting process.
 //!
-//! Does not verify: liveness, or that messages agree with the trace points.
+//! Does not verify: liveness (see `available`), or that messages agree with the trace points.
+//! `linearizable` judges the answers to clients without them.
 //!
 //! An entry is committed when a leader declares it so. Leader completeness uses the term of that
 //! declaration, not the term of the entry.

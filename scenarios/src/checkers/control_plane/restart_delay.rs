@@ -4,8 +4,8 @@
 //! The time of a failure is only known to be between its first symptom and the decision, and the
 //! wall clocks of leaders may differ. Where this matters, every possible result is accepted.
 //!
-//! Does not verify: that a failure is counted (see the engine's tests of the restart decision), or
-//! that the job does restart (see `progress`).
+//! Does not verify: that a failure is counted (the leader asserts it before each restart), or that
+//! the job does restart (see `progress`).
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::cluster::control::RestartStrategy;

@@ -4,8 +4,8 @@
 //! restart is also allowed if it spreads tasks over more workers, or if the scheduler is
 //! load-based.
 //!
-//! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps, or
-//! the first restart under a new leader of a job without checkpoints.
+//! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps (see
+//! `progress`), or why workers register late with a new leader, for which no time is promised.
 
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::observation::Observation;

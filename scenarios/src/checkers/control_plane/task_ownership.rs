@@ -1,8 +1,8 @@
 //! Verifies that a worker releases the tasks of an older generation within ten seconds after its
 //! heartbeats show that it knows it has no tasks in the running generation (`single-owner`).
 //!
-//! Does not verify: that old tasks do no harm in the meantime (see `fencing`), or anything about
-//! workers that are disconnected from the coordinator.
+//! Does not verify: that old tasks do no harm in the meantime (see `fencing`). That is also the
+//! only promise for workers that are disconnected from the coordinator.
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;

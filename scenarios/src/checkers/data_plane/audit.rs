@@ -1,6 +1,7 @@
 //! Verifies that built-in operators emit what their specifications compute, by the [`Auditor`].
 //!
-//! Does not verify a user's own bolts, which have no specification.
+//! Does not verify: a user's own bolts, which have no specification. The oracle executes them
+//! again, and `whole_input` and `expected-rows` judge their logic.
 
 use std::ops::Deref;
 use std::sync::Arc;

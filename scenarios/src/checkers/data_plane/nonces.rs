@@ -1,8 +1,8 @@
 //! Verifies that no process reuses a nonce when messages between workers are encrypted
 //! (`unique-nonces`). An attacker who has two messages with the same nonce can read both.
 //!
-//! Does not verify that messages are encrypted at all, or that corrupted ones are refused. The
-//! record checkers detect the effects of corrupted messages.
+//! Does not verify: that messages are encrypted at all, which the engine's tests of frames do. A
+//! corrupted message that is accepted breaks `legal-order` or `state-equals-oracle`.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wire::WireEvent;

@@ -6,7 +6,8 @@
 //!   generation.
 //!
 //! Does not verify: that the row is correct (the oracle does, once a checkpoint covers the owner's
-//! executions), or that every query receives a reply.
+//! executions), or that every query receives a reply. A client is promised none; a task that waits
+//! forever breaks `progress`.
 
 use std::sync::Arc;
 

@@ -4,7 +4,8 @@
 //! Also diagnoses runs that cannot finish because of their input, and proves the cause: either the
 //! only copy of a record is gone, or a spout or bolt also fails outside the engine.
 //!
-//! Does not verify: errors that occur only in the engine. They are reported but not excused.
+//! Does not verify: errors that occur only in the engine. They are not excused: they break
+//! `progress` if they persist, and count for a threshold on `errors`.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

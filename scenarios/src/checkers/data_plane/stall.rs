@@ -5,7 +5,8 @@
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out.
 //!
-//! Does not verify: throughput, or that a source resumes after waiting for slower sources.
+//! Does not verify: throughput, which only thresholds demand, or that a source resumes after
+//! waiting for slower sources (see `progress`).
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::{CheckpointStep, Observation};

@@ -23,8 +23,10 @@
 //!
 //! Unanchored tuples and their descendants may be lost.
 //!
-//! Does not verify: values, order, or children of a record that were never executed. After a tree
-//! has failed, a component downstream of a stateful bolt need only have some effect of the record.
+//! Does not verify: order, which is not promised; values, or children of a record that were never
+//! executed. The audit judges these for built-in operators, and `whole_input` for rows that no
+//! replay reaches. After a tree has failed, a component downstream of a stateful bolt need only
+//! have some effect of the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

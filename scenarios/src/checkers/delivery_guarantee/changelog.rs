@@ -9,7 +9,8 @@
 //!   committing incarnation got.
 //!
 //! Does not verify: state that never affects an output, or any values if results depend on time,
-//! randomness or custom groupings.
+//! randomness or custom groupings. The audit judges the steps of built-in operators there, too; no
+//! check does so for a user's bolts.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 //! and not during another change (`one-change`).
 //!
 //! Does not verify: *which* replicas form the quorum. Trace points report only the number of
-//! voters, and for a joint membership only that of the new configuration. A non-voter may therefore
-//! be counted in place of a voter.
+//! voters, and for a joint membership only that of the new configuration. An entry that is lost
+//! because a non-voter was counted breaks `leader-completeness`.
 //!
 //! Committing an entry of an older term by counting replicas passes this check: the entry is
 //! durable, although the commit is unsafe.

@@ -2,7 +2,8 @@
 //! incarnation applies entries in order and without gaps, starting at the beginning or after one of
 //! its snapshots (`state-machine-safety`).
 //!
-//! Does not verify: the effect of applying an entry.
+//! Does not verify: the effect of applying an entry. `linearizable` does for registers, `fencing`
+//! for generations, `restore-latest` for checkpoints, and `rebalance` for goals.
 
 use stormglass_cluster::raft::{Index, Term};
 use stormglass_sim::sorted::{SortedMap, SortedSet};

@@ -2,7 +2,8 @@
 //! exactly the committed rows (`output-equals-oracle`). `ExpectedOutputs` compares the committed
 //! rows with the oracle's.
 //!
-//! Does not verify: the order of rows, or intermediate states.
+//! Does not verify: the order of rows, which a table does not have, or intermediate states.
+//! `visible-only-when-complete` and `ExpectedOutputs` judge each commit as it is reported.
 
 use std::sync::Arc;
 

@@ -10,7 +10,8 @@
 //!
 //! Outputs that were stored only in a log that a fault destroyed are excused and counted.
 //!
-//! Does not verify: that the receiver waits for the full timeout.
+//! Does not verify: that the receiver waits for the full timeout, unless outputs are lost by it.
+//! Otherwise an early expiry costs a restart, which a threshold on `restarts` finds.
 
 use std::ops::RangeBounds;
 

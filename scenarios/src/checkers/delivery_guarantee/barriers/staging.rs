@@ -1,7 +1,8 @@
 //! Models the receiver's uncommitted transactions, so that their outputs are known when they become
 //! visible. Verifies nothing by itself.
 //!
-//! Does not verify: the order in which outputs are staged, or that they are ever published.
+//! Does not verify: the order in which outputs are staged, since they become visible together, or
+//! that they are ever published (see `no-loss` and `progress`).
 
 use std::collections::BTreeSet;
 

@@ -7,8 +7,8 @@
 //! A record can stay in a sum if a queue dead-letters it before its batch is repeated. A sink may
 //! count as many surplus records as it has written tuples of such records.
 //!
-//! Does not verify: intermediate values, or the rows of a job that has lost a checkpoint, because
-//! the table is then ahead of the job's state.
+//! Does not verify: intermediate values, or the rows of a job that has lost a checkpoint. Neither
+//! is promised: the table can then be ahead of the job's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
