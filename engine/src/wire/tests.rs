@@ -131,3 +131,14 @@ fn what_is_damaged_is_refused() {
         assert_eq!(other, settings.encryption.then_some(WireFault::Corrupt), "of another sender");
     }
 }
+
+#[test]
+fn only_a_frame_without_encryption_shows_its_text() {
+    let (to_bolt, text) = (true, b"too long to be kept");
+    let message = Message::Data(Arc::new(data(to_bolt)));
+    for settings in all_settings() {
+        let settings = WireSettings { compression: Compression::None, ..settings };
+        let frame = encode_frame(&message, &settings);
+        assert_eq!(frame.windows(text.len()).any(|bytes| bytes == text), !settings.encryption);
+    }
+}

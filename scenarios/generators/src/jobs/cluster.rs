@@ -312,13 +312,17 @@ const LIMITS: &[ClusterOption] = options! {
         ["cluster.restore-bandwidth = '5kB/s'", "cluster.deploy-timeout = '4s'"],
 };
 
+/// Lets a short run show that a rebalance is overdue.
+const SHORT_WAIT: &str = "cluster.worker-start-timeout = '500ms'";
+
 const OPERATION: &[ClusterOption] = options! {
     "none", 4: [],
     "rebalance", 1, "rebalanced": [
         "operation += { at = '20%..40%', rebalance.workers = 1 }",
         "operation += { at = '50%..80%', rebalance.workers = 2 }",
+        SHORT_WAIT,
     ],
-    "one executor", 1, "rebalanced": [] => use_one_executor,
+    "one executor", 1, "rebalanced": [SHORT_WAIT] => use_one_executor,
     "leave and join", 1, "departed-still-used": [
         "operation += { at = '20%..50%', leave.who = 'supervisor-2' }",
         "operation += { at = '60%..90%', join.who = 'supervisor-2' }",

@@ -94,7 +94,11 @@ impl Checker for ScheduleChecker {
                 self.on_completed(checkpoint, generation, event)
             }
             _ if !self.leader.is(event.node) => {}
-            Observation::Leads { .. } => self.current = Schedule::default(),
+            // The leader can apply a grant, and an earlier trigger, after another coordinator.
+            Observation::Leads { .. }
+            | Observation::CheckpointAborted { reason: AbortReason::Superseded, .. } => {
+                self.current = Schedule::default()
+            }
             Observation::Running { .. } => self.current.running = Some(**event),
             Observation::CheckpointTriggered { checkpoint, kind, .. } => {
                 self.on_triggered(checkpoint, kind, event)

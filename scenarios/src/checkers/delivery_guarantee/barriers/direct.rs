@@ -12,8 +12,9 @@
 //! Under at-least-once it counts as a duplicate. So it does if its record was late only in a
 //! failed attempt, because watermarks can arrive at other times in a replay.
 //!
-//! Does not verify: the values of outputs that are written again after a restore, or that a
-//! service keeps the records of a plain sink.
+//! Does not verify: the values of outputs that are written again after a restore, which the audit
+//! judges for built-in operators, or that a service keeps the records of a plain sink. Only its
+//! connector's checker can (`service-rules`, `published-messages`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
