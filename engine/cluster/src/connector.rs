@@ -25,6 +25,7 @@ use stormglass_sim::settings::{
     JsonSchema, Schema, SchemaGenerator, SettingsError, SettingsValue, TreeNode, read_strictly,
 };
 use stormglass_sim::time::Instant;
+use stormglass_sim::watch::IoStep;
 
 use crate::cluster::Cluster;
 use crate::context::Cx;
@@ -63,6 +64,12 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// [`Message::FenceRaised`]. Otherwise zombies reach the service, as with most real systems.
     fn is_fenced(&self) -> bool {
         false
+    }
+
+    /// Returns the steps that a process takes while it serves requests. Generated faults aim at
+    /// each, and at its fence and its commits. By default, it logs a request, syncs, and replies.
+    fn steps(&self) -> &'static [IoStep] {
+        &[IoStep::Written, IoStep::Synced, IoStep::Sent]
     }
 
     /// Returns the records that spouts read, if the service makes them from its part of the input

@@ -9,6 +9,7 @@ use stormglass_api::topology::Delivery;
 use stormglass_cluster::connector::lookup::{AsyncLookup, LookupSetup};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_sim::watch::IoStep;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -22,6 +23,10 @@ mod sink;
 use model::settings::TableSettings;
 
 impl Connector for TableSettings {
+    fn steps(&self) -> &'static [IoStep] {
+        &[IoStep::Written, IoStep::Renamed, IoStep::Synced, IoStep::Sent]
+    }
+
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         Box::new(node::TableNode::new(*self, setup))
     }

@@ -16,6 +16,7 @@ use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::settings::settings;
+use stormglass_sim::watch::IoStep;
 
 pub mod broker;
 #[doc(hidden)]
@@ -51,6 +52,10 @@ impl KafkaSettings {
 }
 
 impl Connector for KafkaSettings {
+    fn steps(&self) -> &'static [IoStep] {
+        &[IoStep::Written, IoStep::Renamed, IoStep::Synced, IoStep::Sent]
+    }
+
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         Box::new(broker::Broker::new(self.partitions, self.group, setup))
     }

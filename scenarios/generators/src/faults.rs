@@ -26,6 +26,7 @@ mod keyed_rng;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use chaos::{FaultTemplate, all_templates, trigger_points};
 pub use chaos::{Precondition, phase_precondition, phase_trigger};
 use keyed_rng::KeyedRng;
 

@@ -39,6 +39,7 @@ use stormglass_sim::node::{ConnId, Event, Lane};
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::watch::IoStep;
 
 use super::bugs;
 use super::source::GrowingFileReader;
@@ -75,6 +76,10 @@ pub struct GrowingFileSettings {
 }
 
 impl Connector for GrowingFileSettings {
+    fn steps(&self) -> &'static [IoStep] {
+        &[IoStep::Written, IoStep::Renamed, IoStep::Synced, IoStep::Sent]
+    }
+
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         Box::new(NameNode::new(Arc::clone(setup.cluster), setup.input.clone(), *self))
     }

@@ -8,7 +8,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
 
 use super::document::{exactly_one, with_variants};
-use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
+use super::{ActionKey, ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
 
 pub(super) mod action;
@@ -52,6 +52,19 @@ impl FaultSpec {
         let (when, times) = (when.into(), Between::just(1));
         let (every, poisson, chance) = (None, None, FaultSpec::CERTAIN);
         FaultSpec { when, action, target, times, every, poisson, chance }
+    }
+
+    /// Returns a copy in which a key of the action has one of its [`ActionKey::names`].
+    ///
+    /// # Panics
+    /// If the action has no such key or value.
+    #[must_use]
+    pub fn with_named_value(&self, key: &ActionKey, name: &str) -> FaultSpec {
+        let mut tree = self.action.write_with_target(&self.target);
+        tree.child(self.action.name()).set(key.name, name);
+        let read = ActionSpec::read_with_target(&tree.entries()[0]);
+        let (action, _) = read.expect("the key declares the name");
+        FaultSpec { action, ..self.clone() }
     }
 
     /// Returns the target and, for a link, the receiving end, each with its key.

@@ -5,7 +5,7 @@ use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
-use crate::scenario::Scenario;
+use crate::scenario::{EventKind, Scenario};
 
 /// Mechanism by which a job recovers from a failure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -82,6 +82,35 @@ impl RecoveryMechanism {
     /// Whether state is saved in barrier-based checkpoints.
     pub const fn takes_checkpoints(self) -> bool {
         matches!(self, RecoveryMechanism::Checkpoints | RecoveryMechanism::MicroBatches)
+    }
+
+    /// Returns the steps by which the mechanism saves state. Generated faults aim at each.
+    pub const fn steps(self) -> &'static [EventKind] {
+        match self {
+            RecoveryMechanism::Checkpoints | RecoveryMechanism::MicroBatches => &[
+                EventKind::CheckpointTriggered,
+                EventKind::Aligning,
+                EventKind::Cut,
+                EventKind::BarrierSent,
+                EventKind::Uploading,
+                EventKind::CheckpointAcked,
+                EventKind::CheckpointCompleted,
+                EventKind::Notified,
+                EventKind::CheckpointAborted,
+            ],
+            RecoveryMechanism::StatefulBolts => &[
+                EventKind::CheckpointTriggered,
+                EventKind::Versioned,
+                EventKind::CheckpointAcked,
+                EventKind::Stepped,
+                EventKind::CheckpointAborted,
+            ],
+            // Tasks commit offsets or changes to a service, which declares the further steps.
+            RecoveryMechanism::Acking
+            | RecoveryMechanism::Replay
+            | RecoveryMechanism::Changelog
+            | RecoveryMechanism::ActiveReplication => &[EventKind::MessageSent],
+        }
     }
 
     /// Returns the mechanism-specific scenario keys that apply to this mechanism.

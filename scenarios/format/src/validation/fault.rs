@@ -4,11 +4,25 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 
 use super::target::{check_target, check_time};
-use super::{action, trigger};
+use super::{action, control, trigger};
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
     ActionKind, FaultSpec, Harm, Medium, Role, Scenario, Target, Time, TriggerSpec,
 };
+
+impl Scenario {
+    /// Whether a further fault fits the cluster. Its components, the media and the wire format are
+    /// not checked.
+    pub fn accepts_fault(&self, fault: &FaultSpec) -> bool {
+        let keeps_lease_safe = || {
+            let mut with_fault = self.clone();
+            with_fault.faults.push(fault.clone());
+            control::check(&with_fault).is_ok()
+        };
+        check(self, fault).is_ok()
+            && (fault.action.kind().harm() != Harm::ClockDrift || keeps_lease_safe())
+    }
+}
 
 pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), InvalidValue> {
     match &fault.when {

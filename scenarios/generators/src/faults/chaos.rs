@@ -27,9 +27,11 @@ mod swarm;
 mod template;
 #[cfg(test)]
 mod tests;
-mod trigger_points;
+pub(crate) mod trigger_points;
 
 use fault_window::FaultWindow;
+pub(crate) use repertoire::all_templates;
+pub(crate) use template::FaultTemplate;
 pub use trigger_points::{Precondition, phase_precondition, phase_trigger};
 
 /// Adds the faults of a generator to a plan. `rng` is keyed by that generator.

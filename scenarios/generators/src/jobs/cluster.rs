@@ -52,11 +52,6 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     ],
     &[
         ("fault", faults::WORKERS, may_restart),
-        ("fault of a service", faults::SERVICES, |draft| !is_calm(draft)),
-        ("power", faults::POWER, |draft| !is_calm(draft)),
-        ("damage", faults::DAMAGE, |draft| {
-            may_restart(draft) && draft.has(("storage", "replicated"))
-        }),
         ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.sets("wire")),
         ("chaos", faults::CHAOS, may_restart),
         ("rare events", faults::RARE_EVENTS, may_restart),
@@ -103,11 +98,22 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
             }
         }
     }
-    if draft.weighted("declared keys", &[("none", 1, false), ("some", 7, true)]) {
-        keys::draw(draft)
-    } else {
-        draft.validate(draft.overrides)
+    if is_calm(draft) {
+        return draw_keys(draft);
     }
+    // Some keys are drawn only for a job that has a fault.
+    draft.validate(draft.overrides)?;
+    faults::add_certain_crash(draft);
+    draw_keys(draft)?;
+    faults::draw(draft);
+    draft.validate(draft.overrides)
+}
+
+fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
+    if draft.weighted("declared keys", &[("none", 1, false), ("some", 7, true)]) {
+        keys::draw(draft)?;
+    }
+    draft.validate(draft.overrides)
 }
 
 /// Draws all dimensions of a group. Returns `None` if the job is refused with them.

@@ -23,7 +23,6 @@ const CLUSTER: &[&str] = &[
     "operation",
     "fault",
     "fault of a service",
-    "power",
 ];
 
 pub(super) const GROUPS: &[PairGroup] = &[
@@ -33,6 +32,20 @@ pub(super) const GROUPS: &[PairGroup] = &[
         later: CLUSTER,
         worth: 8,
         is_required: true,
+    },
+    PairGroup {
+        name: "system, and step or fault",
+        earlier: &["system"],
+        later: &["fault of a service", "step of a service", "outage"],
+        worth: 2,
+        is_required: false,
+    },
+    PairGroup {
+        name: "mechanism, and step or fault of a worker",
+        earlier: &["recovery"],
+        later: &["fault of a worker", "step of a worker"],
+        worth: 1,
+        is_required: false,
     },
     PairGroup {
         name: "operator and kind of data",

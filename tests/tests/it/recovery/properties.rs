@@ -101,10 +101,10 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
     setup_of(job, &settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
 }
 
-/// Whether a feature adds no faults and does not alter timing, both of which this test controls.
+/// Whether a feature leaves faults and timing to this test, which replaces the key `fault`.
 fn is_undisturbed(feature: Feature) -> bool {
     match feature {
-        ("fault" | "fault of a service" | "power" | "damage" | "tampering", name)
+        ("fault" | "tampering", name)
         | ("declared keys" | "new query", name)
         | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
         // Its input has a fixed duration, and a failure restarts only a part of it.

@@ -149,6 +149,7 @@ events! {
     /// The job has ended with a savepoint.
     Stopped = "stopped", Coordinator: Observation::Stopped { checkpoint, generation },
     /// A checkpoint is unreadable: no store has an intact copy of one of its files.
+    /// Not drawn: it needs faults beyond the budget.
     CheckpointUnreadable = "checkpoint-unreadable", Coordinator:
         Observation::CheckpointUnreadable { checkpoint },
     /// A service learnt of a new generation.
@@ -159,6 +160,7 @@ events! {
     /// An output became visible.
     Published = "published", Broker: Observation::Published { checkpoint, generation, task },
     /// A transaction timed out at the receiver.
+    /// Not drawn: the run is then seldom judged.
     TransactionExpired = "transaction-expired", Broker:
         Observation::TransactionExpired { checkpoint, generation, task },
     /// The checkpoint spout advances to the next state of a transaction.
@@ -232,7 +234,7 @@ impl From<IoStep> for EventKind {
 impl EventKind {
     /// Whether each task of some kind reports this event once per checkpoint (per generation for
     /// [`EventKind::Restored`]), so that triggers can count the remaining tasks.
-    pub(crate) const fn is_once_per_task(self) -> bool {
+    pub const fn is_once_per_task(self) -> bool {
         matches!(
             self,
             EventKind::Cut

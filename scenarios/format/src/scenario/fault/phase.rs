@@ -67,6 +67,7 @@ pub enum Phase {
     /// The lag is higher than before the faults.
     CatchUp,
     /// The job has ended with a savepoint.
+    /// Not drawn: the event `stopped` is the same step.
     JobEnded,
     /// There is no leader, or a candidate has a newer term.
     Election,

@@ -23,7 +23,7 @@ pub(super) fn templates(kind: ActionKind, window: &FaultWindow<'_>) -> Vec<Fault
     templates
 }
 
-fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
+pub(crate) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
     let count = Between { min: 1, max: 5 };
     let within = Some(millis(200, 6_000));
     let nth = Between { min: 1, max: 200 };

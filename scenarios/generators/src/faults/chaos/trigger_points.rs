@@ -110,7 +110,7 @@ pub fn phase_trigger(
     Some((EventTriggerSpec::phase(phase), target))
 }
 
-pub(super) fn phases(scenario: &Scenario) -> Vec<Phase> {
+pub(crate) fn phases(scenario: &Scenario) -> Vec<Phase> {
     Phase::ALL.iter().copied().filter(|phase| can_occur(*phase, scenario)).collect()
 }
 
@@ -140,7 +140,7 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     })
 }
 
-pub(super) fn events(scenario: &Scenario) -> Vec<EventKind> {
+pub(crate) fn events(scenario: &Scenario) -> Vec<EventKind> {
     let is_possible = |event: &EventKind| event_profile(*event, scenario).0;
     EventKind::ALL.iter().copied().filter(is_possible).collect()
 }
@@ -210,7 +210,7 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
     }
 }
 
-pub(super) fn precondition(event: TriggerEvent, scenario: &Scenario) -> Precondition {
+pub(crate) fn precondition(event: TriggerEvent, scenario: &Scenario) -> Precondition {
     match event {
         TriggerEvent::Observed(event) => event_profile(event, scenario).1,
         TriggerEvent::Entered(phase) => phase_precondition(phase),
@@ -243,7 +243,7 @@ pub(super) fn prerequisite_crash(
 
 /// Returns the process that reports the trigger's event, or the participants of its phase, each
 /// with its role.
-pub(super) fn participants(on: &EventTriggerSpec) -> Vec<(Role, Target)> {
+pub(crate) fn participants(on: &EventTriggerSpec) -> Vec<(Role, Target)> {
     let TriggerEvent::Entered(phase) = on.event else { return vec![(on.role(), Target::Reporter)] };
     let targets = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));
     targets.filter_map(|(_, target)| Some((target.role()?, target))).collect()

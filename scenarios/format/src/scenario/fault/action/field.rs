@@ -15,6 +15,8 @@ pub trait ActionField {
     /// Representation in a scenario or in a plan.
     type Of<F: Form>: SettingsValue + Clone + Debug + PartialEq + Eq;
     const EXAMPLE: &'static str;
+    /// All values, if they are a closed set of names.
+    const NAMES: &'static [&'static str] = &[];
     /// Whether the field may be omitted.
     const OPTIONAL: bool = false;
     /// Text that precedes the value in descriptions, if the field is optional.
@@ -135,6 +137,7 @@ impl ActionField for LinkEnd {
 impl<K: ActionField> ActionField for Maybe<K> {
     type Of<F: Form> = Option<K::Of<F>>;
     const EXAMPLE: &'static str = K::EXAMPLE;
+    const NAMES: &'static [&'static str] = K::NAMES;
     const OPTIONAL: bool = true;
 
     fn absent<F: Form>() -> Option<Option<K::Of<F>>> {
@@ -165,6 +168,7 @@ impl<K: ActionField> ActionField for Maybe<K> {
 impl<T: Text + SettingsValue + DescribeValue + Copy + Debug + Eq> ActionField for Plain<T> {
     type Of<F: Form> = T;
     const EXAMPLE: &'static str = T::EXAMPLE;
+    const NAMES: &'static [&'static str] = T::NAMES;
 
     fn map<F: Form, G: Form>(
         _key: &'static str,

@@ -13,6 +13,7 @@ macro_rules! broker {
             lasting "for": Lasting,
         } says " by {records} records for {lasting}",
         /// The broker deletes all but the newest records of each partition.
+        /// Not drawn: it exceeds the fault budget.
         Trim = "trim" on Process as LostInput {
             /// The broker.
             who;
@@ -21,6 +22,7 @@ macro_rules! broker {
         } says " to {keep} records",
         /// Debezium crashes without saved offsets, and takes another snapshot. A row that is
         /// deleted in between gets no delete.
+        /// Not drawn: it exceeds the fault budget.
         RepeatSnapshot = "repeat-snapshot" on Process as LostChanges {
             /// The database.
             who;
@@ -29,12 +31,14 @@ macro_rules! broker {
         } says ", down {down}",
         /// Debezium saves its offsets after the delete of the next key change, and crashes. The
         /// create never comes.
+        /// Not drawn: it exceeds the fault budget.
         CutKeyChange = "cut-key-change" on Process as LostChanges {
             /// The database.
             who;
         } says "",
         /// Debezium is restored from a backup of its offsets and its output. The slot skips the
         /// changes that were confirmed since.
+        /// Not drawn: it exceeds the fault budget.
         RestoreOffsets = "restore-offsets" on Process as LostChanges {
             /// The database.
             who;
