@@ -6,10 +6,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
 use stormglass_api::operators::changes::{ToRetract, ToUpsert};
 use stormglass_api::operators::event_sourcing::EventSourced;
-use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
-use stormglass_api::operators::pattern::{Pattern, Skip};
+use stormglass_api::operators::join::{IntervalJoin, Join, JoinInput, JoinKind, WindowJoin};
+use stormglass_api::operators::pattern::{Pattern, PatternBolt, Skip};
 use stormglass_api::operators::window::{
-    AVERAGE, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowBolt, WindowTrigger,
+    COUNT, Evictor, SessionGap, Window, WindowBolt, WindowTrigger,
 };
 use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
@@ -18,17 +18,33 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
 
-use self::bolts::{CustomBolt, Events, Neighbours, RemoteCounter};
-use self::collections::CheckedCollections;
-use self::patterns::PatternStage;
+use self::bolts::{CustomBolt, Events, MixedTimers, Neighbours, RemoteCounter};
+use self::collections::{Collections, EXPIRY, Expiry, VERSION};
+use self::draws::{
+    ANY_TYPE, COSTLY, DIRECT, DrawnOption, HAS_LATE, HAS_ODD, ORDER_FREE, PATTERN, PURE, REMOTE,
+    RETRACTS, TIMED, WIDE, drawn,
+};
+use self::joins::{
+    GROUPED_WINDOW, INTERVAL, JoinOptions, OUTER, OUTER_LEFT, PAIRED_WINDOW, RETENTION, SIDES,
+};
+use self::patterns::{EVENTS, PatternOptions, PatternStage, SKIP};
 pub use self::records::{DISORDER, ODD};
 use self::records::{FIELDS, event};
+use self::shapes::{CHANGES, KEYS, NUMBERS, ROWS, ShapeOptions, TABLE_ROWS, any_key, field};
+use self::windows::{
+    AGGREGATE, AggregateName, COUNTS, EVICTOR, GAP, LATENESS, OFFSET, SIZE, SLIDE, TRIGGER,
+    WindowOptions,
+};
 
 mod bolts;
 mod collections;
+pub mod draws;
+mod joins;
 mod patterns;
 pub(crate) mod records;
+mod shapes;
 mod specifications;
+mod windows;
 
 /// A generated topology.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -39,10 +55,14 @@ pub(crate) struct Graph {
     /// Whether it declares that its outputs do not depend on the order of records.
     #[serde(default)]
     commutative_outputs: bool,
+    /// Whether the key group is the hash of a key modulo the number of groups, as in Storm.
+    #[serde(default)]
+    plain_key_groups: bool,
 }
 
 /// A component of a generated topology.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
 struct Vertex {
     /// Name of the component.
     name: String,
@@ -58,28 +78,120 @@ struct Vertex {
     /// Watermark strategy of a spout. For other components the grouping.
     #[serde(default = "default_grouping", deserialize_with = "known_grouping")]
     by: String,
-    /// Function of a window: "sum", "count", "average" or "distinct". The default is "sum".
+    /// Disorder that the watermarks of a spout allow; 500 ms if unset.
+    disorder: Option<Span>,
+    /// Event time between its watermarks; 200 ms if unset.
+    watermark_interval: Option<Span>,
+    /// Whether the key of a built-in operator also has the field `part`, which a "shape" emits.
     #[serde(default)]
-    aggregate: WindowFunction,
+    composite_key: bool,
+    /// The fields of a row beside its key: none, `value`, or also `other` of a "shape".
+    columns: Option<Columns>,
+    /// Function of a window, and of the operators "sum" and "requests".
+    #[serde(default)]
+    aggregate: AggregateName,
+    /// Whether the state of "keys" and "collections" expires, after 400 ms.
+    #[serde(default)]
+    expiry: Expiry,
+    /// Version of the states of "collections". Later ones migrate version 1.
+    version: Option<u16>,
+    /// Number of events between the snapshots of a "ledger".
+    snapshot_every: Option<u32>,
+    /// Options of windows. Each replaces that of the kind.
+    window: Option<WindowOptions>,
+    /// Options of joins.
+    join: Option<JoinOptions>,
+    /// Options of the operator "shape", which makes events hard for the next one.
+    shape: Option<ShapeOptions>,
+    /// Options of the operator "pattern".
+    pattern: Option<PatternOptions>,
     /// Stages of the operator "pattern".
     #[serde(default)]
     stages: Vec<PatternStage>,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-enum WindowFunction {
-    #[default]
-    Sum,
-    Count,
-    Average,
-    Distinct,
+enum Columns {
+    None,
+    One,
+    Two,
 }
 
 impl Vertex {
-    fn windows(&self, window: Window) -> WindowBolt {
-        let aggregate = [SUM, COUNT, AVERAGE, DISTINCT][self.aggregate as usize];
-        window.aggregate(KEY, "time", ("value", aggregate))
+    fn key(&self) -> &'static [&'static str] {
+        if self.composite_key { &["key", "part"] } else { KEY }
+    }
+
+    fn columns(&self) -> &'static [&'static str] {
+        match self.columns {
+            Some(Columns::None) => &[],
+            Some(Columns::One) | None => &["value"],
+            Some(Columns::Two) => &["other", "value"],
+        }
+    }
+
+    fn running_aggregate(&self) -> RunningAggregate {
+        RunningAggregate::new(self.key(), ("value", self.aggregate.function()))
+    }
+
+    fn deduplicate(&self) -> Deduplicate {
+        let columns: &[&str] = if self.columns.is_some() { self.columns() } else { &[] };
+        self.expiry.ttl().into_iter().fold(Deduplicate::new(self.key(), columns), Deduplicate::ttl)
+    }
+
+    /// A command has up to two events, whose order matters. The state often becomes null.
+    fn ledger(&self) -> EventSourced {
+        let decide = |state: &Value, command: &[Value]| {
+            let number = (fingerprint(command) % 97) as i64 + state.as_int().unwrap_or(0);
+            Vec::from_iter((number..number + number % 3).map(Value::Int))
+        };
+        let apply = |state: &Value, event: &Value| match (2 * state.as_int().unwrap_or(0)
+            + event.as_int().unwrap_or(0))
+            % 7
+        {
+            0 => Value::Null,
+            number => Value::Int(number),
+        };
+        let ledger = EventSourced::new(self.key(), "value", decide, apply);
+        self.snapshot_every.into_iter().fold(ledger, EventSourced::snapshot_every)
+    }
+
+    fn window(&self, usual: Window) -> Window {
+        self.window.unwrap_or_default().apply(usual)
+    }
+
+    fn windows(&self, usual: Window) -> WindowBolt {
+        self.window(usual).aggregate(self.key(), "time", ("value", self.aggregate.function()))
+    }
+
+    fn join(&self, usual: JoinKind) -> Join {
+        let input = JoinInput::new(self.key(), "time", self.columns());
+        self.join.unwrap_or_default().build(input, usual)
+    }
+
+    fn window_join(&self, usual: JoinKind) -> WindowJoin {
+        self.join(usual).in_window(self.window(Window::tumbling(Span::millis(300))))
+    }
+
+    fn interval_join(&self, usual: JoinKind) -> IntervalJoin {
+        self.join.unwrap_or_default().interval(self.join(usual))
+    }
+
+    fn detect(&self, usual: Skip, columns: &[&str]) -> PatternBolt {
+        let pattern = self.pattern.unwrap_or_default().build(&self.stages, usual);
+        pattern.detect(self.key(), "time", columns)
+    }
+
+    fn watermarks(&self) -> WatermarkStrategy {
+        let mut bounded =
+            WatermarkStrategy::bounded(self.disorder.unwrap_or(Span::millis(DISORDER)));
+        bounded.every = self.watermark_interval.unwrap_or(bounded.every);
+        match self.by.as_str() {
+            "idle" => bounded.idle_after(Span::millis(150)),
+            "aligned" => bounded.aligned_within(SECOND * 2),
+            _ => bounded,
+        }
     }
 
     /// Returns the reason why the keys do not fit the kind, if there is one.
@@ -131,24 +243,18 @@ fn default_grouping() -> String {
 pub struct BoltKind {
     pub name: &'static str,
     pub inputs: BoltInputs,
-    /// Bitwise OR of the property constants below.
-    pub is: u16,
-    pub hints: DrawHints,
+    /// Bitwise OR of the properties in [`draws`].
+    pub is: u32,
+    /// With 0, the generator does not choose it.
+    pub weight: u64,
+    pub options: &'static [DrawnOption],
     add: for<'b> fn(&'b mut TopologyBuilder, &Vertex) -> &'b mut ComponentBuilder,
 }
 
 impl BoltKind {
-    pub fn has(&self, property: u16) -> bool {
+    pub fn has(&self, property: u32) -> bool {
         self.is & property == property
     }
-}
-
-/// Special treatment of an operator by the generator of jobs.
-pub struct DrawHints {
-    /// Replaces the usual weight. With 0, the operator only prepares the input of others.
-    pub weight: Option<u64>,
-    /// The operators that prepare its input, in order.
-    pub after: &'static [&'static str],
 }
 
 /// Number and grouping of an operator's inputs.
@@ -164,124 +270,148 @@ pub enum BoltInputs {
     Broadcast,
 }
 
-/// Each output depends on one input tuple only.
-pub const PURE: u16 = 1 | ORDER_FREE;
-/// Outputs do not depend on the order of tuples.
-pub const ORDER_FREE: u16 = 2;
-/// The bolt emits fields other than key, value and time.
-pub const WIDE: u16 = 4;
-/// The bolt has the stream `late`.
-pub const HAS_LATE: u16 = 8;
-/// The bolt needs watermarks.
-pub const TIMED: u16 = 16;
-/// The bolt aggregates windows in event time, with any function, of integers or floats.
-pub const AGGREGATES: u16 = 32;
-/// The bolt needs `stages`.
-pub const PATTERN: u16 = 64;
-/// The bolt emits directly to tasks 1 and 2.
-pub const DIRECT: u16 = 128;
-/// The bolt updates a distributed table.
-pub const REMOTE: u16 = 256;
-/// The bolt has the stream [`ODD`].
-pub const HAS_ODD: u16 = 512;
-const WINDOW: u16 = WIDE | HAS_LATE | TIMED;
-const PLAIN_WINDOW: u16 = WINDOW | AGGREGATES | ORDER_FREE;
+const WINDOW: u32 = WIDE | HAS_LATE | TIMED;
 
 const KEY: &[&str] = &["key"];
 const SECOND: Span = Span::secs(1);
 
+/// The options of a spout with event time.
+pub const SPOUT_OPTIONS: &[DrawnOption] = &[
+    drawn! { "watermarks":
+        "bounded", 4, 0 => "by = 'bounded'";
+        "idle", 2, 0 => "by = 'idle'";
+        "aligned", 1, 0 => "by = 'aligned'";
+        "with state", 1, 0 => "by = 'counted'";
+    },
+    drawn! { "delay of watermarks":
+        "as the disorder", 3, 0 => "";
+        "too short", 3, 0 => "disorder = '<<0|100|200>>ms'";
+        "frequent", 1, 0 => "disorder = '<<0|200>>ms', watermark-interval = '100ms'";
+        "rare", 1, 0 => "watermark-interval = '1s'";
+    },
+];
+
+const SNAPSHOTS: DrawnOption = drawn! { "snapshots of a ledger":
+    "frequent", 1, 0 => "snapshot-every = <<1|2|3|5>>";
+};
+
 macro_rules! operators {
     ($component:ident;
-     $($name:literal, $inputs:ident, $is:expr, $bolt:expr $(, $hint:ident: $value:expr)?;)*) => {
+     $($name:literal, $weight:literal, $inputs:ident, $is:expr, $options:tt, $bolt:expr;)*) => {
         &[$(BoltKind {
             name: $name,
             inputs: BoltInputs::$inputs,
             is: $is,
-            hints: DrawHints { $($hint: $value,)? ..DrawHints { weight: None, after: &[] } },
+            weight: $weight,
+            options: &$options,
             add: |builder, $component| builder.bolt(&$component.name, $bolt, $component.tasks),
         }),*]
     };
 }
 
-/// Each row: name, inputs, properties, the bolt, and optionally one of the [`DrawHints`].
+/// Each row: name, weight, inputs, properties, the options to draw, and the bolt.
 pub const OPERATORS: &[BoltKind] = operators! {
     vertex;
-    "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
-    "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
-    "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
+    "filter", 2, Any, PURE, [], Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
+    "map", 2, Any, PURE, [], Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
+    "flat-map", 2, Any, PURE, [], Transform::flat_map(&FIELDS, |tuple| {
         (0..event(tuple)[1] % 3).map(|by| rekeyed(tuple, by)).collect()
     });
-    "split", Any, PURE | HAS_ODD, CustomBolt::Split;
-    "route", Any, PURE | DIRECT, CustomBolt::Route;
-    "sample", Any, 0, CustomBolt::Sample;
-    "buffer", Any, 0, CustomBolt::Buffer;
-    "remote-counter", Any, REMOTE, RemoteCounter(vertex.name.clone());
-    "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
-    "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
-    "collections", Keyed, 0, CheckedCollections, weight: Some(4);
-    "quarters", Any, PURE | WIDE, Transform::map(&FIELDS, |tuple| quartered(event(tuple))),
-        weight: Some(0);
-    "any-key", Any, PURE | WIDE, Transform::map(KEY, |tuple| vec![any_key(event(tuple))]),
-        weight: Some(0);
-    "count", Keyed, WIDE, RunningAggregate::new(KEY, ("value", COUNT)), after: &["any-key"];
-    "keys", Keyed, WIDE, Deduplicate::new(KEY, &[]), after: &["any-key"];
-    "event-sourced", Keyed, WIDE, {
-        let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
-        EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3)
-    }, after: &["any-key"];
-    "to-retract", Keyed, WIDE, ToRetract::new(KEY, &["value"]), weight: Some(0);
-    "to-upsert", Keyed, WIDE, ToUpsert::new(KEY, &["value"]), after: &["count", "to-retract"];
-    "deduplicate", Keyed, 0, CustomBolt::Deduplicate;
-    "throttle", Keyed, 0, CustomBolt::Throttle;
-    "rank", Keyed, 0, CustomBolt::Rank;
-    "event-timer", Keyed, TIMED, CustomBolt::Silence;
-    "processing-timer", Keyed, 0, CustomBolt::Reminder;
-    "tumbling", Keyed, PLAIN_WINDOW, vertex.windows(Window::tumbling(SECOND));
-    "sliding", Keyed, PLAIN_WINDOW, vertex.windows(Window::sliding(SECOND * 2, SECOND));
-    "offset", Keyed, PLAIN_WINDOW, vertex.windows(Window::tumbling(SECOND).offset(300));
-    "continuous", Keyed, WINDOW, {
-        let trigger = WindowTrigger::Continuous(SECOND);
-        vertex.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
-    };
-    "evicting", Keyed, PLAIN_WINDOW, {
-        vertex.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
-    };
-    "sliding-count", Keyed, WINDOW, vertex.windows(Window::sliding_count(4, 2));
-    "session", Keyed, WINDOW | AGGREGATES,
-        vertex.windows(Window::session(SessionGap::Fixed(Span::millis(400)))), weight: Some(4);
-    "counted-session", Keyed, WINDOW, {
-        let gap = SessionGap::Fixed(Span::millis(200));
-        vertex.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
-    };
-    "pattern", Keyed, WINDOW | PATTERN, patterns::build(&vertex.stages, Skip::None),
-        weight: Some(8);
-    "skipping-pattern", Keyed, WINDOW | PATTERN, patterns::build(&vertex.stages, Skip::PastLast);
-    "co-group", Pair, WIDE | TIMED, join(JoinKind::Inner).co_group(Window::tumbling(SECOND));
-    "lateness", Keyed, WINDOW | AGGREGATES,
-        vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
-    "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
-    "processing-window", Keyed, WINDOW, vertex.windows(Window::tumbling(SECOND).processing_time());
-    "sequence", Keyed, WINDOW | ORDER_FREE, {
+    "shape", 0, Any, PURE | WIDE, [], vertex.shape.unwrap_or_default().bolt();
+    "split", 1, Any, PURE | HAS_ODD, [], CustomBolt::Split;
+    "route", 1, Any, PURE | DIRECT, [], CustomBolt::Route;
+    "sample", 1, Any, 0, [], CustomBolt::Sample;
+    "buffer", 2, Any, 0, [], CustomBolt::Buffer;
+    "remote-counter", 1, Any, REMOTE, [], RemoteCounter(vertex.name.clone());
+    "deduplicate", 1, Keyed, 0, [], CustomBolt::Deduplicate;
+    "throttle", 1, Keyed, 0, [], CustomBolt::Throttle;
+    "rank", 1, Keyed, 0, [], CustomBolt::Rank;
+    "event-timer", 1, Keyed, TIMED, [], CustomBolt::Silence;
+    "processing-timer", 1, Keyed, 0, [], CustomBolt::Reminder;
+    "mixed-timers", 2, Keyed, TIMED, [], MixedTimers;
+    "collections", 5, Keyed, 0, [EXPIRY, VERSION, KEYS],
+        Collections::new(vertex.expiry, vertex.version.unwrap_or(1));
+
+    "enrich", 2, Broadcast, WIDE, [TABLE_ROWS],
+        Enrich::new(&["key", "time"], "key", vertex.columns());
+    "sum", 2, Keyed, WIDE, [AGGREGATE, NUMBERS, KEYS], vertex.running_aggregate();
+    "requests", 1, Pair, WIDE, [AGGREGATE, KEYS], vertex.running_aggregate().on_request("time");
+    "keys", 2, Keyed, WIDE, [EXPIRY, ROWS, KEYS], vertex.deduplicate();
+    "ledger", 2, Keyed, WIDE, [SNAPSHOTS, KEYS], vertex.ledger();
+    "to-retract", 2, Keyed, WIDE | RETRACTS, [TABLE_ROWS, KEYS],
+        ToRetract::new(vertex.key(), vertex.columns());
+    "to-upsert", 2, Keyed, WIDE, [CHANGES, KEYS], ToUpsert::new(vertex.key(), vertex.columns());
+
+    "tumbling", 5, Keyed, WINDOW | ORDER_FREE,
+        [SIZE, OFFSET, TRIGGER, EVICTOR, LATENESS, AGGREGATE, NUMBERS, KEYS],
+        vertex.windows(Window::tumbling(SECOND));
+    "sliding", 6, Keyed, WINDOW | ORDER_FREE,
+        [SLIDE, OFFSET, TRIGGER, EVICTOR, LATENESS, AGGREGATE, NUMBERS, KEYS],
+        vertex.windows(Window::sliding(SECOND * 2, SECOND));
+    "session", 14, Keyed, WINDOW, [GAP, TRIGGER, EVICTOR, LATENESS, AGGREGATE, NUMBERS, KEYS],
+        vertex.windows(Window::session(SessionGap::Fixed(Span::millis(400))));
+    "count-window", 1, Keyed, WINDOW, [KEYS],
+        Window::count(3).aggregate(vertex.key(), "time", ("value", COUNT));
+    "sliding-count", 2, Keyed, WINDOW, [COUNTS, AGGREGATE, NUMBERS],
+        vertex.windows(Window::sliding_count(4, 2));
+    "global-window", 1, Keyed, WINDOW, [EVICTOR, AGGREGATE, KEYS],
+        vertex.windows(Window::global(WindowTrigger::EndOfStream));
+
+    "pattern", 20, Keyed, WINDOW | PATTERN | COSTLY, [SKIP, EVENTS, KEYS],
+        vertex.detect(Skip::None, vertex.columns());
+    "processing-pattern", 1, Keyed, WIDE | ANY_TYPE | PATTERN | COSTLY, [SKIP],
+        vertex.detect(Skip::None, &["time", "value"]).processing_time();
+    "sequence", 1, Keyed, WINDOW | ORDER_FREE, [], {
         let low = Pattern::begin("low", |event| event.int("value") < 4);
         let rise = low.followed_by("high", |event| event.int("value") > 6);
         rise.within(SECOND).sorted().detect(KEY, "time", &["value"])
     };
-    "absence", Keyed, WINDOW, {
+
+    "window-join", 3, Pair, WIDE | TIMED | ORDER_FREE | COSTLY,
+        [PAIRED_WINDOW, LATENESS, OUTER, SIDES, ROWS, KEYS], vertex.window_join(JoinKind::Inner);
+    "co-group", 3, Pair, WIDE | TIMED | COSTLY, [GROUPED_WINDOW, TRIGGER, LATENESS, SIDES, ROWS],
+        vertex.join(JoinKind::Inner).co_group(vertex.window(Window::tumbling(SECOND)));
+    "interval-join", 6, Pair, WINDOW | COSTLY, [INTERVAL, RETENTION, OUTER, SIDES, ROWS, KEYS],
+        vertex.interval_join(JoinKind::Left);
+    "inner-interval-join", 1, Pair, WINDOW | ORDER_FREE | COSTLY, [INTERVAL, RETENTION, SIDES],
+        vertex.interval_join(JoinKind::Inner);
+    "temporal-join", 4, Pair, WINDOW | ORDER_FREE, [OUTER_LEFT, SIDES, TABLE_ROWS, KEYS],
+        vertex.join(JoinKind::Left).as_of();
+    "look-up-join", 2, Pair, WIDE, [OUTER_LEFT, SIDES, TABLE_ROWS, KEYS],
+        vertex.join(JoinKind::Inner).look_up();
+    "table-join", 3, Pair, WIDE, [OUTER, SIDES, TABLE_ROWS, KEYS],
+        vertex.join(JoinKind::Left).tables();
+
+    // Special cases of the kinds above, which saved jobs name.
+    "quarters", 0, Any, 0, [], Transform::map(&FIELDS, |tuple| quartered(event(tuple)));
+    "any-key", 0, Any, 0, [],
+        Transform::map(KEY, |tuple| vec![any_key(event(tuple)[0], event(tuple)[1])]);
+    "count", 0, Keyed, 0, [], RunningAggregate::new(KEY, ("value", COUNT));
+    "event-sourced", 0, Keyed, 0, [], {
+        let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
+        EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3)
+    };
+    "offset", 0, Keyed, 0, [], vertex.windows(Window::tumbling(SECOND).offset(300));
+    "lateness", 0, Keyed, 0, [], vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
+    "processing-window", 0, Keyed, 0, [],
+        vertex.windows(Window::tumbling(SECOND).processing_time());
+    "continuous", 0, Keyed, 0, [], {
+        let trigger = WindowTrigger::Continuous(SECOND);
+        vertex.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
+    };
+    "evicting", 0, Keyed, 0, [],
+        vertex.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))));
+    "counted-session", 0, Keyed, 0, [], {
+        let gap = SessionGap::Fixed(Span::millis(200));
+        vertex.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
+    };
+    "skipping-pattern", 0, Keyed, PATTERN, [], vertex.detect(Skip::PastLast, vertex.columns());
+    "absence", 0, Keyed, 0, [], {
         let high = Pattern::begin("high", |event| event.int("value") > 6);
         let alone = high.not_followed_by("low", |event| event.int("value") < 2);
         alone.within(SECOND).detect(KEY, "time", &["value"])
     };
-    "window-join", Pair, WIDE | TIMED | ORDER_FREE, {
-        join(JoinKind::Inner).in_window(Window::tumbling(Span::millis(300)))
-    };
-    "interval-join", Pair, WINDOW, join(JoinKind::Left).between(-100, 200);
-    "full-window-join", Pair, WIDE | TIMED | ORDER_FREE, {
-        join(JoinKind::Full).in_window(Window::tumbling(Span::millis(300)))
-    };
-    "inner-interval-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Inner).between(-100, 200);
-    "temporal-join", Pair, WINDOW | ORDER_FREE, join(JoinKind::Left).as_of();
-    "look-up-join", Pair, WIDE, join(JoinKind::Inner).look_up();
-    "table-join", Pair, WIDE, join(JoinKind::Left).tables();
+    "full-window-join", 0, Pair, 0, [], vertex.window_join(JoinKind::Full);
 };
 
 pub const GROUPINGS: &[&str] = &[
@@ -296,35 +426,17 @@ pub const GROUPINGS: &[&str] = &[
     "range",
     "all",
     "custom",
+    "forward",
 ];
 
 fn rekeyed(tuple: &Tuple<'_>, by: i64) -> Vec<Value> {
     let [key, value, time] = event(tuple);
-    [(key + value + by) % 5, value, time].map(Value::Int).into()
+    vec![Value::Int((key + value + by) % 5), field(tuple, "value"), time.into()]
 }
 
 /// Returns an event with a float as its value.
 fn quartered([key, value, time]: [i64; 3]) -> Vec<Value> {
     vec![key.into(), Value::Float(value as f64 / 4.0), time.into()]
-}
-
-/// Returns a key of any type. "Aa" and "BB" have the same hash code in Java.
-fn any_key([key, value, _]: [i64; 3]) -> Value {
-    match value.rem_euclid(8) {
-        0 => Value::Null,
-        1 => (key > 0).into(),
-        2 => Value::Float(key as f64),
-        3 => ["Aa", "BB", ""][key.rem_euclid(3) as usize].into(),
-        4 => key.to_string().repeat(40).into(),
-        5 => Value::Bytes(key.to_le_bytes()[..].into()),
-        6 => Value::List(vec![key.into(); key.rem_euclid(3) as usize * 8].into()),
-        _ => (key << 30).into(),
-    }
-}
-
-fn join(kind: JoinKind) -> Join {
-    let input = JoinInput::new(KEY, "time", &["value"]);
-    Join::new(input.clone(), input).kind(kind)
 }
 
 /// Converts the output of any operator to an event with [`FIELDS`].
@@ -338,7 +450,7 @@ fn operator(name: &str) -> Option<&'static BoltKind> {
     OPERATORS.iter().find(|operator| operator.name == name)
 }
 
-fn has_property(kind: &str, property: u16) -> bool {
+fn has_property(kind: &str, property: u32) -> bool {
     operator(kind).is_some_and(|bolt| bolt.has(property))
 }
 
@@ -352,16 +464,10 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
         }
         let component = match kind.as_str() {
             "spout" => {
-                let bounded = WatermarkStrategy::bounded(Span::millis(DISORDER));
-                let strategy = match by.as_str() {
-                    "idle" => bounded.idle_after(Span::millis(150)),
-                    "aligned" => bounded.aligned_within(SECOND * 2),
-                    _ => bounded,
-                };
                 let events = if by == "counted" { Events::Counted } else { Events::Plain };
                 let spout = builder.spout(name, events, *tasks).reads(&from[0]);
                 if by != "untimed" {
-                    spout.watermarks("time", strategy);
+                    spout.watermarks("time", vertex.watermarks());
                 }
                 continue;
             }
@@ -372,11 +478,14 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
         let broadcasts = operator(kind).is_some_and(|kind| kind.inputs == BoltInputs::Broadcast);
         for (at, emitter) in from.iter().enumerate() {
             let by = if broadcasts && at > 0 { "all" } else { by };
-            subscribe(component, emitter, by, *tasks);
+            subscribe(component, emitter, by, vertex);
             if kind == "sink" {
                 component.key(KEY);
             }
         }
+    }
+    if graph.plain_key_groups {
+        builder.plain_key_groups();
     }
     if graph.commutative_outputs {
         builder.commutative_outputs();
@@ -384,12 +493,12 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
     builder
 }
 
-fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, tasks: u16) {
+fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, vertex: &Vertex) {
     let (from, stream) = emitter.split_once(':').unwrap_or((emitter, DEFAULT_STREAM));
-    let boundaries = (1..i64::from(tasks)).map(|task| Value::Int(2 * task));
+    let boundaries = (1..i64::from(vertex.tasks)).map(|task| Value::Int(2 * task));
     match by {
         "shuffle" => component.shuffle_stream(from, stream),
-        "fields" => component.fields_stream(from, stream, KEY),
+        "fields" => component.fields_stream(from, stream, vertex.key()),
         "load-aware" => component.load_aware_shuffle_grouping(from, stream),
         "local" => component.local_or_shuffle_grouping(from, stream),
         "partial-key" => component.partial_key_grouping(from, stream, KEY),
@@ -399,6 +508,7 @@ fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, tasks: u
         "range" => component.range_partition(from, stream, "key", boundaries),
         "all" => component.all(from, stream),
         "custom" => component.custom_grouping(from, stream, Neighbours::default()),
+        "forward" => component.forward(from, stream),
         "direct" => component.direct(from, stream),
         // The builder refuses a component without an input.
         _ => component,

@@ -11,6 +11,7 @@ use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
 use stormglass_sim::settings::settings;
+use stormglass_sim::time::Span;
 
 use super::words::{Count, Words};
 
@@ -26,15 +27,20 @@ pub struct Lookups {
     /// One in this many lookups fails.
     #[setting(default = 50)]
     pub failing: u32,
+    /// Whether ticks end a batch in place of timers. Its size is then anchored to all its words.
+    #[setting(default = false)]
+    pub ticks: bool,
 }
 
 /// A batch that is not full is looked up after this time, in milliseconds.
 const LINGER: i64 = 50;
+const TICK: Span = Span::millis(100);
 
 #[derive(Clone, Debug)]
 pub struct WordLookup {
     batch_size: usize,
     fail_one_in: u64,
+    has_ticks: bool,
     waiting: Vec<(MessageId, Value)>,
 }
 
@@ -47,27 +53,40 @@ impl WordLookup {
         if cx.random().is_multiple_of(self.fail_one_in) {
             return batch.iter().for_each(|(id, _)| cx.fail(*id));
         }
+        let size = [Value::from(batch.len() as i64)];
+        if self.has_ticks {
+            cx.emit_with_anchors(&Vec::from_iter(batch.iter().map(|(id, _)| *id)), SIZES, &size);
+        }
         for (id, word) in &batch {
             cx.emit_anchored(Some(*id), DEFAULT_STREAM, std::slice::from_ref(word));
             cx.ack(*id);
         }
-        cx.emit_anchored(None, SIZES, &[Value::from(batch.len() as i64)]);
+        if !self.has_ticks {
+            cx.emit_anchored(None, SIZES, &size);
+        }
     }
 }
 
 impl Bolt for WordLookup {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word"]).named_stream(SIZES, &["words"]);
-        declarer.processing_timers().manual_ack();
+        match self.has_ticks {
+            true => declarer.ticks(TICK).manual_ack(),
+            false => declarer.processing_timers().manual_ack(),
+        };
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.waiting.push((tuple.id, tuple.values[0].clone()));
         if self.waiting.len() >= self.batch_size {
             self.look_up(cx);
-        } else {
+        } else if !self.has_ticks {
             let now = cx.stamp() / 1_000_000;
             cx.set_processing_timer((now / LINGER + 1) * LINGER);
         }
+        Ok(())
+    }
+    fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {
+        self.look_up(cx);
         Ok(())
     }
     fn on_timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
@@ -82,7 +101,8 @@ pub fn topology(settings: &Lookups) -> TopologyBuilder {
     builder.spout("words", Words, 2);
     let batch_size = settings.batch.max(1) as usize;
     let fail_one_in = u64::from(settings.failing.max(1));
-    let lookup = WordLookup { batch_size, fail_one_in, waiting: Vec::new() };
+    let lookup =
+        WordLookup { batch_size, fail_one_in, has_ticks: settings.ticks, waiting: Vec::new() };
     builder.bolt("lookup", lookup, 2).fields("words", &["word"]);
     builder.bolt("count", Count, 4).fields("lookup", &["word"]);
     builder.sink("publish", 2).shuffle("count").key(&["word"]);

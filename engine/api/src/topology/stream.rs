@@ -172,6 +172,8 @@ impl Declarer {
     /// Declares that the component's code runs outside of the simulation, so that no checker
     /// executes it. Its first error ends the run. Such a spout has its position only in memory: a
     /// new one reads all records again. Requires acking.
+    ///
+    /// Not drawn: a generated job starts no program.
     pub fn external(&mut self) -> &mut Self {
         self.is_external = true;
         self
@@ -237,6 +239,8 @@ impl Declarer {
     }
 
     /// Declares that the component is misconfigured. Building the topology fails with `message`.
+    ///
+    /// Not drawn: a generated job is valid.
     pub fn refuse(&mut self, message: impl Into<String>) -> &mut Self {
         self.error.get_or_insert(message.into());
         self

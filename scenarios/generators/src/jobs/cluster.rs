@@ -378,7 +378,8 @@ fn upgrade(draft: &mut Draft<'_>) {
             graph.replace(&format!("'{name}{end}"), &format!("'z-{name}{end}"))
         };
         let graph = ['\'', ':'].into_iter().fold(graph.clone(), rename);
-        keys = format!(", ignore-unclaimed-state = true, settings.components = {graph}");
+        let settings = super::topology::upgraded_settings(draft, &graph);
+        keys = format!(", ignore-unclaimed-state = true, {settings}");
         name.insert_str(0, "z-");
         draft.set("allow-hazards", "['upgrade']");
     }

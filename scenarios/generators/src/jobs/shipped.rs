@@ -31,6 +31,8 @@ const VIEWS: &[&str] = &[
 ];
 const SHORT_WINDOW: &[&str] =
     &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
+const LOOKUPS: &[&str] =
+    &["topology.settings.failing = 10", "topology.settings.ticks = <<false|true>>"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
 const POISON: &[&str] = &["<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>"];
 const SCALED: &[&str] = &[
@@ -79,7 +81,7 @@ const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("visitors", 1, other_keys(&[WORDS, SHORT_WINDOW])),
     ("word-count", 1, same_keys(&[SCALED])),
     ("word-initials", 3, other_keys(&[WORDS])),
-    ("word-lookup", 3, same_keys(&[WORDS, &["topology.settings.failing = 10"]])),
+    ("word-lookup", 3, same_keys(&[WORDS, LOOKUPS])),
     ("word-totals", 3, same_keys(&[WORDS])),
 ];
 

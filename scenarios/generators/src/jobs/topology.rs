@@ -1,21 +1,80 @@
 //! Draws the components of the topology `generated`.
 
 use stormglass_api::operators::window::LATE;
+use stormglass_topologies::configurable::draws::{
+    ANY_TYPE, COSTLY, DIRECT, DrawnOption, HAS_LATE, HAS_ODD, ORDER_FREE, ORDERED, PATTERN, PURE,
+    REMOTE, RETRACTS, SELF_JOIN, SHAPED, TIMED, WIDE,
+};
 use stormglass_topologies::configurable::{
-    AGGREGATES, BoltInputs, BoltKind, DIRECT, GROUPINGS, HAS_LATE, HAS_ODD, ODD, OPERATORS,
-    ORDER_FREE, PATTERN, PURE, REMOTE, TIMED, WIDE,
+    BoltInputs, BoltKind, GROUPINGS, ODD, OPERATORS, SPOUT_OPTIONS,
 };
 
-use super::draft::Draft;
+use super::draft::{Draft, Weighted};
 use super::records;
 
-/// The stages of a pattern, with random choices for [`Draft::expand`].
-const STAGES: &str = "stages = [{ except = 0<<||, repeats = 1>> }, \
-    { except = <<0|1>>, after = <<'not-next'|'not-between'|'next'|'any', optional = true\
-    |'first', repeats = 9|'next', repeats = 9, between = 'next', optional = true\
-    |'first', repeats = 1, between = 'any'|'first', repeats = 2, optional = true\
-    |'first', repeats = 9, greedy = true }, { except = 2>> }, \
-    <<||{ except = 1, optional = true }, >>{ except = 2, after = '<<next|first|any>>' }]";
+mod stages;
+
+/// The properties that all operators of a topology have, and those that none has.
+#[derive(Clone, Copy)]
+struct Family {
+    wanted: u32,
+    excluded: u32,
+}
+
+const FAMILIES: &[Weighted<Family>] = &[
+    ("any", 7, Family { wanted: 0, excluded: 0 }),
+    ("order-free", 1, Family { wanted: ORDER_FREE, excluded: ORDERED }),
+    ("untimed", 2, Family { wanted: 0, excluded: TIMED | ANY_TYPE }),
+];
+
+/// With few groups, keys share them.
+const KEY_GROUPS: &[Weighted<&[&str]>] = &[
+    ("many", 2, &[]),
+    ("few", 2, &["topology.max-parallelism = <<4|7>>"]),
+    ("plain", 1, &["topology.max-parallelism = 5", "topology.settings.plain-key-groups = true"]),
+];
+
+/// The values that were drawn for the options of a component.
+struct DrawnKeys {
+    /// The properties of the operator and of these values.
+    is: u32,
+    keys: Vec<String>,
+    shape: Vec<String>,
+}
+
+impl DrawnKeys {
+    fn has(&self, property: u32) -> bool {
+        self.is & property == property
+    }
+}
+
+impl Family {
+    fn draw_operator(self, draft: &mut Draft<'_>) -> &'static BoltKind {
+        let available = OPERATORS.iter().filter(|kind| {
+            let is_taken = kind.has(DIRECT) && draft.has(("operator", kind.name));
+            kind.weight > 0 && kind.has(self.wanted) && kind.is & self.excluded == 0 && !is_taken
+        });
+        let available = Vec::from_iter(available.map(|kind| (kind.name, kind.weight, kind)));
+        draft.weighted("operator", &available)
+    }
+
+    fn draw_options(self, draft: &mut Draft<'_>, options: &[DrawnOption]) -> DrawnKeys {
+        let mut drawn = DrawnKeys { is: 0, keys: Vec::new(), shape: Vec::new() };
+        for option in options {
+            let allowed = option.alternatives.iter().filter(|value| value.is & self.excluded == 0);
+            let allowed = Vec::from_iter(allowed.map(|value| (value.name, value.weight, value)));
+            let value = draft.weighted(option.dimension, &allowed);
+            drawn.is |= value.is;
+            drawn.keys.push(draft.expand(value.keys));
+            drawn.shape.push(draft.expand(value.shape));
+        }
+        drawn
+    }
+}
+
+fn grouped(by: &str) -> String {
+    format!("by = '{by}'")
+}
 
 #[derive(Default)]
 struct GraphDraft {
@@ -34,154 +93,177 @@ struct Stream {
 }
 
 impl GraphDraft {
-    fn add(&mut self, name: &str, kind: &str, tasks: u64, from: &[String], by: &str) {
+    fn add(&mut self, name: &str, kind: &str, tasks: u64, from: &[String], keys: &[String]) {
         let from = from.join("', '");
-        let rest = format!("tasks = {tasks}, from = ['{from}'], by = '{by}'");
-        self.components.push(format!("    {{ name = '{name}', kind = '{kind}', {rest} }},\n"));
-    }
-
-    /// Adds keys to the last component.
-    fn extend(&mut self, keys: &str) {
-        let last = self.components.last_mut().expect("one was added");
-        last.insert_str(last.len() - " },\n".len(), &format!(", {keys}"));
-    }
-
-    /// Adds a bolt between a stream and an operator, and returns its name.
-    fn prepare(&mut self, operator: &str, kind: &str, from: &[String]) -> Vec<String> {
-        let name = format!("{operator}-{kind}");
-        self.add(&name, kind, 2, from, "fields");
-        vec![name]
+        let mut text = format!("name = '{name}', kind = '{kind}', tasks = {tasks}");
+        text += &format!(", from = ['{from}']");
+        text.extend(keys.iter().filter(|keys| !keys.is_empty()).map(|keys| format!(", {keys}")));
+        self.components.push(format!("    {{ {text} }},\n"));
     }
 
     fn add_stream(&mut self, name: String, wide: bool) {
         self.streams.push(Stream { name, wide, is_read: false });
     }
 
-    /// Chooses a stream of events, most often one of a spout. Results that come through few
-    /// operators can be compared more often.
-    fn input(&mut self, draft: &mut Draft<'_>, is_direct: bool) -> String {
-        let is_direct = is_direct || draft.between(0, 1) == 0;
-        let among = if is_direct { self.spouts } else { self.streams.len() };
-        let at = draft.between(1, among as u64) as usize - 1;
-        let Stream { name, wide, .. } = &self.streams[at];
-        let mut name = name.clone();
-        if *wide {
-            let narrow = format!("{name}-out");
-            self.add(&narrow, "narrow", draft.between(1, 2), &[name], "shuffle");
-            name = narrow;
+    fn add_spouts(&mut self, draft: &mut Draft<'_>, family: Family) {
+        let has_time = family.excluded & TIMED == 0;
+        if has_time {
+            records::draw_times(draft);
         }
-        self.streams[at] = Stream { name: name.clone(), wide: false, is_read: true };
-        name
+        for (number, topic) in (1..).zip(records::draw(draft)) {
+            let name = format!("s{number}");
+            let keys = match has_time {
+                true => family.draw_options(draft, SPOUT_OPTIONS).keys,
+                false => vec![grouped("untimed")],
+            };
+            self.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], &keys);
+            self.add_stream(name, false);
+            self.spouts += 1;
+        }
+    }
+
+    /// Makes events of the stream with this index, if it has other fields.
+    fn narrow(&mut self, draft: &mut Draft<'_>, at: usize) {
+        if self.streams[at].wide {
+            let from = self.streams[at].name.clone();
+            let name = format!("{from}-out");
+            self.add(&name, "narrow", draft.between(1, 2), &[from], &[grouped("shuffle")]);
+            self.streams[at] = Stream { name, wide: false, is_read: false };
+        }
+    }
+
+    /// Chooses one of the first `among` streams, most often one of a spout, whose data is hardest.
+    fn input(&mut self, draft: &mut Draft<'_>, among: usize) -> String {
+        let among = if draft.between(0, 1) == 0 { self.spouts } else { among };
+        let at = draft.between(1, among as u64) as usize - 1;
+        self.narrow(draft, at);
+        self.streams[at].is_read = true;
+        self.streams[at].name.clone()
+    }
+
+    fn inputs(
+        &mut self,
+        draft: &mut Draft<'_>,
+        name: &str,
+        kind: &BoltKind,
+        drawn: &DrawnKeys,
+    ) -> Vec<String> {
+        let among = if drawn.has(COSTLY) { self.spouts } else { self.streams.len() };
+        let mut from = vec![self.input(draft, among)];
+        let second = match kind.inputs {
+            _ if drawn.has(SELF_JOIN) || drawn.has(PATTERN) => return from,
+            BoltInputs::Pair | BoltInputs::Broadcast => self.input(draft, self.spouts),
+            _ => match draft.weighted("inputs", &[("one", 4, false), ("union", 1, true)]) {
+                true => self.input(draft, among),
+                false => return from,
+            },
+        };
+        if second == from[0] {
+            // A diamond: the same tuples arrive by two paths.
+            let detour = format!("{name}-in");
+            self.add(&detour, "map", draft.between(1, 2), &from, &[grouped("shuffle")]);
+            from.push(detour);
+        } else {
+            from.push(second);
+        }
+        from
+    }
+
+    /// Puts a `shape` behind each input. Those of two inputs have their fields in different places.
+    fn shape_inputs(&mut self, name: &str, inputs: &mut [String], keys: &[String]) {
+        for (index, input) in inputs.iter_mut().enumerate() {
+            let from = std::mem::replace(input, format!("{name}-shape-{}", index + 1));
+            let mut keys = keys.to_vec();
+            keys.extend((index > 0).then(|| "shape.reversed = true".to_string()));
+            self.add(input, "shape", 1, &[from], &keys);
+        }
     }
 
     /// Adds an operator that reads existing streams.
-    fn add_operator(&mut self, draft: &mut Draft<'_>, number: u64, operator: &BoltKind) {
-        let name = format!("b{number}");
-        // Matches grow too fast for a dense stream.
-        let is_pattern = operator.has(PATTERN);
-        let mut from = vec![self.input(draft, is_pattern)];
-        let needs_two = matches!(operator.inputs, BoltInputs::Pair | BoltInputs::Broadcast);
-        if needs_two
-            || !is_pattern && draft.weighted("inputs", &[("one", 3, false), ("union", 1, true)])
-        {
-            let mut second = self.input(draft, needs_two);
-            if second == from[0] {
-                // A diamond: the same tuples arrive by two paths.
-                second = format!("{name}-in");
-                self.add(&second, "map", draft.between(1, 2), &from, "shuffle");
-            }
-            from.push(second);
+    fn add_operator(&mut self, draft: &mut Draft<'_>, name: &str, family: Family) -> DrawnKeys {
+        let kind = family.draw_operator(draft);
+        let mut drawn = family.draw_options(draft, kind.options);
+        drawn.is |= kind.is;
+        let mut from = self.inputs(draft, name, kind, &drawn);
+        if drawn.has(SHAPED) {
+            self.shape_inputs(name, &mut from, &drawn.shape);
         }
-        let by = match operator.inputs {
-            BoltInputs::Any => draft.choose("grouping", GROUPINGS),
-            BoltInputs::Broadcast => "shuffle",
-            BoltInputs::Keyed | BoltInputs::Pair => "fields",
-        };
-        let is_window = operator.has(AGGREGATES);
-        let numbers = [("integers", 1, &[][..]), ("floats", 1, &["quarters"])];
-        let before =
-            if is_window { draft.weighted("numbers", &numbers) } else { operator.hints.after };
-        let from = before.iter().fold(from, |from, kind| self.prepare(&name, kind, &from));
-        self.add(&name, operator.name, draft.between(1, 3), &from, by);
-        if is_window {
-            self.extend(&draft.expand("aggregate = '<<sum|sum|count|average|distinct>>'"));
-        } else if is_pattern {
-            self.extend(&draft.expand(STAGES));
+        match kind.inputs {
+            BoltInputs::Any => drawn.keys.push(grouped(draft.choose("grouping", GROUPINGS))),
+            BoltInputs::Broadcast => drawn.keys.push(grouped("shuffle")),
+            BoltInputs::Keyed | BoltInputs::Pair => {}
         }
-        if operator.has(DIRECT) {
-            // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
-            self.add("a-target", "map", 2, &[name], "direct");
-            return self.add_stream("a-target".to_string(), false);
+        if kind.has(PATTERN) {
+            let budgets =
+                if kind.has(TIMED) { stages::IN_EVENT_TIME } else { stages::IN_PROCESSING_TIME };
+            drawn.keys.push(stages::draw(draft, budgets));
         }
-        if operator.has(REMOTE) {
+        if kind.has(REMOTE) {
             draft.set("services.counters", "{ kind = 'cassandra', nodes = 3 }");
             draft.set(&format!("topology.services.{name}"), "'counters'");
         }
-        if operator.has(HAS_ODD) {
+        self.add(name, kind.name, draft.between(1, 3), &from, &drawn.keys);
+        self.add_outputs(draft, name, kind);
+        drawn
+    }
+
+    fn add_outputs(&mut self, draft: &mut Draft<'_>, name: &str, kind: &BoltKind) {
+        if kind.has(DIRECT) {
+            // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
+            self.add("a-target", "map", 2, &[name.to_string()], &[grouped("direct")]);
+            return self.add_stream("a-target".to_string(), false);
+        }
+        if kind.has(HAS_ODD) {
             self.add_stream(format!("{name}:{ODD}"), false);
         }
-        let late = [("dropped", 1, false), ("sink", 1, true)];
-        if operator.has(HAS_LATE) && draft.weighted("late", &late) {
-            self.add(&format!("late-{number}"), "sink", 1, &[format!("{name}:{LATE}")], "shuffle");
+        // The audit also sees the tuples of a stream without a subscriber.
+        let late = [("dropped", 3, false), ("sink", 1, true)];
+        if kind.has(HAS_LATE) && draft.weighted("late", &late) {
+            let from = format!("{name}:{LATE}");
+            self.add(&format!("late-{name}"), "sink", 1, &[from], &[grouped("shuffle")]);
         }
-        self.add_stream(name, operator.has(WIDE));
+        self.add_stream(name.to_string(), kind.has(WIDE));
+        if kind.has(RETRACTS) {
+            // A shuffle would let retractions overtake their rows on the way to a sink.
+            self.narrow(draft, self.streams.len() - 1);
+        }
+    }
+
+    fn add_sinks(&mut self, draft: &mut Draft<'_>) {
+        let unread = self.streams.iter().filter(|stream| !stream.is_read);
+        let unread = Vec::from_iter(unread.map(|stream| stream.name.clone()));
+        let streams_per_sink =
+            draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 3, 1)]);
+        let groupings = [("shuffle", 3), ("fields", 3), ("global", 2), ("all", 1)]
+            .map(|(name, weight)| (name, weight, name));
+        for (number, from) in (1..).zip(unread.chunks(streams_per_sink)) {
+            let by = grouped(draft.weighted("grouping of a sink", &groupings));
+            self.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, &[by]);
+        }
     }
 }
 
 /// Draws a topology with three to ten operators.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut graph = GraphDraft::default();
-    let kinds =
-        [("any", 5, (0, 0)), ("order-free", 2, (ORDER_FREE, 0)), ("untimed", 2, (0, TIMED))];
-    let (wanted, excluded) = draft.weighted("operators", &kinds);
-    let has_time = excluded != TIMED;
-    if has_time {
-        records::draw_times(draft);
-    }
-    for (number, topic) in (1..).zip(records::draw(draft)) {
-        let name = format!("s{number}");
-        let strategies = [
-            ("bounded", 4, "bounded"),
-            ("idle", 1, "idle"),
-            ("aligned", 1, "aligned"),
-            ("with state", 1, "counted"),
-        ];
-        let watermarks =
-            if has_time { draft.weighted("watermarks", &strategies) } else { "untimed" };
-        graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
-        graph.add_stream(name, false);
-        graph.spouts += 1;
-    }
-    let mut common_flags = u16::MAX;
-    for number in 1..=draft.between(3, 10) {
-        let weight = |kind: &BoltKind| match kind.hints.weight {
-            _ if !kind.has(wanted) || kind.is & excluded != 0 => 0,
-            _ if kind.has(DIRECT) && draft.has(("operator", kind.name)) => 0,
-            Some(weight) => weight,
-            None if kind.inputs == BoltInputs::Pair => 3,
-            None if kind.has(WIDE) => 2,
-            None => 1,
-        };
-        let weights = OPERATORS.iter().map(|kind| (kind.name, weight(kind), kind));
-        let available = Vec::from_iter(weights.filter(|(_, weight, _)| *weight > 0));
-        let operator = draft.weighted("operator", &available);
-        graph.add_operator(draft, number, operator);
-        common_flags &= operator.is;
-    }
-    let unread = graph.streams.iter().filter(|stream| !stream.is_read);
-    let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
-    let streams_per_sink =
-        draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 7, 1)]);
-    for (number, from) in (1..).zip(unread.chunks(streams_per_sink)) {
-        let weights = [("shuffle", 3), ("fields", 3), ("global", 2), ("all", 1)];
-        let by = draft
-            .weighted("grouping of a sink", &weights.map(|(name, weight)| (name, weight, name)));
-        graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
-    }
-    draft.repeats_keys = common_flags & PURE == PURE;
+    let family = draft.weighted("operators", FAMILIES);
+    graph.add_spouts(draft, family);
+    let names = (1..=draft.between(3, 10)).map(|number| format!("b{number}"));
+    let operators = Vec::from_iter(names.map(|name| graph.add_operator(draft, &name, family)));
+    graph.add_sinks(draft);
+    draft.repeats_keys = operators.iter().all(|operator| operator.has(PURE));
     draft.set("topology.name", "'generated'");
     draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
-    if common_flags & ORDER_FREE != 0 {
+    if operators.iter().all(|operator| operator.has(ORDER_FREE) && !operator.has(ORDERED)) {
         draft.set("topology.settings.commutative-outputs", true);
     }
+    let key_groups = draft.weighted("key groups", KEY_GROUPS);
+    draft.set_all(key_groups);
+}
+
+/// Returns the keys of an upgrade to these components, which also migrates versioned states.
+pub(super) fn upgraded_settings(draft: &Draft<'_>, components: &str) -> String {
+    let components = components.replace("version = 1", "version = 2");
+    let is_plain = draft.sets("topology.settings.plain-key-groups");
+    format!("settings.plain-key-groups = {is_plain}, settings.components = {components}")
 }

@@ -9,14 +9,14 @@ use stormglass_api::component::{
 use stormglass_api::ids::TaskId;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState, OperatorListState, ValueState};
-use stormglass_api::time::Timer;
+use stormglass_api::time::{TimeDomain, Timer};
 use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer, TableAccess};
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use super::records::{self, FIELDS, ODD, event};
-use super::specifications::{self, definition};
+use super::specifications::{self, alarm_time, definition};
 
 #[derive(Clone, Debug)]
 pub(super) enum Events {
@@ -193,6 +193,43 @@ impl Bolt for CustomBolt {
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let value = cx.get(LAST).and_then(Value::as_int).unwrap_or(0) % 100;
         cx.emit(&[timer.key[0].clone(), value.into(), timer.at.into()]);
+        Ok(())
+    }
+}
+
+/// Sets and deletes timers of both domains for one key. Those in event time emit. The others clear
+/// the key's state, which must keep its timers.
+#[derive(Clone, Debug)]
+pub(super) struct MixedTimers;
+
+impl Bolt for MixedTimers {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(definition::<specifications::MixedTimers>())
+    }
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&FIELDS).state(LAST).timers().processing_timers();
+    }
+
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        let [_, value, time] = event(tuple);
+        let by_clock = alarm_time(cx.stamp() / 1_000_000);
+        cx.put(LAST, value.into());
+        if value % 3 == 1 {
+            cx.delete_timer(alarm_time(time));
+            cx.delete_processing_timer(by_clock);
+        } else {
+            cx.set_timer(alarm_time(time));
+            cx.set_processing_timer(by_clock);
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        match timer.domain {
+            TimeDomain::Event => cx.emit(&[timer.key[0].clone(), Value::Int(0), timer.at.into()]),
+            TimeDomain::Processing => cx.clear(),
+        }
         Ok(())
     }
 }

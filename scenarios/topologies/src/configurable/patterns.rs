@@ -2,12 +2,50 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
+use stormglass_api::operators::pattern::{Candidate, Pattern, Skip};
 use stormglass_sim::time::Span;
 
-/// A match takes less than this time.
+use super::draws::{DrawnOption, SHAPED, drawn};
+
+pub(super) const SKIP: DrawnOption = drawn! { "skip after a match":
+    "none", 3, 0 => "";
+    "to next", 1, 0 => "pattern.skip = 'to-next'";
+    "past last", 1, 0 => "pattern.skip = 'past-last'";
+    "to first", 1, 0 => "pattern.skip = 'to-first', pattern.skips-to = <<0|1|1>>";
+    "to last", 1, 0 => "pattern.skip = 'to-last', pattern.skips-to = <<0|1|1>>";
+};
+
+pub(super) const EVENTS: DrawnOption = drawn! { "events of a pattern":
+    "sorted", 3, 0 => "";
+    "by arrival", 3, 0 => "pattern.by-arrival = true";
+    "with two columns", 1, SHAPED => "columns = 'two'";
+};
+
 const WITHIN: Span = Span::millis(700);
 const UNLIMITED_REPEATS: u8 = 9;
+
+/// Options of a whole pattern.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case")]
+pub(super) struct PatternOptions {
+    /// A match takes less than this time; 700 ms if unset.
+    within: Option<Span>,
+    /// The other matches that a match drops.
+    skip: Option<SkipName>,
+    /// Index of the stage for "to-first" and "to-last".
+    skips_to: usize,
+    /// Whether events with the same time stay in the order of their arrival.
+    by_arrival: bool,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum SkipName {
+    ToNext,
+    PastLast,
+    ToFirst,
+    ToLast,
+}
 
 /// A stage of a pattern.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -17,6 +55,8 @@ pub(super) struct PatternStage {
     except: i64,
     /// Relation to the event before: "next", "first", "any", "not-next" or "not-between".
     after: Succession,
+    /// Minimum number of events; 1 if unset.
+    least: Option<u8>,
     /// Maximum number of further events; 9 is no limit.
     repeats: u8,
     /// Relation between these events: "next", "first" or "any".
@@ -25,6 +65,14 @@ pub(super) struct PatternStage {
     optional: bool,
     /// Whether it takes as many events as possible.
     greedy: bool,
+    /// Whether a value of 7 or more ends its repeats.
+    until: bool,
+    /// Whether it takes at most two events, and none with the last value of the first stage.
+    iterative: bool,
+    /// Its event comes less than this time after the one before.
+    step: Option<Span>,
+    /// A further limit for the whole match, unless this is the last stage.
+    within: Option<Span>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -44,37 +92,64 @@ impl PatternStage {
     }
 
     /// A negation forbids the other third of the values.
-    fn takes(self, value: i64) -> bool {
-        (value.rem_euclid(3) == self.except) == self.is_negation()
+    fn takes(self, name: &str, event: &Candidate<'_>) -> bool {
+        let fits_history = || {
+            let first = event.taken("stage-0", "value").last();
+            event.taken(name, "value").count() < 2 && first != Some(event.get("value"))
+        };
+        (event.int("value").rem_euclid(3) == self.except) == self.is_negation()
+            && (!self.iterative || fits_history())
     }
-}
 
-pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
-    let add = |before: Option<Pattern>, (at, &stage): (usize, &PatternStage)| {
-        let name = &format!("stage-{at}");
-        let test = move |event: &Candidate<'_>| stage.takes(event.int("value"));
-        let pattern = match (before, stage.after) {
+    fn append(self, before: Option<Pattern>, name: &str) -> Pattern {
+        let own_name = name.to_string();
+        let test = move |event: &Candidate<'_>| self.takes(&own_name, event);
+        match (before, self.after) {
             (None, _) => Pattern::begin(name, test),
             (Some(before), Succession::Next) => before.next(name, test),
             (Some(before), Succession::First) => before.followed_by(name, test),
             (Some(before), Succession::Any) => before.followed_by_any(name, test),
             (Some(before), Succession::NotNext) => before.not_next(name, test),
             (Some(before), Succession::NotBetween) => before.not_followed_by(name, test),
+        }
+    }
+
+    fn quantify(self, mut pattern: Pattern) -> Pattern {
+        pattern = match (self.least.map_or(1, usize::from), self.repeats) {
+            (1, 0) => pattern,
+            (number, 0) => pattern.times(number),
+            (1, UNLIMITED_REPEATS..) => pattern.one_or_more(),
+            (least, UNLIMITED_REPEATS..) => pattern.times_or_more(least),
+            (least, more) => pattern.times_between(least, least + usize::from(more)),
         };
-        let pattern = match stage.repeats {
-            0 => pattern,
-            UNLIMITED_REPEATS.. => pattern.one_or_more(),
-            more => pattern.times_between(1, 1 + usize::from(more)),
-        };
-        let pattern = match stage.between {
+        pattern = match self.between {
             Succession::Next => pattern.consecutive(),
             Succession::Any => pattern.allow_combinations(),
             _ => pattern,
         };
-        let pattern = if stage.greedy { pattern.greedy() } else { pattern };
-        Some(if stage.optional { pattern.optional() } else { pattern })
-    };
-    let pattern = stages.iter().enumerate().fold(None, add).expect("it was checked");
-    let pattern = pattern.within(WITHIN).skip(skip).sorted();
-    pattern.detect(&["key"], "time", &["value"])
+        if self.until {
+            pattern = pattern.until(|event| event.float("value") >= 7.0);
+        }
+        pattern = if self.greedy { pattern.greedy() } else { pattern };
+        pattern = if self.optional { pattern.optional() } else { pattern };
+        pattern = self.step.into_iter().fold(pattern, Pattern::within_step);
+        self.within.into_iter().fold(pattern, Pattern::within)
+    }
+}
+
+impl PatternOptions {
+    pub(super) fn build(self, stages: &[PatternStage], usual: Skip) -> Pattern {
+        let name = |index: usize| format!("stage-{index}");
+        let pattern = stages.iter().enumerate().fold(None, |before, (index, stage)| {
+            Some(stage.quantify(stage.append(before, &name(index))))
+        });
+        let skip = self.skip.map_or(usual, |skip| match skip {
+            SkipName::ToNext => Skip::ToNext,
+            SkipName::PastLast => Skip::PastLast,
+            SkipName::ToFirst => Skip::ToFirst(name(self.skips_to).into()),
+            SkipName::ToLast => Skip::ToLast(name(self.skips_to).into()),
+        });
+        let pattern = pattern.expect("it was checked").within(self.within.unwrap_or(WITHIN));
+        if self.by_arrival { pattern.skip(skip) } else { pattern.skip(skip).sorted() }
+    }
 }

@@ -191,3 +191,32 @@ impl BoltModel for Reminder {
         TimeDomain::Processing
     }
 }
+
+/// Returns the end of the period of 200 ms after that of `time`. Events share these timers.
+pub(super) fn alarm_time(time: i64) -> i64 {
+    (time.min(1 << 50).div_euclid(200) + 2) * 200 - 1
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct MixedTimers;
+
+impl BoltModel for MixedTimers {
+    type Inputs = Alarms;
+
+    fn on_tuple(&self, alarms: &mut Alarms, tuple: &Tuple<'_>, _: &mut ExpectedStep<'_>) {
+        let [_, value, time] = event(tuple);
+        if value % 3 == 1 {
+            alarms.times.remove(&alarm_time(time));
+        } else {
+            alarms.times.insert(alarm_time(time));
+        }
+    }
+
+    fn on_time(&self, alarms: &mut Alarms, now: i64, out: &mut ExpectedStep<'_>) {
+        alarms.emit_until(now, out);
+    }
+
+    fn due(&self, alarms: &Alarms) -> Option<i64> {
+        alarms.times.first().copied()
+    }
+}
