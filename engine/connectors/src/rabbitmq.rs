@@ -1,19 +1,22 @@
 //! RabbitMQ: the [`model`] of a queue, the broker process that hosts it with its durable storage,
-//! and the clients for sources and sinks.
+//! the clients for sources and sinks, and the `checker` of its limits.
 
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 
-use stormglass_api::topology::Delivery;
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
-use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::settings::settings;
 
 mod broker;
 #[doc(hidden)]
 pub mod bugs;
+mod checker;
 pub mod model;
 mod sink;
 mod source;
@@ -60,6 +63,10 @@ impl Connector for RabbitMqSettings {
             true => Box::new(source::SharedQueueReader { is_auto_ack }),
             false => Box::new(source::OrderedQueueReader::new(is_auto_ack)),
         })
+    }
+
+    fn checker(&self, topology: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {
+        Some(Box::new(checker::QueueChecker::new(topology, self.queue)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {

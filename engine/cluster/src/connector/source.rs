@@ -55,6 +55,12 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     /// Micro-batches and idle partitions need an answer within seconds, even if it is empty.
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext);
 
+    /// Starts a fetch of records without which the task cannot continue: failed ones, or those of a
+    /// repeatable batch. If the service has removed them, the answer must say so.
+    fn fetch_required(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        self.fetch(fetch, cx);
+    }
+
     /// Handles a reply, a lost connection or a timer. By default, a reply of the type [`Records`]
     /// or [`Offsets`] is delivered, and the task retries after a lost connection.
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {

@@ -8,11 +8,12 @@
 //! Of the input, the broker persists only which records are done; producers resend unconfirmed
 //! records. After a crash all other records are delivered again in their original order. Those that
 //! arrived before the restart are marked as redelivered, as in a classic queue of RabbitMQ.
+//! They count as accepted, so a full queue refuses none of them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Partition, ServiceId, TaskId};
+use stormglass_api::ids::{Partition, Root, ServiceId, TaskId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::SourceKind;
 use stormglass_cluster::cluster::Cluster;
@@ -28,8 +29,9 @@ use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
+use super::checker::BrokerReport;
 use super::model::settings::QueueSettings;
-use super::source::Settlement;
+use super::source::{RemovalQuery, Removals, Settlement};
 use super::storage::{QueueStorage, StorageRequest};
 use super::{RabbitMqSettings, bugs};
 
@@ -87,7 +89,7 @@ impl QueueBroker {
                 is_auto_ack: recovery.is_at_most_once(),
             };
             if spout.source.kind == SourceKind::SharedQueue {
-                self.queues.push(InputQueue::new(shared, &switches));
+                self.queues.push(InputQueue::new(shared, &switches, cx));
                 continue;
             }
             for partition in spout.partitions.clone() {
@@ -99,7 +101,7 @@ impl QueueBroker {
                     prefetch: None,
                     ..shared
                 };
-                self.queues.push(InputQueue::new(ordered, &switches));
+                self.queues.push(InputQueue::new(ordered, &switches, cx));
             }
         }
     }
@@ -129,6 +131,12 @@ impl QueueBroker {
             self.fetches.push((conn, client, fetch.clone()));
         } else if let Some(settlement) = request.body::<Settlement>() {
             queues.for_each(|queue| queue.settle(conn, settlement, cx));
+        } else if let Some((query, storage)) =
+            request.body::<RemovalQuery>().zip(self.storage.system())
+        {
+            let range = |first: &Root| Some((*first, storage.done.done_until(component, *first)?));
+            let answer = Removals(query.0.iter().filter_map(range).collect());
+            self.replies.write(conn, Message::service(client, answer), cx);
         } else if let Some((query, storage)) = request.body::<Offsets>().zip(self.storage.system())
         {
             let answer = Offsets { positions: storage.done.oldest(component), ..*query };
@@ -178,6 +186,8 @@ impl QueueBroker {
 
 impl ServiceProcess for QueueBroker {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        let now = cx.elapsed();
+        cx.detail(&BrokerReport::EventBegan { now });
         self.replies.on_event(&event, cx);
         let mut is_handled = false;
         match &event {
@@ -204,7 +214,8 @@ impl ServiceProcess for QueueBroker {
         if self.ready_at.is_none() {
             storage.report_recovered(cx);
         }
-        let ready_at = *self.ready_at.get_or_insert(cx.elapsed());
+        let ready_at = *self.ready_at.get_or_insert(now);
         self.advance(ready_at, cx);
+        cx.detail(&BrokerReport::EventEnded);
     }
 }

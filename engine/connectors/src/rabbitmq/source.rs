@@ -32,6 +32,18 @@ impl MessageBody for Settlement {
     }
 }
 
+/// Asks which of these records the broker has removed.
+#[derive(Debug, Encode)]
+pub(super) struct RemovalQuery(pub(super) Vec<Root>);
+
+impl MessageBody for RemovalQuery {}
+
+/// The answer to a [`RemovalQuery`]: each removed record, and the next offset that is not removed.
+#[derive(Debug, Encode)]
+pub(super) struct Removals(pub(super) Vec<(Root, u64)>);
+
+impl MessageBody for Removals {}
+
 /// Takes any records of the spout's queue, and settles each when its tuple tree ends.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SharedQueueReader {
@@ -91,8 +103,8 @@ pub(super) struct OrderedQueueReader {
 struct ReceivedMessages {
     /// Id below which the task is done with all messages.
     committed: u64,
-    /// Id below which the broker is known to have removed all messages.
-    oldest: u64,
+    /// Ids that the broker is known to have removed: the start and the end of each range.
+    removed: SortedMap<u64, u64>,
     /// Messages from `committed` on, ascending. The task may fetch them again.
     readable: VecDeque<u64>,
     /// Messages that the current connection has delivered, and that are not acknowledged.
@@ -144,13 +156,9 @@ impl OrderedQueueReader {
         }
     }
 
-    /// Asks the broker for the oldest message of each queue. A replayed batch waits for all its
-    /// records, and no later message may come to show that the last ones were dead-lettered.
-    fn request_oldest(fetch: &Fetch, cx: &mut SourceContext) {
-        let Fetch { task, generation, lane, .. } = *fetch;
-        let component = cx.cluster().topology.component_of(task).id;
-        let request = OffsetsRequest::Committed;
-        cx.send(Offsets { task, generation, component, positions: Vec::new(), request, lane });
+    fn is_readable(&self, root: Root) -> bool {
+        let queue = self.queues.get(&root.partition());
+        queue.is_some_and(|queue| queue.readable.binary_search(&root.offset()).is_ok())
     }
 
     /// Asks the broker for more messages, and returns the answer to a fetch if there is one.
@@ -160,14 +168,14 @@ impl OrderedQueueReader {
         }
         let mut records = Records::reply(fetch, &cx.cluster().input, Vec::new());
         for &(partition, from) in &fetch.from {
-            let Some(ReceivedMessages { readable, oldest, .. }) = self.queues.get(&partition)
+            let Some(ReceivedMessages { readable, removed, .. }) = self.queues.get(&partition)
             else {
                 continue;
             };
             // Serve the consecutive ids from `from` on. If `from` is missing, report the gap.
             let unread = readable.range(readable.partition_point(|id| *id < from)..);
             let wanted = unread.clone().zip(from..from + u64::from(fetch.limit));
-            let next = unread.copied().next().or(Some(*oldest).filter(|oldest| *oldest > from));
+            let next = unread.copied().next().or(removed.get(&from).copied());
             match wanted.take_while(|(id, expected)| *id == expected).count() as u64 {
                 0 => records.trimmed.extend(next.map(|next| (partition, from, next))),
                 count => records.ranges.push((partition, from, from + count)),
@@ -189,13 +197,20 @@ impl SourceReader for OrderedQueueReader {
 
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         assert!(self.waiting.is_none(), "a task has one fetch at a time");
-        if cx.cluster().recovery.repeats_batches() {
-            Self::request_oldest(&fetch, cx);
-        }
         match self.serve(&fetch, cx) {
             Some(records) => cx.deliver(records),
             None => self.waiting = Some((fetch, cx.set_timer(FETCH_WAIT, 0))),
         }
+    }
+
+    /// Also asks for the missing records, because no later message may come to show the gap.
+    fn fetch_required(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        let wanted = fetch.from.iter().map(|&(partition, offset)| Root::new(partition, offset));
+        let missing: Vec<Root> = wanted.filter(|root| !self.is_readable(*root)).collect();
+        if !missing.is_empty() {
+            cx.send(RemovalQuery(missing));
+        }
+        self.fetch(fetch, cx);
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
@@ -204,11 +219,10 @@ impl SourceReader for OrderedQueueReader {
                 if let Some(delivery) = message.body() {
                     self.is_consuming = false;
                     self.on_delivery(delivery, cx);
-                } else if let Some(offsets) = message.body::<Offsets>()
-                    && cx.cluster().recovery.repeats_batches()
-                {
-                    for &(partition, oldest) in &offsets.positions {
-                        self.queues.entry(partition).or_default().oldest = oldest;
+                } else if let Some(Removals(ranges)) = message.body() {
+                    for &(first, end) in ranges {
+                        let queue = self.queues.entry(first.partition()).or_default();
+                        queue.removed.insert(first.offset(), end);
                     }
                 } else {
                     return cx.on_event(event);

@@ -111,7 +111,12 @@ impl Source {
 
     pub(super) fn begin_fetch(&mut self, fetch: Fetch, env: &mut Env) {
         self.is_fetching = true;
-        self.request(env, |reader, cx| reader.fetch(fetch, cx));
+        let is_replay = self.tracker.as_ref().is_some_and(|tracker| tracker.is_replaying());
+        if is_replay || self.batch_ends.is_some() {
+            self.request(env, |reader, cx| reader.fetch_required(fetch, cx));
+        } else {
+            self.request(env, |reader, cx| reader.fetch(fetch, cx));
+        }
     }
 
     /// Passes an event to the reader. Returns the records that it delivers.

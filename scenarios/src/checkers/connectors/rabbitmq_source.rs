@@ -6,8 +6,8 @@
 //!   (`queue-order`).
 //! * A record with a durable acknowledgement is never redelivered (`acknowledged-for-good`).
 //!
-//! Does not verify: where a quorum queue puts requeued records, or how records are distributed. The
-//! recovery checkers verify that none is lost.
+//! The connector's own checker verifies dead letters, limits, and where a quorum queue puts
+//! requeued records (`service-rules`). The recovery checkers verify that no other record is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -15,6 +15,7 @@ use stormglass_sim::node::ConnId;
 use stormglass_sim::time::Instant;
 
 use crate::rabbitmq::bugs;
+use crate::rabbitmq::checker::{Admission, BrokerReport, Offer};
 use crate::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
@@ -41,7 +42,7 @@ pub(super) struct QueueDeclaration {
 pub(super) struct InputQueue {
     component: ComponentId,
     owner: Option<TaskId>,
-    overflow: QueueOverflow,
+    settings: QueueSettings,
     prefetch: Option<u32>,
     is_auto_ack: bool,
     queue: Queue<Root>,
@@ -68,13 +69,14 @@ pub(super) struct TaskConsumer {
 }
 
 impl InputQueue {
-    pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches) -> Self {
+    pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches, cx: &mut Cx) -> Self {
         let QueueDeclaration { component, partitions, owner, settings, prefetch, is_auto_ack } =
             declaration;
+        cx.detail(&BrokerReport::Declared { spout: component, partitions: partitions.clone() });
         InputQueue {
             component,
             owner,
-            overflow: settings.overflow,
+            settings,
             prefetch,
             is_auto_ack,
             queue: Queue::new(settings).with_bugs(switches.clone()),
@@ -130,6 +132,7 @@ impl InputQueue {
             }
             self.queue.acknowledge(id, &tags, cx.elapsed());
         } else {
+            cx.detail(&BrokerReport::Nacked);
             self.report_requeued(roots.into_iter(), cx);
             self.queue.requeue(id, &tags, cx.elapsed());
         }
@@ -147,6 +150,8 @@ impl InputQueue {
             gone.iter().filter(|consumer| !consumer.unacked.is_empty())
         {
             if cx.bug(bugs::HELD_RECORDS_DROPPED) {
+                // The freed credit must bring no record to a consumer that is gone.
+                gone.iter().rev().for_each(|other| self.queue.cancel(other.id, cx.elapsed()));
                 let tags: Vec<DeliveryTag> = unacked.values().copied().collect();
                 self.queue.acknowledge(*id, &tags, cx.elapsed());
                 self.newly_done.extend(unacked.keys().copied());
@@ -186,8 +191,8 @@ impl InputQueue {
             let requeues = u32::from(redelivered_until.is_some_and(|until| arrival <= until));
             let properties = MessageProperties { size, requeues, ..MessageProperties::default() };
             if !is_done
-                && !self.queue.publish(root, properties, arrival)
-                && self.overflow == QueueOverflow::RejectPublish
+                && self.offer(root, properties, arrival, cx) == Admission::Refused
+                && self.settings.overflow == QueueOverflow::RejectPublish
             {
                 // The producer retries later.
                 break;
@@ -196,6 +201,29 @@ impl InputQueue {
         }
         self.queue.expire(now);
         self.drain_events(cx);
+    }
+
+    /// Publishes a new record, or restores one that an earlier incarnation may have accepted.
+    fn offer(
+        &mut self,
+        root: Root,
+        properties: MessageProperties,
+        arrival: Instant,
+        cx: &mut Cx,
+    ) -> Admission {
+        self.queue.expire(arrival);
+        self.drain_events(cx);
+        let admission = if properties.requeues > 0 {
+            self.queue.admit(root, properties, arrival);
+            Admission::Restored
+        } else if self.queue.publish(root, properties, arrival) {
+            Admission::Accepted
+        } else {
+            Admission::Refused
+        };
+        let offer = Offer { root, bytes: properties.size, arrival, admission };
+        cx.detail(&BrokerReport::Offered { spout: self.component, offer });
+        admission
     }
 
     /// Returns the arrival time of the next record and the index of its partition.
@@ -209,6 +237,8 @@ impl InputQueue {
     /// Processes and reports the queue's deliveries and dead letters.
     fn drain_events(&mut self, cx: &mut Cx) {
         let component = self.component;
+        // A message over the delivery limit frees two credits, as in RabbitMQ.
+        let prefetch = self.prefetch.filter(|_| self.settings.delivery_limit.is_none());
         for event in self.queue.take_events() {
             let observation = match event {
                 QueueEvent::Delivered(id, tag, delivery) => {
@@ -216,6 +246,8 @@ impl InputQueue {
                     let Some(reader) = reader else { continue };
                     let (root, returns) = (delivery.message, delivery.requeues);
                     reader.unacked.insert(root, tag);
+                    let held = reader.unacked.len() as u32;
+                    assert!(prefetch.is_none_or(|max| held <= max), "a delivery needs credit");
                     reader.unsent.push_back(root);
                     let ClientId { task, generation, .. } = reader.client;
                     QueueBrokerEvent::Delivered { task, generation, root, returns }

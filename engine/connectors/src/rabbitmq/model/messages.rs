@@ -136,7 +136,7 @@ impl<M: Clone> Queue<M> {
     /// Adds a message. Returns false if the queue is full and rejects it.
     pub fn publish(&mut self, content: M, properties: MessageProperties, now: Instant) -> bool {
         self.expire(now);
-        let MessageProperties { priority, ttl, size, requeues } = properties;
+        let size = properties.size;
         let is_full = match self.settings.kind {
             QueueKind::Classic => self.exceeds_limits(self.waiting.len() + 1, self.bytes + size),
             QueueKind::Quorum => self.is_rejecting,
@@ -147,6 +147,13 @@ impl<M: Clone> Queue<M> {
             }
             return false;
         }
+        self.admit(content, properties, now);
+        true
+    }
+
+    /// Adds a message that the queue cannot refuse, because it has accepted it already.
+    pub(crate) fn admit(&mut self, content: M, properties: MessageProperties, now: Instant) {
+        let MessageProperties { priority, ttl, size, requeues } = properties;
         let ttl = [ttl, self.settings.message_ttl].into_iter().flatten().min();
         // A message with a TTL of zero can still be delivered immediately.
         let expires = ttl.map(|ttl| now + ttl.max(Span::millis(1)));
@@ -158,7 +165,6 @@ impl<M: Clone> Queue<M> {
         self.enqueue(Message { content, position, size, expires, requeues });
         self.deliver(now);
         self.enforce_limits();
-        true
     }
 
     /// Adds a consumer that may hold up to `prefetch` unacknowledged messages.

@@ -33,6 +33,13 @@ impl DoneRecords {
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
 
+    /// Returns the end of the consecutive records from `first` on that are done, if there are any.
+    pub(crate) fn done_until(&self, component: ComponentId, first: Root) -> Option<u64> {
+        let offsets = self.0.get(&(component, first.partition()))?;
+        let done = (first.offset()..).take_while(|offset| offsets.contains(*offset));
+        done.last().map(|last| last + 1)
+    }
+
     /// Returns the offset of the oldest record that is not done, in each partition of a spout.
     pub(crate) fn oldest(&self, component: ComponentId) -> Vec<(Partition, u64)> {
         let own = self.0.iter().filter(|((owner, _), _)| *owner == component);
@@ -87,6 +94,8 @@ mod tests {
         let done: Vec<u64> =
             (0..8).filter(|offset| all.contains(component, root(*offset))).collect();
         assert_eq!(done, [0, 1, 3, 5]);
+        let ends = [0, 2, 3].map(|first| all.done_until(component, root(first)));
+        assert_eq!(ends, [Some(2), None, Some(4)]);
         let expected = DoneOffsets { lowest: 2, above: Vec::from([3, 5]) };
         assert_eq!(all.0.values().next(), Some(&expected));
     }

@@ -1,0 +1,148 @@
+//! Verifies the input queues of a broker. Other checkers excuse the loss of a dead letter, so each
+//! needs a reason:
+//!
+//! * A queue refuses a message if and only if it is full, and none that it has accepted before.
+//! * It drops its head if and only if that has expired, or the queue is over its limits.
+//! * It removes a returned message if and only if that is over the delivery limit.
+//! * It delivers its head, with the right number of returns.
+//!
+//! Does not verify: the order among messages that a quorum queue gets back or drops in one step,
+//! and which consumer is next. Jobs are promised neither; recordings of RabbitMQ test the model.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::any::Any;
+use core::ops::Range;
+
+use stormglass_api::ids::{ComponentId, Root};
+use stormglass_api::topology::Topology;
+use stormglass_cluster::connector::ServiceChecker;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+
+use super::model::settings::QueueSettings;
+
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub(super) use rules::{Admission, Offer};
+use rules::{BrokenRule, QueueRules};
+
+/// A fact that the observations of the broker lack.
+#[derive(Clone, Debug)]
+pub(super) enum BrokerReport {
+    /// The broker begins to handle an event, at this time of its clock.
+    EventBegan {
+        now: Instant,
+    },
+    EventEnded,
+    /// A starting broker creates an empty queue.
+    Declared {
+        spout: ComponentId,
+        partitions: Range<u16>,
+    },
+    Offered {
+        spout: ComponentId,
+        offer: Offer,
+    },
+    /// The records that return in this event come from a consumer that stays.
+    Nacked,
+}
+
+#[derive(Clone, Debug)]
+struct CheckedQueue {
+    spout: ComponentId,
+    partitions: Range<u16>,
+    rules: QueueRules,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct QueueChecker {
+    topology: Arc<Topology>,
+    settings: QueueSettings,
+    queues: Vec<CheckedQueue>,
+}
+
+impl QueueChecker {
+    pub(super) fn new(topology: &Arc<Topology>, settings: QueueSettings) -> Self {
+        QueueChecker { topology: Arc::clone(topology), settings, queues: Vec::new() }
+    }
+
+    fn rules_of(&mut self, spout: ComponentId, partition: u16) -> Option<&mut QueueRules> {
+        let mut own = self.queues.iter_mut().filter(|queue| queue.spout == spout);
+        own.find(|queue| queue.partitions.contains(&partition)).map(|queue| &mut queue.rules)
+    }
+
+    /// Applies a check to the queue of a record.
+    fn check(
+        &mut self,
+        spout: ComponentId,
+        root: Root,
+        check: impl FnOnce(&mut QueueRules) -> Result<(), BrokenRule>,
+    ) -> Result<(), BrokenRule> {
+        self.rules_of(spout, root.partition().0).map_or(Ok(()), check)
+    }
+
+    fn on_broker_report(&mut self, report: BrokerReport) -> Result<(), BrokenRule> {
+        match report {
+            BrokerReport::EventBegan { now } => {
+                self.queues.iter_mut().for_each(|queue| queue.rules.on_event_began(now));
+            }
+            BrokerReport::EventEnded => {
+                self.queues.iter().try_for_each(|queue| queue.rules.on_event_ended())?;
+            }
+            BrokerReport::Declared { spout, partitions } => {
+                if let Some(rules) = self.rules_of(spout, partitions.start) {
+                    rules.on_restart();
+                } else {
+                    let rules = QueueRules::new(self.settings);
+                    self.queues.push(CheckedQueue { spout, partitions, rules });
+                }
+            }
+            BrokerReport::Offered { spout, offer } => {
+                self.check(spout, offer.root, |rules| rules.on_offered(offer))?;
+            }
+            BrokerReport::Nacked => self.queues.iter_mut().for_each(|queue| queue.rules.on_nack()),
+        }
+        Ok(())
+    }
+
+    fn on_observation(&mut self, event: QueueBrokerEvent) -> Result<(), BrokenRule> {
+        match event {
+            QueueBrokerEvent::Delivered { task, root, returns, .. } => {
+                let spout = self.topology.component_of(task).id;
+                self.check(spout, root, |rules| rules.on_delivered(root, returns))
+            }
+            QueueBrokerEvent::Returned { component, root } => {
+                self.check(component, root, |rules| rules.on_returned(root))
+            }
+            QueueBrokerEvent::Settled { component, root } => {
+                self.check(component, root, |rules| rules.on_settled(root))
+            }
+            QueueBrokerEvent::Died { component, root, reason } => {
+                self.check(component, root, |rules| rules.on_died(root, reason))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl ServiceChecker for QueueChecker {
+    fn on_report(&mut self, _: Instant, _: NodeId, report: &dyn Any) -> Result<(), String> {
+        let result = if let Some(&Observation::Queue(event)) = report.downcast_ref() {
+            self.on_observation(event)
+        } else if let Some(report) = report.downcast_ref::<BrokerReport>() {
+            self.on_broker_report(report.clone())
+        } else {
+            Ok(())
+        };
+        result.map_err(|BrokenRule { action, root, objection }| {
+            format!("{action} {}, though {objection}", self.topology.record_name(root))
+        })
+    }
+}
