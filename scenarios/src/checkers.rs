@@ -32,7 +32,8 @@ use crate::checkers::checkpoints::{
     data_loss, files, obsolete_files, schedule, store_memory, tolerated_failures,
 };
 use crate::checkers::connectors::{
-    cassandra, hdfs, kafka, lookups, postgres, rabbitmq_sink, rabbitmq_source, service_rules,
+    cassandra, cassandra_sink, hdfs, kafka, lookups, old_transactions, postgres, rabbitmq_acks,
+    rabbitmq_sink, rabbitmq_source, service_rules,
 };
 use crate::checkers::control_plane::{
     availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
@@ -169,6 +170,9 @@ checkers! {
     messages: rabbitmq_sink::OutputQueueChecker,
     tables: lookups::TableChecker,
     table_updates: cassandra::TableUpdateChecker,
+    table_outputs: cassandra_sink::TableOutputChecker,
+    queue_acks: rabbitmq_acks::QueueAckChecker,
+    old_transactions: old_transactions::OldTransactionChecker,
     growing_files: hdfs::GrowingFilesChecker,
     activity: deactivation::ActivityChecker,
     databases: postgres::DatabaseViewChecker,
@@ -451,6 +455,11 @@ impl Checkers {
     /// known to be lost.
     pub(crate) fn is_complete(&self) -> bool {
         self.recovery.pending().is_none()
+    }
+
+    /// Whether the run must continue to see a broker's replica get in sync again.
+    pub(crate) fn awaits_replicas(&self) -> bool {
+        self.common.brokers.awaits_replicas()
     }
 
     /// Returns the time at which the job failed permanently or was killed, if it did.

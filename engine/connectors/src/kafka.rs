@@ -96,8 +96,7 @@ impl Connector for KafkaSettings {
         topology: &Arc<Topology>,
         service: ServiceId,
     ) -> Option<Box<dyn ServiceChecker>> {
-        self.group?;
-        Some(Box::new(group::checker::GroupChecker::new(topology, service)))
+        Some(Box::new(group::checker::GroupChecker::new(topology, service, self.group?)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {

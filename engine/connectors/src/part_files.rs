@@ -1,5 +1,5 @@
 //! A file sink with rolling and commit, modeled on Flink's `FileSink`: the `writer` in each task,
-//! and the `file_system` that it writes to.
+//! the `file_system` that it writes to, and the `checker` of rolling.
 //!
 //! A task appends to one hidden part file. It rolls the file, that is, closes it and begins the
 //! next, by size or by age. A closed file is renamed when the next checkpoint completes, which
@@ -11,17 +11,20 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 
-use stormglass_api::topology::Delivery;
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
 #[doc(hidden)]
 pub mod bugs;
+mod checker;
 mod file_system;
 mod writer;
 
@@ -55,6 +58,15 @@ impl Connector for PartFileSettings {
             )),
             _ => Ok(()),
         }
+    }
+
+    fn checker(
+        &self,
+        topology: &Arc<Topology>,
+        service: ServiceId,
+    ) -> Option<Box<dyn ServiceChecker>> {
+        let policy = checker::RollingPolicy { size: self.roll_size, interval: self.roll_interval };
+        Some(Box::new(checker::RollingChecker::new(topology, service, policy)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {

@@ -1,10 +1,13 @@
 //! Checkers of the external systems, named like the connectors of the engine.
 
 pub(crate) mod cassandra;
+pub(crate) mod cassandra_sink;
 pub(crate) mod hdfs;
 pub(crate) mod kafka;
 pub(crate) mod lookups;
+pub(crate) mod old_transactions;
 pub(crate) mod postgres;
+pub(crate) mod rabbitmq_acks;
 pub(crate) mod rabbitmq_sink;
 pub(crate) mod rabbitmq_source;
 pub(crate) mod service_rules;

@@ -97,6 +97,7 @@ impl Progress {
             let has_settled = no_faults_left
                 && now >= grace_end
                 && !observer.metrics.restarts.is_recovering()
+                && !observer.checkers.awaits_replicas()
                 // A later checkpoint can hold outputs of timers, which need time to be published.
                 && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }));
             return has_settled || now >= self.deadline(faults);

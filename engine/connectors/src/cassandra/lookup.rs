@@ -39,6 +39,15 @@ fn identify(lookup: &PendingLookup, cx: &LookupContext) -> (RowKey, u32) {
     (row, request_number(cx.id().task, lookup.id))
 }
 
+/// Returns the values of a row at a second of the wall clock. Checkers see only its last write.
+fn live_row(rows: &LatestRows, row: RowKey, second: i64) -> Option<Vec<Value>> {
+    let values = rows.value(row, second).as_deref().map(decode);
+    let last = rows.get(row).filter(|cell| cell.written.expires.is_none_or(|end| second < end));
+    let written = last.and_then(|cell| cell.value.clone());
+    assert!(values.as_deref().map(encode) == written, "a row has its last write until it expires");
+    values
+}
+
 impl RowLookup {
     pub(super) fn new(timeout: Span) -> Self {
         RowLookup { timeout, timestamps: ClockTimestamps::default(), calls: SortedMap::new() }
@@ -130,17 +139,17 @@ impl AsyncLookup for RowLookup {
             TableRequest::WriteIf { .. } => {
                 let value = rows.get(row).map_or(0, cell_fingerprint);
                 observe(TableEvent::ConditionalAnswer { request, table, key, value }, cx);
-                rows.value(row, 0).as_deref().map(decode)
+                live_row(rows, row, 0)
             }
             TableRequest::Write(written) => {
                 driver::observe_acknowledged(&written, cx);
-                written.value(row, 0).as_deref().map(decode)
+                live_row(&written, row, 0)
             }
             _ => {
                 let timestamp = rows.get(row).map(|cell| cell.written.timestamp);
                 let print = rows.get(row).map_or(0, cell_fingerprint);
                 observe(TableEvent::Found { number: request, table, key, timestamp, print }, cx);
-                rows.value(row, driver::second(cx)).as_deref().map(decode)
+                live_row(rows, row, driver::second(cx))
             }
         };
         cx.complete(lookup.id, answer);

@@ -9,6 +9,7 @@ use stormglass_cluster::connector::sink::{
 use stormglass_sim::time::{Instant, Span};
 
 use super::bugs;
+use super::checker::{WriterReport, WriterStep};
 use super::file_system::{FileOperation, Part};
 
 /// The file that a task appends to.
@@ -34,6 +35,11 @@ pub(super) struct PartWriter {
     has_unsynced: bool,
 }
 
+fn report(step: WriterStep, cx: &mut SinkContext) {
+    let (client, now) = (cx.id(), cx.host().now());
+    cx.host().detail(&WriterReport { client, now, step });
+}
+
 impl PartWriter {
     pub(super) fn new(roll_size: u64, roll_interval: Span) -> Self {
         PartWriter { roll_size, roll_interval, ..PartWriter::default() }
@@ -53,6 +59,7 @@ impl PartWriter {
     ) -> (Vec<Part>, bool) {
         let (now, interval) = (cx.host().now(), self.roll_interval);
         let stops = cx.barrier().is_some_and(|barrier| barrier.kind.stops_job());
+        report(if stops { WriterStep::Stopped } else { WriterStep::Flushed }, cx);
         self.roll_if(|file| stops || now.since(file.opened_at) >= interval);
         let closed = core::mem::take(&mut self.closed);
         let syncs = core::mem::take(&mut self.has_unsynced) || !closed.is_empty();
@@ -70,6 +77,9 @@ impl PartWriter {
 
 impl SinkWriter for PartWriter {
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
+        if self.files == 0 {
+            report(WriterStep::Started, cx);
+        }
         let file = self.open.get_or_insert_with(|| {
             self.files += 1;
             let name = (cx.id().task, cx.id().generation, self.files);
@@ -77,7 +87,9 @@ impl SinkWriter for PartWriter {
             OpenPart { part, bytes: 0, opened_at: cx.host().now(), synced_for: CheckpointId(0) }
         });
         file.part.records += batch.len() as u32;
-        file.bytes += batch.data.batch.values_size();
+        let bytes = batch.data.batch.values_size();
+        file.bytes += bytes;
+        report(WriterStep::Appended { file: self.files, bytes }, cx);
         cx.await_acceptance(batch.len() as u32);
         cx.send(FileOperation::Append { name: file.part.name, batch: batch.clone() });
         self.has_unsynced = true;

@@ -3,7 +3,7 @@
 //! * The checkpoint numbers of each writer rise.
 //! * The checkpoint of a snapshot is complete.
 //!
-//! Does not verify: the rows, which the checkers of loss and duplicates follow.
+//! The checkers of loss and duplicates follow the rows, and the writer asserts the size of files.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

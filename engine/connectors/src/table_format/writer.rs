@@ -44,10 +44,12 @@ impl TableWriter {
     }
 
     fn write_file(&mut self, cx: &mut SinkContext) {
+        let rows = self.rows.len();
+        assert!((1..=self.file_rows).contains(&rows), "a data file has 1 to `file-rows` rows");
         self.files += 1;
         let name = (cx.id().task, cx.id().generation, self.files);
         self.written.push(name);
-        cx.await_acceptance(self.rows.len() as u32);
+        cx.await_acceptance(rows as u32);
         cx.send(CatalogRequest::WriteFile { name, rows: core::mem::take(&mut self.rows) });
     }
 

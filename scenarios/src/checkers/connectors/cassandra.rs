@@ -6,10 +6,11 @@
 //!   sent.
 //! * `replicas-agree`: a replica applies a batch atomically. A batch is exempt once one of its rows
 //!   is looked up, because read repair copies only that row.
+//! * `service-rules`: a conditional write replaces the value that it expects.
 //!
-//! Does not verify conditional writes of a value that was written before. An increment that its
-//! worker resends may count twice. So may a duplicate made by the network, if the node has
-//! restarted since the original and so cannot deduplicate it.
+//! Does not verify the chain of a row that gets the same value twice, whose versions cannot be told
+//! apart. Counters do not promise exactly-once: an increment that its worker resends may count
+//! twice. So may a duplicate made by the network, if the node has restarted since the original.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,6 +45,8 @@ pub(crate) struct TableUpdateChecker {
     /// Lower bound for the response to each pending request, by worker and request number: a
     /// counter value, or the version of a conditional row.
     pending: BTreeMap<(NodeId, u32), i64>,
+    /// By worker and request number: the value that a conditional write replaces with another.
+    replaced: BTreeMap<(NodeId, u32), Option<u64>>,
     /// By worker, task, table and timestamp: rows that were written together.
     batches: BTreeMap<(NodeId, TaskId, ComponentId, i64), BTreeSet<RowKey>>,
 }
@@ -103,8 +106,12 @@ impl Sums {
 }
 
 impl Checker for TableUpdateChecker {
-    const INVARIANTS: &[Invariant] =
-        &[Invariant::Linearizable, Invariant::AcknowledgedRows, Invariant::ReplicasAgree];
+    const INVARIANTS: &[Invariant] = &[
+        Invariant::Linearizable,
+        Invariant::AcknowledgedRows,
+        Invariant::ReplicasAgree,
+        Invariant::ServiceRules,
+    ];
 
     fn new(run: &RunDescription) -> Self {
         TableUpdateChecker {
@@ -116,6 +123,7 @@ impl Checker for TableUpdateChecker {
             registers: BTreeMap::new(),
             counters: BTreeMap::new(),
             pending: BTreeMap::new(),
+            replaced: BTreeMap::new(),
             batches: BTreeMap::new(),
         }
     }
@@ -165,8 +173,14 @@ impl Checker for TableUpdateChecker {
                 row.is_ambiguous |=
                     row.predecessors.insert(to, from).is_some_and(|other| other != from);
                 self.pending.insert((event.node, request), row.latest_version);
+                self.replaced.insert((event.node, request), (from != to).then_some(from));
             }
             TableEvent::ConditionalAnswer { request, table, key, value } => {
+                if self.replaced.remove(&(event.node, request)).flatten() == Some(value) {
+                    let finding = ClusterFinding::ConditionMetInVain { table, key };
+                    let subject = self.promises[usize::from(table.0)].subject.clone();
+                    event.report(subject, finding.for_process(event.node), []);
+                }
                 let row = self.registers.entry(RowKey { table, key }).or_default();
                 let Some(min_version) = self.pending.remove(&(event.node, request)) else { return };
                 if row.is_ambiguous {

@@ -4,11 +4,13 @@
 //!   (`single-writer`).
 //! * Appended records survive restarts of the name node, and readers see no others
 //!   (`flushed-data`).
+//! * A new file begins after each `files.records` records (`service-rules`).
 //!
 //! If files have a temporary name until they are complete, only complete files count, and a new
 //! file begins where they end.
 //!
-//! Does not verify: the contents of blocks, which checksums and the oracle cover.
+//! A download verifies the checksum of a block. Does not verify that a writer keeps its lease for
+//! the whole period, or that deleted blocks are freed: no record depends on either.
 
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
@@ -26,6 +28,7 @@ pub(crate) struct GrowingFilesChecker {
     folders: SortedMap<Partition, FolderState>,
     /// Whether readers see complete files only.
     renames: bool,
+    records_per_file: u64,
 }
 
 #[derive(Clone, Default, Debug)]
@@ -35,13 +38,20 @@ struct FolderState {
     end: u64,
     /// One past the last record of the files that were renamed.
     completed_end: u64,
+    /// First record that was appended under the newest lease.
+    lease_start: Option<u64>,
 }
 
 impl Checker for GrowingFilesChecker {
-    const INVARIANTS: &[Invariant] = &[Invariant::SingleWriter, Invariant::FlushedData];
+    const INVARIANTS: &[Invariant] =
+        &[Invariant::SingleWriter, Invariant::FlushedData, Invariant::ServiceRules];
 
     fn new(run: &RunDescription) -> Self {
-        GrowingFilesChecker { folders: SortedMap::new(), renames: run.scenario.files.rename }
+        GrowingFilesChecker {
+            folders: SortedMap::new(),
+            renames: run.scenario.files.rename,
+            records_per_file: run.scenario.files.records.into(),
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -54,22 +64,26 @@ impl Checker for GrowingFilesChecker {
         | GrowingFileEvent::Completed { folder, .. }
         | GrowingFileEvent::FoundComplete { folder, .. }) = file_event;
         let state = self.folders.entry(folder).or_default();
-        let FolderState { lease: newest, end, completed_end } = *state;
+        let FolderState { lease: newest, end, completed_end, .. } = *state;
         let check_loss = |found, before| {
             let finding = ClusterFinding::AppendedLost { folder, end: found, before };
             (found < before).then_some(finding)
         };
         let finding = match file_event {
             GrowingFileEvent::Leased { lease, .. } => {
-                state.lease = lease;
+                (state.lease, state.lease_start) = (lease, None);
                 None
             }
             GrowingFileEvent::Appended { lease, from, to, .. } => {
                 state.end = end.max(to);
+                let first = *state.lease_start.get_or_insert(from);
+                let file_end = (first + 1).next_multiple_of(self.records_per_file);
                 if lease < newest {
                     Some(ClusterFinding::AppendedWithoutLease { folder, lease, newest })
+                } else if from != end {
+                    Some(ClusterFinding::AppendedElsewhere { folder, from, end })
                 } else {
-                    (from != end).then_some(ClusterFinding::AppendedElsewhere { folder, from, end })
+                    (to > file_end).then_some(ClusterFinding::FileTooLong { folder, end: file_end })
                 }
             }
             GrowingFileEvent::Recovered { end: found, .. } => {
@@ -83,7 +97,7 @@ impl Checker for GrowingFilesChecker {
                 (to > end).then_some(ClusterFinding::ReadTooEarly { task, folder, to, end })
             }
             GrowingFileEvent::Created { lease, from, .. } => {
-                (state.lease, state.end) = (lease, from);
+                (state.lease, state.end, state.lease_start) = (lease, from, None);
                 check_loss(from, completed_end)
             }
             GrowingFileEvent::Completed { lease, to, .. } => {

@@ -1,7 +1,10 @@
 //! Verifies that a partition has one leader per epoch, and that a new leader or an in-sync replica
 //! has all committed records (`committed-records`).
 //!
-//! Does not verify the data of a broker that is down, or how soon a silent leader is replaced.
+//! After the faults, each partition gets a leader and all replicas return to the in-sync set
+//! (`service-rules`), unless data was destroyed. So the data of a broker that was down is checked.
+//!
+//! Does not verify how soon a leader is replaced during a fault, for which no bound is promised.
 
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
@@ -9,12 +12,17 @@ use stormglass_cluster::observation::input::InputEvent;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, ReplicaStatus, RunDescription};
+use crate::checkers::checker::{
+    Checker, ClusterSnapshot, FaultEffects, ReplicaStatus, RunDescription, ServiceAddresses,
+};
 
 const BROKER: Subject = Subject::Role(Role::Broker);
+/// Time without faults and commits in which all replicas of a partition must get in sync.
+const RESYNC_TIME: Span = Span::secs(30);
 
 /// Checker of partition leadership and replication among the brokers.
 #[derive(Clone, Debug)]
@@ -23,13 +31,58 @@ pub(crate) struct BrokerChecker {
     committed: SortedMap<Partition, (u64, Witness)>,
     /// Newest epoch of each partition, and its leader.
     leaders: SortedMap<Partition, (u32, NodeId)>,
+    services: ServiceAddresses,
+    is_data_destroyed: bool,
+    /// Time since which each partition has lacked a replica in every snapshot.
+    incomplete_since: SortedMap<Partition, Instant>,
+}
+
+impl BrokerChecker {
+    /// Whether a replica is out of sync although nothing keeps it from returning.
+    pub(crate) fn awaits_replicas(&self) -> bool {
+        !self.incomplete_since.is_empty()
+    }
+
+    fn check_replicas_return(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let earlier = std::mem::take(&mut self.incomplete_since);
+        if self.is_data_destroyed || snapshot.all_healthy_since >= snapshot.now {
+            return;
+        }
+        for (&partition, &(epoch, leader)) in self.leaders.iter() {
+            let replicas = snapshot.in_sync.iter().filter(|replica| replica.partition == partition);
+            let in_sync = replicas.filter(|replica| replica.epoch == epoch).count() as u64;
+            let brokers = self.services.0.iter().find(|brokers| brokers.contains(&leader));
+            if brokers.is_none_or(|brokers| in_sync == brokers.len() as u64) {
+                continue;
+            }
+            let since = earlier.get(&partition).copied().unwrap_or(snapshot.now);
+            self.incomplete_since.insert(partition, since);
+            let committed_at = self.committed.get(&partition).map_or(since, |(_, last)| last.at);
+            let waited =
+                snapshot.now.since(since.max(committed_at).max(snapshot.all_healthy_since));
+            if waited >= RESYNC_TIME {
+                let finding = ClusterFinding::UnderReplicated { partition, in_sync, waited };
+                findings.report(BROKER, finding.for_process(leader), []);
+            }
+        }
+    }
 }
 
 impl Checker for BrokerChecker {
-    const INVARIANTS: &[Invariant] = &[Invariant::CommittedRecords];
+    const INVARIANTS: &[Invariant] = &[Invariant::CommittedRecords, Invariant::ServiceRules];
 
-    fn new(_: &RunDescription) -> Self {
-        BrokerChecker { committed: SortedMap::new(), leaders: SortedMap::new() }
+    fn new(run: &RunDescription) -> Self {
+        BrokerChecker {
+            committed: SortedMap::new(),
+            leaders: SortedMap::new(),
+            services: run.services.clone(),
+            is_data_destroyed: false,
+            incomplete_since: SortedMap::new(),
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.is_data_destroyed = effects.data_destroyed;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -67,6 +120,7 @@ impl Checker for BrokerChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        self.check_replicas_return(snapshot, findings);
         for &ReplicaStatus { partition, epoch, broker, records: kept } in &snapshot.in_sync {
             let is_current =
                 self.leaders.get(&partition).is_some_and(|(newest, _)| *newest == epoch);

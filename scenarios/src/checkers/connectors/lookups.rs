@@ -4,7 +4,8 @@
 //!   a later one, if the consistency levels promise that. It never returns a value that was not
 //!   written.
 //! * `replicas-agree`: after some time without faults, each replica of a distributed table has all
-//!   acknowledged writes. It never has a value that was not written.
+//!   acknowledged writes. It never has a value that was not written. An acknowledged write is
+//!   on as many disks as its consistency level needs, unless data was destroyed.
 //!
 //! The last write is the one with the highest timestamp. With timestamps from clocks, it can
 //! overwrite writes that happened later; such a table allows that. The sink checkers verify that
@@ -35,7 +36,10 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
+use super::cassandra_sink::output_number;
+use crate::checkers::checker::{
+    Checker, ClusterSnapshot, FaultEffects, RunDescription, ServiceAddresses,
+};
 
 /// Checker of `acknowledged-rows` and `replicas-agree`.
 #[derive(Clone, Debug)]
@@ -56,6 +60,9 @@ pub(crate) struct TableChecker {
     conditional: BTreeSet<RowKey>,
     /// Minimum timestamp that each pending lookup must return, by worker and request number.
     pending_lookups: BTreeMap<(NodeId, u32), Option<i64>>,
+    /// Rows with an acknowledgement since the last snapshot.
+    newly_acknowledged: BTreeSet<RowKey>,
+    is_data_destroyed: bool,
 }
 
 /// The guarantees of a component's table.
@@ -69,6 +76,9 @@ pub(super) struct TablePromises {
     /// Whether they guarantee that a lookup sees the results of earlier lookups.
     reads_are_monotonic: bool,
     max_replica_lag: Span,
+    replicas: usize,
+    /// Minimum number of replicas that have a write when it is acknowledged.
+    write_copies: usize,
 }
 
 impl TablePromises {
@@ -82,7 +92,8 @@ impl TablePromises {
                 .and_then(|service| Some((service.settings::<TableSettings>()?, service.nodes)));
             let overlaps_reads = |level: fn(&TableSettings) -> Consistency| {
                 table.map_or(is_database, |(table, nodes)| {
-                    quorums_overlap([level(table), table.read], nodes.into(), scenario)
+                    let replies = |level| min_replies(level, nodes.into(), scenario);
+                    replies(level(table)) + replies(table.read) > usize::from(nodes)
                 })
             };
             let is_named =
@@ -94,6 +105,9 @@ impl TablePromises {
                     Subject::Service(Name(service.name.to_string()))
                 }),
                 is_database,
+                replicas: table.map_or(0, |(_, nodes)| nodes.into()),
+                write_copies: table
+                    .map_or(0, |(table, nodes)| min_replies(table.write, nodes.into(), scenario)),
                 reads_see_writes: overlaps_reads(|table| table.write),
                 reads_are_monotonic: overlaps_reads(|table| table.read),
                 max_replica_lag: service
@@ -114,11 +128,14 @@ pub(crate) fn max_replica_lag(service: &ServiceBinding, scenario: &Scenario) -> 
     })
 }
 
-/// Whether any two replica sets that satisfy the two consistency levels intersect.
-fn quorums_overlap(levels: [Consistency; 2], nodes: usize, scenario: &Scenario) -> bool {
-    let is_local = levels.contains(&Consistency::LocalQuorum) && scenario.cluster.zones > 1;
-    levels.contains(&Consistency::All)
-        || !is_local && levels[0].needed(nodes) + levels[1].needed(nodes) > nodes
+/// Returns a lower bound on the number of replicas that satisfy a consistency level.
+fn min_replies(level: Consistency, nodes: usize, scenario: &Scenario) -> usize {
+    match level {
+        Consistency::One => 1,
+        Consistency::LocalQuorum if scenario.cluster.zones > 1 => 1,
+        Consistency::Quorum | Consistency::LocalQuorum => (nodes + 1).div_ceil(2),
+        Consistency::All => nodes,
+    }
 }
 
 impl Checker for TableChecker {
@@ -135,7 +152,13 @@ impl Checker for TableChecker {
             visible: BTreeMap::new(),
             conditional: BTreeSet::new(),
             pending_lookups: BTreeMap::new(),
+            newly_acknowledged: BTreeSet::new(),
+            is_data_destroyed: false,
         }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.is_data_destroyed = effects.data_destroyed;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -149,6 +172,7 @@ impl Checker for TableChecker {
                 let row = RowKey { table, key };
                 if self.acknowledged.get(&row).is_none_or(|(last, _)| *last < timestamp) {
                     self.acknowledged.insert(row, (timestamp, event.at));
+                    self.newly_acknowledged.insert(row);
                 }
                 if self.promises_of(table).reads_see_writes {
                     self.mark_visible(row, timestamp);
@@ -190,6 +214,10 @@ impl Checker for TableChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let rows = std::mem::take(&mut self.newly_acknowledged);
+        if !self.is_data_destroyed {
+            rows.into_iter().for_each(|row| self.check_copies(row, snapshot, findings));
+        }
         let value_fingerprint = |cell: &StoredCell| cell.value.as_deref().map_or(0, fingerprint);
         for (node, rows) in &snapshot.tables {
             let service = self.services.service_of(*node);
@@ -227,6 +255,22 @@ impl TableChecker {
         &self.promises[usize::from(table.0)]
     }
 
+    /// Checks that enough replicas can have the last acknowledged write of a row.
+    fn check_copies(&self, row: RowKey, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let (promises, (timestamp, _)) = (self.promises_of(row.table), self.acknowledged[&row]);
+        // A node without rows may still be reading them.
+        let mut lacking = snapshot.tables.iter().filter(|(node, rows)| {
+            self.services.service_of(*node) == promises.service
+                && !rows.is_empty()
+                && rows.get(row).is_none_or(|cell| cell.written.timestamp < timestamp)
+        });
+        if let Some((node, _)) = lacking.nth(promises.replicas - promises.write_copies) {
+            let (RowKey { table, key }, needed) = (row, promises.write_copies as u64);
+            let finding = ClusterFinding::TooFewCopies { table, key, needed };
+            findings.report(promises.subject.clone(), finding.for_process(*node), []);
+        }
+    }
+
     /// Records a row that a database reports as written or as recovered, or is asked to delete.
     fn on_database_row(&mut self, observation: &Observation) {
         let (Observation::Upserted { task, generation, sequence, key, print, .. }
@@ -239,7 +283,7 @@ impl TableChecker {
         let table = self.dataflow.component(task).map(|component| component.id);
         let Some(table) = table.filter(|id| self.promises_of(*id).is_database) else { return };
         let row = RowKey { table, key };
-        let timestamp = i64::from(generation.0) << 32 | i64::from(sequence);
+        let timestamp = output_number(generation, sequence);
         if matches!(observation, Observation::Table(_)) {
             let last = self.deleted.entry(row).or_insert(timestamp);
             *last = timestamp.max(*last);

@@ -2,8 +2,8 @@
 //! same rows once all changes are applied (`view-equals-tables`). A deleted row is null in all
 //! columns but its key; if it was deleted before the snapshot, it is absent.
 //!
-//! Does not verify: intermediate states of the copy, or that changes arrive in commit order (see
-//! `legal-order`).
+//! Intermediate rows of the copy are outputs (`output-equals-oracle`). The connector's checker
+//! verifies the events and their order (`service-rules`), and `legal-order` how they are read.
 
 use std::collections::{BTreeMap, BTreeSet};
 

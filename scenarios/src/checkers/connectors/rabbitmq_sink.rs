@@ -2,7 +2,7 @@
 //! deduplicating queue has no duplicates, that the queue has each message that it confirms, and
 //! that messages survive restarts (`published-messages`).
 //!
-//! Does not verify: that sinks publish all their inputs. The recovery checkers do that.
+//! The recovery checkers verify that sinks publish all their inputs (`no-loss`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! Verifies `service-rules`: runs the checkers that connectors bring for their own services.
 //!
-//! Does not verify: anything about a service whose connector has no checker.
+//! A connector without a checker promises no rules of its own. The checkers of loss, duplicates and
+//! final rows still follow its records.
 
 use std::any::Any;
 

@@ -24,6 +24,7 @@ use crate::checkers::checker::{
 };
 use crate::checkers::checkpoints::files::FileDefect;
 
+mod services;
 mod settings;
 
 const LEADER: NodeId = NodeId::new(0, 9);

@@ -115,7 +115,9 @@ fn a_growing_file_has_one_writer_and_keeps_its_records() {
     let created = |lease, from| E::Created { folder, lease, from };
     let completed = |lease, to| E::Completed { folder, lease, to };
     let first = appended(1, 0, 5);
-    let table: [(bool, &[GrowingFileEvent], Option<&str>); 11] = [
+    let table: [(bool, &[GrowingFileEvent], Option<&str>); 13] = [
+        (false, &[leased(1), appended(1, 0, 1000), leased(2), appended(2, 1000, 1001)], None),
+        (false, &[leased(1), appended(1, 0, 1000), appended(1, 1000, 1001)], Some("file-too-long")),
         (false, &[leased(1), first, recovered(5), leased(2), appended(2, 5, 7), located(7)], None),
         (false, &[leased(1), leased(2), first], Some("appended-without-lease")),
         (false, &[leased(1), first, appended(1, 4, 7)], Some("appended-elsewhere")),

@@ -202,6 +202,10 @@ findings! {
     RowNotReplicated { table: ComponentId, key: u64, waited: Span } = "row-not-replicated":
         "lacks the last write of {key:the row @|a row} in the table of {table}, which was \
         acknowledged {waited} ago",
+    /// A write was acknowledged with fewer durable copies than its consistency level needs.
+    TooFewCopies { table: ComponentId, key: u64, needed: u64 } = "too-few-copies":
+        "lacks an acknowledged write of {key:the row @|a row} of {table}, which is on fewer than \
+        {needed:disk}",
     /// A replica has a row that was never written.
     RowInvented { table: ComponentId, key: u64 } = "row-invented":
         "has a row {key:of key @|} in the table of {table} that nobody wrote with this time",
@@ -226,6 +230,28 @@ findings! {
     RenameLost { folder: Partition, end: u64, before: u64 } = "rename-lost":
         "has {end:record} of {folder} in complete files after its restart; there were {before} \
         before",
+
+    [ServiceRules]
+    /// A partition has no leader, or replicas that are out of sync, long after the last fault.
+    UnderReplicated { partition: Partition, in_sync: u64, waited: Span } = "under-replicated":
+        "was the last to lead {partition}, which has only {in_sync:replica} in sync after {waited} \
+        without faults and commits",
+    /// A growing file has more records than `files.records`.
+    FileTooLong { folder: Partition, end: u64 } = "file-too-long":
+        "appended to the file of {folder} beyond @{end}, where the next file must begin",
+    /// A restored sink has neither committed nor aborted an older transaction.
+    TransactionLeft { task: TaskId, generation: Generation } = "transaction-left":
+        "still has a transaction of {task} of generation {generation:#} after the task's restore",
+    /// A source has not acknowledged a record of a queue that checkpoints have long covered.
+    NeverAcknowledged { root: Root, waited: Span } = "never-acknowledged":
+        "has no acknowledgement of {root}, which completed checkpoints have covered for {waited}",
+    /// An output counts as visible, but the table has not acknowledged such a write.
+    OutputNotWritten { table: ComponentId, key: u64 } = "output-not-written":
+        "reported an output for {key:the row @|a row} of {table} without a matching write",
+    /// A conditional write has found the value that it expected, and has not replaced it.
+    ConditionMetInVain { table: ComponentId, key: u64 } = "condition-met-in-vain":
+        "got a conditional write of {key:the row @|a row} of {table} refused, though its condition \
+        held",
 
     [Inactive]
     /// A topology reads though it is inactive, or runs though it was killed.

@@ -3,8 +3,9 @@
 //! * No partition has two owners in one generation of its group.
 //! * The coordinator accepts a commit only from the member that got the partition last.
 //! * A committed offset passes only records that were acked, unless the job is at most once.
+//! * A member loses its partitions only after it was silent, or did not poll, for too long.
 //!
-//! Does not verify: the balance of an assignment, or how soon a silent member is removed.
+//! The assignors assert their balance. A silent member that stays breaks `progress`.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -19,7 +20,9 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
+
+use super::ConsumerGroupSettings;
 
 /// Report of a group coordinator. A member is known by its connection.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +30,17 @@ pub(super) enum GroupReport {
     /// The broker begins without members. `commits_first`: the job is at most once.
     Began {
         commits_first: bool,
+    },
+    /// A heartbeat or a poll arrives, at this time of the coordinator's clock.
+    Heard {
+        member: ConnId,
+        now: Instant,
+        is_poll: bool,
+    },
+    /// A member learns that the group has removed it.
+    Removed {
+        member: ConnId,
+        task: TaskId,
     },
     Assigned {
         member: ConnId,
@@ -49,8 +63,29 @@ struct Owner {
     generation: u32,
 }
 
+/// The requests of a member since it has joined.
+#[derive(Clone, Copy, Debug, Default)]
+struct MemberSession {
+    heard_at: Option<Instant>,
+    polled_at: Option<Instant>,
+    was_late: bool,
+}
+
+impl MemberSession {
+    fn on_heard(&mut self, now: Instant, settings: &ConsumerGroupSettings) {
+        // The coordinator counts whole milliseconds.
+        let since = |last: Option<Instant>| now.since(last.unwrap_or(now)) + Span::millis(1);
+        // To join again takes up to two polls, for which a rebalance waits one interval.
+        self.was_late |= since(self.heard_at) > settings.session_timeout
+            || since(self.polled_at) * 2 > settings.max_poll_interval;
+        self.heard_at = Some(now);
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct GroupChecker {
+    settings: ConsumerGroupSettings,
+    sessions: SortedMap<ConnId, MemberSession>,
     topology: Arc<Topology>,
     service: ServiceId,
     commits_first: bool,
@@ -61,9 +96,14 @@ pub(crate) struct GroupChecker {
 }
 
 impl GroupChecker {
-    pub(crate) fn new(topology: &Arc<Topology>, service: ServiceId) -> Self {
+    pub(crate) fn new(
+        topology: &Arc<Topology>,
+        service: ServiceId,
+        settings: ConsumerGroupSettings,
+    ) -> Self {
         let (topology, owners, acked) = (Arc::clone(topology), SortedMap::new(), SortedMap::new());
-        GroupChecker { topology, service, commits_first: false, owners, acked }
+        let sessions = SortedMap::new();
+        GroupChecker { settings, sessions, topology, service, commits_first: false, owners, acked }
     }
 
     fn on_acked(&mut self, task: TaskId, root: Root) {
@@ -86,6 +126,19 @@ impl GroupChecker {
             GroupReport::Began { commits_first } => {
                 self.commits_first = commits_first;
                 self.owners.retain(|(coordinator, ..), _| *coordinator != node);
+            }
+            GroupReport::Heard { member, now, is_poll } => {
+                let session = self.sessions.entry(member).or_default();
+                session.on_heard(now, &self.settings);
+                if is_poll {
+                    session.polled_at = Some(now);
+                }
+            }
+            GroupReport::Removed { member, task } => {
+                if !core::mem::take(&mut self.sessions.entry(member).or_default().was_late) {
+                    let task = topology.task_name(task);
+                    return Err(format!("removed {task} from its group, though it was never late"));
+                }
             }
             GroupReport::Assigned { member, task, partition, generation } => {
                 let key = (node, topology.component_of(task).id, partition);
@@ -132,5 +185,25 @@ impl ServiceChecker for GroupChecker {
             Some(report) => self.on_group_report(node, *report),
             None => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_late_after_a_silence_or_without_polls() {
+        let was_late = |heartbeats: &[u64]| {
+            let start = Some(Instant::ZERO);
+            let mut session = MemberSession { heard_at: start, polled_at: start, was_late: false };
+            for &second in heartbeats {
+                let now = Instant::ZERO + Span::secs(second);
+                session.on_heard(now, &ConsumerGroupSettings::default());
+            }
+            session.was_late
+        };
+        assert!(!was_late(&[5, 10]));
+        assert!(was_late(&[7, 8]) && was_late(&[5, 10, 15, 20]));
     }
 }

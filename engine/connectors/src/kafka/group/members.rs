@@ -119,9 +119,10 @@ impl HostedMembers {
         cx: &mut Cx,
     ) -> Option<(GroupReply, Option<GroupCommit>)> {
         let now = now_ms(cx);
-        if let GroupRequest::Poll(_) = request
-            && !self.consumers.contains_key(&conn)
-        {
+        let is_poll = matches!(request, GroupRequest::Poll(_));
+        let heard = GroupReport::Heard { member: conn, now: cx.elapsed(), is_poll };
+        cx.detail(&heard);
+        if is_poll && !self.consumers.contains_key(&conn) {
             self.topics = self.topics.take().or_else(|| Some(self.begin(cx)));
             let consumer = self.subscribe(task, now);
             self.consumers.insert(conn, consumer);
@@ -159,6 +160,7 @@ impl HostedMembers {
         }
         if !lost.is_empty() {
             cx.probe(Probe::PartitionsLost);
+            cx.detail(&GroupReport::Removed { member: conn, task });
         }
         Some((GroupReply::Polled { lost, revoked, assigned }, committed))
     }

@@ -86,6 +86,13 @@ impl Assignor {
             next = chosen + 1;
             assigned[chosen].push(partition);
         }
+        if members
+            .iter()
+            .all(|member| member.topics.len() == 1 && member.topics == members[0].topics)
+        {
+            let is_fair = |own: &Vec<TopicPartition>| (quota..=quota + 1).contains(&own.len());
+            assert!(assigned.iter().all(is_fair), "the readers of one topic share it evenly");
+        }
         for (at, partitions) in assigned.iter_mut().enumerate() {
             partitions.cold_sort();
             if self == Assignor::CooperativeSticky {

@@ -375,6 +375,8 @@ impl SinkTopics {
             if transaction.outcome != TransactionOutcome::Open || !is_aborted() {
                 return true;
             }
+            let age = now - transaction.began_at;
+            assert!(age > self.transaction_timeout, "a transaction lasts for its whole timeout");
             (transaction.outcome, transaction.parts) = (TransactionOutcome::Expired, Vec::new());
             reporter.probe(Probe::TransactionExpired);
             reporter.observe(transaction.expiry(now));

@@ -2,7 +2,8 @@
 //! committed, and that a crash of the database takes back no published transaction. A difference is
 //! explained by what the connector has done since the two last agreed.
 //!
-//! Does not verify: changes that are both lost and overwritten before the connector has caught up.
+//! Each statement after the snapshot must also have its events, in order, even if a later one
+//! overwrites it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -17,6 +18,8 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::event::{CaptureEvent, CaptureReport, DebeziumEvent, EventRow, EventValue};
+use crate::postgres::model::publication::ChangeKind;
+use crate::postgres::model::record::ChangeRecord;
 
 /// A table and a primary key.
 type RowKey = (Partition, Value);
@@ -31,6 +34,9 @@ pub(super) struct CaptureChecker {
     copy: BTreeMap<RowKey, Vec<Value>>,
     /// Rows that changed in either since they were last compared.
     touched: BTreeSet<RowKey>,
+    /// Operations of the events that the statements since the last comparison must give.
+    expected_ops: String,
+    published_ops: String,
     has_published: bool,
     /// Old key of a key change whose create has not come.
     open_key_change: Option<Value>,
@@ -43,10 +49,23 @@ fn values(row: &Option<EventRow>) -> Option<Vec<Value>> {
     row.as_ref().map(|row| row.iter().map(|(_, value)| value.clone()).collect())
 }
 
+/// Returns the `op` of each event of a statement, and `-` for a tombstone.
+fn ops_of(change: &ChangeRecord) -> &'static str {
+    let changes_key = change.old_key.as_ref().is_some_and(|old| Some(old) != change.row.first());
+    match change.kind {
+        ChangeKind::Insert => "c",
+        ChangeKind::Update if changes_key => "d-c",
+        ChangeKind::Update => "u",
+        ChangeKind::Delete => "d-",
+        ChangeKind::Truncate => "",
+    }
+}
+
 impl CaptureChecker {
     fn on_event(&mut self, event: &CaptureEvent) -> Result<(), String> {
         match event {
             CaptureEvent::Committed(table, change) => {
+                self.expected_ops.push_str(ops_of(change));
                 if let Some(key) = &change.old_key {
                     self.tables.remove(&(*table, key.clone()));
                     self.touched.insert((*table, key.clone()));
@@ -57,6 +76,11 @@ impl CaptureChecker {
                 }
             }
             CaptureEvent::Started { offset, slot } => {
+                if offset.is_none() {
+                    // A snapshot replaces the events of all earlier statements.
+                    self.expected_ops.clear();
+                    self.published_ops.clear();
+                }
                 let cause = match self.open_key_change.take() {
                     _ if offset.is_none() && self.has_published => {
                         "repeated its snapshot, which has no event for a deleted row".into()
@@ -78,18 +102,23 @@ impl CaptureChecker {
                     self.compare(&key, self.tables.get(&key))?;
                 }
                 self.cause = None;
+                self.compare_ops()?;
             }
         }
         Ok(())
     }
 
     fn on_published(&mut self, table: Partition, event: &DebeziumEvent) -> Result<(), String> {
+        if event.value == EventValue::Tombstone {
+            self.published_ops.push('-');
+        }
         let EventValue::Change { op, before, after } = &event.value else { return Ok(()) };
         let key = values(&event.key).and_then(|key| key.into_iter().next());
         let key = (table, key.ok_or("published a change without a key")?);
         self.has_published = true;
         let is_from_snapshot = *op == 'r';
         if !is_from_snapshot {
+            self.published_ops.push(*op);
             self.compare(&key, values(before).as_ref())?;
         }
         self.open_key_change = event.new_key().map(|_| key.1.clone());
@@ -99,6 +128,18 @@ impl CaptureChecker {
         };
         self.touched.insert(key);
         Ok(())
+    }
+
+    fn compare_ops(&mut self) -> Result<(), String> {
+        let expected = core::mem::take(&mut self.expected_ops);
+        let published = core::mem::take(&mut self.published_ops);
+        if published == expected {
+            return Ok(());
+        }
+        Err(format!(
+            "published the operations \"{published}\" for statements that need \"{expected}\" \
+             (- is a tombstone)"
+        ))
     }
 
     /// Compares the row that the events so far give with the row in the database.
@@ -141,5 +182,22 @@ impl ServiceChecker for CaptureChecker {
         };
         self.has_failed |= result.is_err();
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_snapshot_replaces_the_events_of_a_row_that_is_gone() {
+        let mut checker = CaptureChecker::default();
+        for statement in ["1,insert,,7,open", "1,delete,7"] {
+            let change = ChangeRecord::parse(statement).unwrap();
+            checker.on_event(&CaptureEvent::Committed(Partition(0), change)).unwrap();
+        }
+        assert!(checker.clone().on_event(&CaptureEvent::CaughtUp).is_err());
+        checker.on_event(&CaptureEvent::Started { offset: None, slot: None }).unwrap();
+        checker.on_event(&CaptureEvent::CaughtUp).unwrap();
     }
 }

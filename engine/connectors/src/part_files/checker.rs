@@ -1,0 +1,127 @@
+//! Verifies that a task begins a new part file if and only if the last one is due by size or age.
+//!
+//! The checkers of loss and duplicates follow the records, also those of the last file.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use core::any::Any;
+
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::Topology;
+use stormglass_cluster::connector::ServiceChecker;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Size;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WriterReport {
+    pub(super) client: ClientId,
+    /// Time of the worker's clock.
+    pub(super) now: Instant,
+    pub(super) step: WriterStep,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum WriterStep {
+    Started,
+    Appended { file: u32, bytes: u64 },
+    Flushed,
+    Stopped,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RollingPolicy {
+    pub(super) size: Size,
+    pub(super) interval: Span,
+}
+
+/// The last file of a writer, as the policy has it.
+#[derive(Clone, Copy, Debug, Default)]
+struct ExpectedPart {
+    number: u32,
+    bytes: u64,
+    began_at: Instant,
+    is_open: bool,
+}
+
+impl ExpectedPart {
+    fn on_step(
+        &mut self,
+        step: WriterStep,
+        now: Instant,
+        policy: RollingPolicy,
+    ) -> Result<(), String> {
+        match step {
+            WriterStep::Started => *self = ExpectedPart::default(),
+            WriterStep::Flushed => self.is_open &= now < self.began_at + policy.interval,
+            WriterStep::Stopped => self.is_open = false,
+            WriterStep::Appended { file, bytes } => {
+                if !self.is_open {
+                    (self.number, self.bytes, self.began_at) = (self.number + 1, 0, now);
+                }
+                self.bytes += bytes;
+                self.is_open = Size(self.bytes) < policy.size;
+                if file != self.number {
+                    return Err(format!(
+                        "in file {file}; by `roll-size` and `roll-interval` they belong in file {}",
+                        self.number
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct RollingChecker {
+    topology: Arc<Topology>,
+    service: ServiceId,
+    policy: RollingPolicy,
+    parts: SortedMap<(NodeId, ClientId), ExpectedPart>,
+}
+
+impl RollingChecker {
+    pub(super) fn new(topology: &Arc<Topology>, service: ServiceId, policy: RollingPolicy) -> Self {
+        RollingChecker { topology: Arc::clone(topology), service, policy, parts: SortedMap::new() }
+    }
+}
+
+impl ServiceChecker for RollingChecker {
+    fn on_report(&mut self, _: Instant, worker: NodeId, report: &dyn Any) -> Result<(), String> {
+        let Some(&WriterReport { client, now, step }) = report.downcast_ref() else {
+            return Ok(());
+        };
+        if self.topology.component_of(client.task).service != Some(self.service) {
+            return Ok(());
+        }
+        let part = self.parts.entry((worker, client)).or_default();
+        part.on_step(step, now, self.policy).map_err(|place| {
+            format!("got records of {} {place}", self.topology.task_name(client.task))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_rolls_when_it_is_due() {
+        let policy = RollingPolicy { size: Size(10), interval: Span::secs(2) };
+        for (bytes, seconds, next) in [(9, 1, 1), (10, 1, 2), (9, 2, 2)] {
+            for file in [1, 2] {
+                let (mut part, now) =
+                    (ExpectedPart::default(), Instant::ZERO + Span::secs(seconds));
+                part.on_step(WriterStep::Appended { file: 1, bytes }, Instant::ZERO, policy)
+                    .unwrap();
+                part.on_step(WriterStep::Flushed, now, policy).unwrap();
+                let result = part.on_step(WriterStep::Appended { file, bytes }, now, policy);
+                assert_eq!(result.is_ok(), file == next);
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Verifies that a restored sink has committed or aborted all that its older generations had
+//! prepared in a database, in hidden files or in data files of a table (`service-rules`).
+//!
+//! Nothing is promised about later writes of a zombie, or after data was destroyed. In Kafka, an
+//! open transaction hides later records, which breaks `progress`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::observation::Observation;
+use stormglass_connectors::part_files::PartFileSettings;
+use stormglass_connectors::postgres::server::PostgresSettings;
+use stormglass_connectors::table_format::TableFormatSettings;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Witness};
+use stormglass_verdict::report::CheckedEvent;
+
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+
+#[derive(Clone, Debug)]
+pub(crate) struct OldTransactionChecker {
+    dataflow: Arc<Dataflow>,
+    /// Transactions that have not ended, each with its last pre-commit.
+    prepared: BTreeMap<(TaskId, Generation, CheckpointId), Witness>,
+    granted_at: SortedMap<Generation, Instant>,
+    is_data_destroyed: bool,
+}
+
+impl OldTransactionChecker {
+    fn is_checked(&self, task: TaskId) -> bool {
+        let service = self.dataflow.component(task).and_then(|sink| sink.service);
+        service.map(|id| self.dataflow.topology.service(id)).is_some_and(|service| {
+            service.is::<PostgresSettings>()
+                || service.is::<PartFileSettings>()
+                || service.is::<TableFormatSettings>()
+        })
+    }
+
+    fn on_restored(&self, task: TaskId, restored_in: Generation, event: &mut CheckedEvent<'_>) {
+        let Some(&granted_at) = self.granted_at.get(&restored_in) else { return };
+        for (&(writer, generation, _), &prepared) in &self.prepared {
+            if writer == task && generation < restored_in && prepared.at < granted_at {
+                let sink = self.dataflow.topology.component_of(task).id;
+                let finding = ClusterFinding::TransactionLeft { task, generation };
+                let subject = self.dataflow.service_subject(sink);
+                event.report(subject, finding.for_process(prepared.node), [prepared]);
+            }
+        }
+    }
+}
+
+impl Checker for OldTransactionChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::ServiceRules];
+
+    fn new(run: &RunDescription) -> Self {
+        OldTransactionChecker {
+            dataflow: Arc::clone(&run.dataflow),
+            prepared: BTreeMap::new(),
+            granted_at: SortedMap::new(),
+            is_data_destroyed: false,
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.is_data_destroyed = effects.data_destroyed;
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Granted { generation, .. } => {
+                self.granted_at.entry(generation).or_insert(event.at);
+            }
+            Observation::PreCommitted { task, generation, checkpoint, .. }
+                if self.is_checked(task) =>
+            {
+                self.prepared.insert((task, generation, checkpoint), **event);
+            }
+            Observation::Published { task, generation, checkpoint, .. }
+            | Observation::TransactionAborted {
+                task,
+                generation,
+                checkpoint: Some(checkpoint),
+                ..
+            } => {
+                self.prepared.remove(&(task, generation, checkpoint));
+            }
+            Observation::Restored { task, generation, .. } if !self.is_data_destroyed => {
+                self.on_restored(task, generation, event);
+            }
+            _ => {}
+        }
+    }
+}
