@@ -176,11 +176,7 @@ impl Checker for TableUpdateChecker {
                 self.replaced.insert((event.node, request), (from != to).then_some(from));
             }
             TableEvent::ConditionalAnswer { request, table, key, value } => {
-                if self.replaced.remove(&(event.node, request)).flatten() == Some(value) {
-                    let finding = ClusterFinding::ConditionMetInVain { table, key };
-                    let subject = self.promises[usize::from(table.0)].subject.clone();
-                    event.report(subject, finding.for_process(event.node), []);
-                }
+                let replaced = self.replaced.remove(&(event.node, request)).flatten();
                 let row = self.registers.entry(RowKey { table, key }).or_default();
                 let Some(min_version) = self.pending.remove(&(event.node, request)) else { return };
                 if row.is_ambiguous {
@@ -188,11 +184,15 @@ impl Checker for TableUpdateChecker {
                 }
                 let version = row.version_of(value);
                 row.latest_version = row.latest_version.max(version.unwrap_or_default());
-                if version.is_none_or(|version| version < min_version) {
-                    let finding = ClusterFinding::ConditionIgnored { table, key };
-                    let subject = self.promises[usize::from(table.0)].subject.clone();
-                    event.report(subject, finding.for_process(event.node), []);
-                }
+                let finding = if version.is_none_or(|version| version < min_version) {
+                    ClusterFinding::ConditionIgnored { table, key }
+                } else if replaced == Some(value) {
+                    ClusterFinding::ConditionMetInVain { table, key }
+                } else {
+                    return;
+                };
+                let subject = self.promises[usize::from(table.0)].subject.clone();
+                event.report(subject, finding.for_process(event.node), []);
             }
             _ => {}
         }

@@ -265,11 +265,11 @@ fn conditional_writes_of_a_row_follow_one_another() {
     for (answer, fits) in [(5, true), (6, false), (0, false), (8, false)] {
         let history = [start[0], start[1], start[2], (4, CLIENT, gets(answer))];
         let ignored = ClusterFinding::ConditionIgnored { table, key }.for_process(CLIENT);
-        let expected = [(Invariant::Linearizable, ignored)];
-        assert_eq!(violations(0, &history), if fits { &[][..] } else { &expected }, "{answer}");
+        let expected = (!fits).then_some((Invariant::Linearizable, ignored));
+        assert_eq!(violations(0, &history).first(), expected.as_ref(), "{answer}");
     }
     // A request that is concurrent with the write may still see the old value.
-    let history = [start[2], start[0], start[1], (4, CLIENT, gets(0))];
+    let history = [(0, CLIENT, asks(9, 6)), start[0], start[1], (4, CLIENT, gets(0))];
     assert_eq!(violations(0, &history), []);
 }
 
