@@ -25,9 +25,9 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         }),
         ("arrivals", connectors::ARRIVALS, |_| true),
     ],
-    &[("sink", connectors::SINK, |_| true)],
+    &[("sink", connectors::SINK, |_| true), ("sink service", connectors::SINK_SERVICE, |_| true)],
     &[
-        ("queue", connectors::QUEUE, |draft| draft.has(("medium", "queue"))),
+        ("queue", connectors::QUEUE, |draft| connectors::queue_table(draft).is_some()),
         ("table", connectors::TABLE, |draft| draft.sets("cluster.table-nodes")),
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],

@@ -1,6 +1,7 @@
 //! The systems that a generated job reads from and writes to.
 
-use stormglass_api::topology::ComponentKind;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{ComponentKind, Delivery};
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, components, options};
 
@@ -8,12 +9,12 @@ const EVENTS: &str = "input.service = 'events'";
 const KAFKA: &str = "services.events.kind = 'kafka'";
 const NODES: &str = "services.events.nodes = <<1|3>>";
 const SESSION: &str = "services.events.group.session-timeout = '2s'";
+const EAGER: &str = "services.events.group.assignor = '<<range|round-robin|sticky>>'";
 const QUEUES: &str = "services.queues.kind = 'rabbitmq'";
 
 pub(super) const GROUP: &[ClusterOption] = options! {
     "none", 3: [],
-    "eager", 1, "partitions-revoked":
-        [EVENTS, KAFKA, NODES, SESSION, "services.events.group.assignor = '<<range|round-robin>>'"],
+    "eager", 1, "partitions-revoked": [EVENTS, KAFKA, NODES, SESSION, EAGER],
     "cooperative", 1, "partitions-revoked":
         [EVENTS, KAFKA, NODES, SESSION, "services.events.group.assignor = 'cooperative-sticky'"],
     "consumer protocol", 1, "partitions-revoked":
@@ -24,6 +25,8 @@ pub(super) const MEDIUM: &[ClusterOption] = options! {
     "as it is", 3: [],
     "three brokers", 2, "partition-taken-over": ["cluster.brokers = 3"],
     "short retention", 1: ["input.retention = '40s'"],
+    "expiring segments", 3, "segment-expires-early" if never_rewinds:
+        ["input.retention = '10s'", "cluster.brokers = <<1|3>>"],
     "spout", 1: ["input.medium = 'spout'"],
     "local files", 1: ["input.medium = 'local-files'"],
     "stored files", 1: ["input.medium = 'stored-files'"],
@@ -37,6 +40,10 @@ pub(super) const MEDIUM: &[ClusterOption] = options! {
     "named kafka", 1, "partition-taken-over": [EVENTS, KAFKA, "services.events.nodes = 3"],
 };
 
+fn never_rewinds(draft: &Draft<'_>) -> bool {
+    draft.has(("run", "long and calm"))
+}
+
 pub(super) const SECOND_MEDIUM: &[ClusterOption] = options! {
     "as the first", 3: [],
     "topic", 1: ["topics.second.medium = 'topic'"],
@@ -45,15 +52,32 @@ pub(super) const SECOND_MEDIUM: &[ClusterOption] = options! {
     "named queue", 2, "held-records-dropped": [QUEUES, "topics.second.service = 'queues'"],
 };
 
+const ANY_KIND: &str = "kind = '<<classic|quorum>>'";
+/// A classic queue refuses a record that is larger than `max-bytes` for ever.
+const LENGTH: &str = "<<max-length = 3|max-length = 10|max-bytes = '300B'>>";
+
 pub(super) const QUEUE: &[ClusterOption] = options! {
-    "unlimited", 1: ["queue.kind = '<<classic|quorum>>'"],
-    "one consumer", 1: ["queue.single-active-consumer = true"],
-    "dead letters", 1: ["queue = { kind = 'quorum', delivery-limit = 1 }"],
-    "short", 1: [
-        "queue.<<max-length = 10|max-bytes = '300B'|message-ttl = '1s'>>",
-        "queue.overflow = '<<drop-head|reject-publish|reject-publish-dlx>>'",
-    ],
+    "unlimited", 2: [] => |draft| set_queue(draft, &[ANY_KIND]),
+    "one consumer", 2: [] => |draft| set_queue(draft, &[ANY_KIND, "single-active-consumer = true"]),
+    "dead letters", 2: [] => |draft| set_queue(draft, &["kind = 'quorum'", "delivery-limit = 1"]),
+    "drops", 1: [] => |draft| set_queue(draft, &[ANY_KIND, LENGTH, "overflow = 'drop-head'"]),
+    "refuses", 2: [] => |draft| {
+        set_queue(draft, &[ANY_KIND, LENGTH, "overflow = 'reject-publish<<|-dlx>>'"]);
+    },
+    "few bytes", 1: [] => |draft| set_queue(draft, &[ANY_KIND, "max-bytes = '60B'"]),
+    "expires", 1: [] => |draft| set_queue(draft, &[ANY_KIND, "message-ttl = '<<300ms|1s>>'"]),
 };
+
+/// Returns the path of the settings of the job's input queues, if it has any.
+pub(super) fn queue_table(draft: &Draft<'_>) -> Option<&'static str> {
+    let default = draft.has(("medium", "queue")).then_some("queue");
+    default.or(draft.sets("services.queues").then_some("services.queues.queue"))
+}
+
+fn set_queue(draft: &mut Draft<'_>, settings: &[&str]) {
+    let table = queue_table(draft).expect("the job reads a queue");
+    settings.iter().for_each(|setting| draft.set_all(&[&format!("{table}.{setting}")]));
+}
 
 pub(super) const ARRIVALS: &[ClusterOption] = options! {
     "even", 5: [],
@@ -76,65 +100,113 @@ pub(super) const TABLE: &[ClusterOption] = options! {
 
 pub(super) const COPY: &[ClusterOption] = options! {
     "compared", 5, "read-before-commit": ["database.view = 'orders'"],
+    "in a named service", 3, "read-before-commit":
+        ["input.service = 'changes'", "services.changes = { kind = 'debezium', view = 'orders' }"]
+            => |draft| _ = draft.job.settings.remove("input.medium"),
     "not compared", 1: [],
 };
 
 const REWRITES: &str = "sink.rewrite-after = '<<2KiB|4MiB>>'";
 
 pub(super) const SINK: &[ClusterOption] = options! {
-    "as it is", 3, "log-rewritten": [REWRITES],
-    "slow receiver", 1: ["sink.service = '200us'"],
+    "as it is", 5, "log-rewritten": [REWRITES],
+    "transactional", 8, "commit-recovered":
+        [REWRITES] => |draft| set_delivery(draft, Delivery::Transactional),
+    "idempotent", 6, "flush-not-awaited":
+        [REWRITES] => |draft| set_delivery(draft, Delivery::Idempotent),
+    "plain", 4, "flush-not-awaited": [REWRITES] => |draft| set_delivery(draft, Delivery::Plain),
     "aggregating", 5 if has_integer_results: [REWRITES] => aggregate_results,
-    "plain", 1, "flush-not-awaited": [REWRITES]
-            => |draft| sinks(draft, "plain", &[]),
-    "idempotent", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "idempotent", &[]),
-    "kafka", 2, "commit-recovered": [REWRITES] => |draft| sinks(draft, "", &[TOPICS]),
-    "database", 1, "prepared-forgotten": ["sink.database = true", REWRITES],
-    "distributed table", 1, "hint-stamped-anew":
-        ["cluster.table-nodes = <<3|5>>"] => |draft| sinks(draft, "idempotent", &[]),
-    "queue", 1, "published-again":
-        ["sink.queue.remove-duplicates = <<true|false>>", REWRITES]
-            => |draft| sinks(draft, "plain", &[]),
-    "transactions in services", 6, "part-not-truncated":
-        [REWRITES] => |draft| sinks(draft, "transactional", TRANSACTIONS),
-    "upserts in services", 3, "hint-counts":
-        [REWRITES] => |draft| sinks(draft, "idempotent", UPSERTS),
-    "appends in services", 2, "published-again":
-        [REWRITES] => |draft| sinks(draft, "plain", APPENDS),
 };
 
-const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, nodes = 3>> }";
+const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, partitions = 3>>, nodes = <<1|3>> }";
 const POSTGRES: &str = "{ kind = 'postgres' }";
 const FILES: &str =
-    "{ kind = 'file-sink', roll-size = '<<300B|1MB>>', roll-interval = '<<0s|2s|4s>>' }";
-const TRANSACTIONS: &[&str] =
-    &[TOPICS, POSTGRES, FILES, "{ kind = 'table-format'<<|, file-rows = 7>> }"];
-const UPSERTS: &[&str] = &[TOPICS, POSTGRES, "{ kind = 'cassandra', nodes = 3 }"];
-const APPENDS: &[&str] =
-    &[POSTGRES, FILES, "{ kind = 'rabbitmq', remove-duplicates = <<true|false>> }"];
+    "{ kind = 'file-sink', roll-size = '<<60B|300B|1MB>>', roll-interval = '<<0s|1s|4s>>' }";
+const TABLE_FORMAT: &str = "{ kind = 'table-format'<<|, file-rows = 2|, file-rows = 7>> }";
+const CASSANDRA: &str = "{ kind = 'cassandra', nodes = <<3|4>> }";
+const RABBITMQ: &str = "{ kind = 'rabbitmq', remove-duplicates = <<true|false>> }";
 
-/// Gives each sink one of `services`, if there are any, and this kind, unless it is empty. Lowers
-/// the guarantee if that kind is not exactly-once.
-fn sinks(draft: &mut Draft<'_>, kind: &str, services: &[&str]) {
-    for sink in components(draft, |component| matches!(component.kind, ComponentKind::Sink(_))) {
-        if !kind.is_empty() {
-            draft.set(&format!("topology.sinks.{sink}"), format!("'{kind}'"));
-        }
-        if !services.is_empty() {
-            let name = *draft.pick(&["east", "west", "north"]);
-            let service = format!("services.{name} = {}", draft.pick(services));
-            draft.set_all(&[&service, &format!("topology.services.{sink} = '{name}'")]);
-        }
+pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
+    "receiver", 3: [],
+    "kafka", 3, "commit-recovered" if can_move: [] => |draft| write_to(draft, &[TOPICS]),
+    "postgres", 2, "prepared-forgotten" if can_move:
+        [] => |draft| write_to_either(draft, POSTGRES, "sink.database = true"),
+    "files", 3, "part-not-truncated" if fits_files: [] => |draft| write_to(draft, &[FILES]),
+    "table format", 4 if fits_table_format: [] => |draft| write_to(draft, &[TABLE_FORMAT]),
+    "cassandra", 5, "hint-stamped-anew" if fits_cassandra:
+        [] => |draft| write_to_either(draft, CASSANDRA, "cluster.table-nodes = <<3|5>>"),
+    "rabbitmq", 5, "published-again" if fits_rabbitmq: [] => |draft| {
+        write_to_either(draft, RABBITMQ, "sink.queue.remove-duplicates = <<true|false>>");
+    },
+    "mixed", 1: [] => write_to_any,
+};
+
+/// Whether the sinks can get another service, without leaving the look-ups of a bolt empty.
+fn can_move(draft: &Draft<'_>) -> bool {
+    !draft.has(("sink", "aggregating"))
+        && components(draft, |component| component.table != TableAccess::None).is_empty()
+}
+
+fn fits_files(draft: &Draft<'_>) -> bool {
+    can_move(draft) && (draft.has(("sink", "transactional")) || draft.has(("sink", "plain")))
+}
+
+fn fits_table_format(draft: &Draft<'_>) -> bool {
+    can_move(draft) && draft.has(("sink", "transactional"))
+}
+
+fn fits_cassandra(draft: &Draft<'_>) -> bool {
+    can_move(draft) && draft.has(("sink", "idempotent"))
+}
+
+fn fits_rabbitmq(draft: &Draft<'_>) -> bool {
+    can_move(draft) && draft.has(("sink", "plain"))
+}
+
+fn sinks(draft: &Draft<'_>) -> Vec<String> {
+    components(draft, |component| matches!(component.kind, ComponentKind::Sink(_)))
+}
+
+/// Gives each sink one of `services`, which it may share with others.
+fn write_to(draft: &mut Draft<'_>, services: &[&str]) {
+    for sink in sinks(draft) {
+        let name = *draft.pick(&["east", "west"]);
+        let service = format!("services.{name} = {}", draft.pick(services));
+        draft.set_all(&[&service, &format!("topology.services.{sink} = '{name}'")]);
+    }
+}
+
+/// Uses named services, or the setting that makes the default service one of their kind.
+fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &str) {
+    match draft.between(0, 1) {
+        0 => write_to(draft, &[service]),
+        _ => draft.set_all(&[as_default]),
+    }
+}
+
+fn write_to_any(draft: &mut Draft<'_>) {
+    let mut services = vec![TOPICS, POSTGRES];
+    services.extend(fits_files(draft).then_some(FILES));
+    services.extend(fits_table_format(draft).then_some(TABLE_FORMAT));
+    services.extend(fits_cassandra(draft).then_some(CASSANDRA));
+    services.extend(fits_rabbitmq(draft).then_some(RABBITMQ));
+    write_to(draft, &services);
+}
+
+/// Gives each sink this delivery. Lowers the guarantee if that is not exactly-once.
+fn set_delivery(draft: &mut Draft<'_>, delivery: Delivery) {
+    for sink in sinks(draft) {
+        draft.set(&format!("topology.sinks.{sink}"), format!("'{}'", delivery.name()));
     }
     // An upsert sink without transactions can keep rows of a failed attempt.
     if let Some(allowed) = draft.job.settings.get_mut("allow-hazards")
-        && kind == "idempotent"
+        && delivery == Delivery::Idempotent
     {
         allowed.insert_str(1, "'recovery', ");
     }
-    let is_exact = match kind {
-        "plain" => false,
-        "idempotent" => draft.repeats_keys,
+    let is_exact = match delivery {
+        Delivery::Plain => false,
+        Delivery::Idempotent => draft.repeats_keys,
         _ => true,
     };
     if !is_exact && !draft.job.settings.contains_key("guarantee") {
@@ -144,7 +216,7 @@ fn sinks(draft: &mut Draft<'_>, kind: &str, services: &[&str]) {
 
 /// Makes all sinks add up their results, except that for dead letters, which are texts.
 fn aggregate_results(draft: &mut Draft<'_>) {
-    sinks(draft, "aggregating", &[]);
+    set_delivery(draft, Delivery::Aggregating);
     draft.job.settings.remove("topology.sinks.dead-letters");
 }
 
