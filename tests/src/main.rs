@@ -40,6 +40,7 @@ const EXCLUDED: &[&str] = &[
     "benches",
     "examples",
     "bugs",
+    "checker",
     "explain",
     "api/src/test_driver",
     "sql/syntax",

@@ -314,6 +314,12 @@ impl SourceText {
         self.0.as_ref()?.script.as_deref()
     }
 
+    /// Whether both have the same script with the same options, or none.
+    pub(crate) fn has_script_of(&self, other: &SourceText) -> bool {
+        let [ours, theirs] = [self, other].map(|text| Some(script_keys(&text.0.as_ref()?.tree)));
+        ours == theirs
+    }
+
     /// Returns a copy for one run, whose script calls the functions of these files.
     pub(crate) fn with_programs(
         &self,

@@ -80,8 +80,7 @@ impl Scenario {
             matches!(job.topology.sinks.get("publish"), Some(Delivery::Idempotent))
         };
         let mut topics = self.topics.keys().map(String::as_str).chain(["input"]);
-        self.origin.script().map(std::ptr::from_ref)
-            == other.origin.script().map(std::ptr::from_ref)
+        self.origin.has_script_of(&other.origin)
             && (&ours.name, &ours.sql, &ours.query) == (&theirs.name, &theirs.sql, &theirs.query)
             && ours.settings.is_absent() == theirs.settings.is_absent()
             && upserts(self) == upserts(other)
