@@ -1,14 +1,12 @@
 //! Renders the rows that sinks published, as text tables and as JSON lines.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowDifference, RowField};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
-use stormglass_sql::Script;
 
 use crate::page::{self, Align, Table, Terminal};
 use crate::summary::report::Report;
@@ -217,32 +215,12 @@ pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterato
 pub(crate) fn encoded(report: &Report<'_>, notes: &mut String) -> Vec<SinkRows> {
     let script = report.scenario.origin.script().map(|parsed| parsed.script());
     let encode = |rows: &SinkRows| {
-        encode_sink(script, rows.clone()).unwrap_or_else(|why| {
+        rows.encoded(script).unwrap_or_else(|why| {
             notes.push_str(&format!("note: the rows of `{}` are not encoded: {why}\n", rows.sink));
             rows.clone()
         })
     };
     report.outcome.rows.iter().map(encode).collect()
-}
-
-fn encode_sink(script: Option<&Script>, mut rows: SinkRows) -> Result<SinkRows, String> {
-    let codec = script.and_then(|script| {
-        let output = script.outputs().into_iter().find(|output| output.sink == rows.sink)?;
-        script.codec(&output.target?.name)
-    });
-    let codec = codec.ok_or("it is no table of a script")?;
-    rows.fields =
-        ["key", "value"].map(|name| RowField { name: name.into(), sql_type: None }).into();
-    let fields: Arc<[RowField]> = rows.fields.clone().into();
-    let shown =
-        |bytes: &[u8]| str::from_utf8(bytes).map_or(Value::Bytes(bytes.into()), Value::from);
-    for change in &mut rows.changes {
-        let tuple = [&[change.kind.name().into()], &change.row.values[..]].concat();
-        let record = codec.write(&tuple).map_err(|why| why.0)?;
-        let values = [record.key(), record.value()].map(|bytes| bytes.map_or(Value::Null, shown));
-        change.row = PublishedRow { values: values.into(), fields: fields.clone() };
-    }
-    Ok(rows)
 }
 
 /// Returns a note if a sink retracted rows that its table does not have; otherwise an empty string.

@@ -52,6 +52,11 @@ impl RowField {
         RowField::from_columns(names.zip(types.chain(std::iter::repeat(None))))
     }
 
+    /// Returns the fields of an encoded record.
+    pub fn of_records() -> Vec<RowField> {
+        ["key", "value"].map(|name| RowField { name: name.into(), sql_type: None }).into()
+    }
+
     /// Creates fields from names and types. Duplicate names are numbered: `time`, `time-2`.
     pub fn from_columns(columns: impl Iterator<Item = (String, Option<String>)>) -> Vec<RowField> {
         let mut fields: Vec<RowField> = Vec::new();
@@ -250,6 +255,9 @@ fn type_of(fields: &[RowField], name: &str) -> SqlType {
 /// The value of `expected-rows` for a table that must be empty.
 pub const NO_ROWS: &str = "none";
 
+/// Ending of a file that has the encoded records of a sink in place of its rows.
+const RECORDS: &str = ".records.jsonl";
+
 /// The rows that the table of a sink must have at the end of each run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedRows {
@@ -297,10 +305,20 @@ impl ExpectedRows {
                      --rows {file} --final`, and check that its rows are right"
                 ))
             })?;
-            let rows = read_lines(&text, topology, sink);
+            let inputs = sink.inputs.iter();
+            let fields = match file.ends_with(RECORDS) {
+                true => RowField::of_records(),
+                false => inputs.flat_map(|input| RowField::for_input(topology, input)).collect(),
+            };
+            let rows = read_lines(&text, topology, sink, &fields);
             rows.map(expected).map_err(|mistake| json::diagnostic(&text, file, mistake))
         };
         scenario.expected_rows.iter().map(read).collect()
+    }
+
+    /// Whether the rows are the keys and values of the records that the sink writes.
+    pub fn are_records(&self) -> bool {
+        self.file.ends_with(RECORDS)
     }
 
     /// Compares the expected rows with a table, given as a count per row. A row that was retracted
@@ -330,9 +348,8 @@ fn read_lines(
     text: &str,
     topology: &Topology,
     sink: &Component,
+    fields: &[RowField],
 ) -> Result<BTreeMap<NormalizedRow, (String, i64)>, SettingsError> {
-    let fields = sink.inputs.iter().flat_map(|input| RowField::for_input(topology, input));
-    let fields = Vec::from_iter(fields);
     let names = Vec::from_iter(fields.iter().map(|field| field.name.clone()));
     let (mut rows, mut start) = (BTreeMap::new(), 0);
     for line in text.split_inclusive('\n') {
@@ -347,7 +364,7 @@ fn read_lines(
         })?;
         if let Some(row) = row {
             let written = line[row.span.clone()].to_string();
-            let row = normalize(&row, line, &|name| type_of(&fields, name));
+            let row = normalize(&row, line, &|name| type_of(fields, name));
             rows.entry(row).or_insert((written, 0)).1 += 1;
         }
     }

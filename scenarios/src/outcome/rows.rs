@@ -4,10 +4,13 @@
 //! row that was published twice appears twice. `recorder` collects them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
+use stormglass_sql::Script;
 
 mod recorder;
 
@@ -54,6 +57,31 @@ pub struct SinkRows {
 }
 
 impl SinkRows {
+    /// Returns the changes as the keys and values of their records.
+    ///
+    /// # Errors
+    /// If the sink is no table of a script, or its format cannot encode a row.
+    pub fn encoded(&self, script: Option<&Script>) -> Result<SinkRows, String> {
+        let mut rows = self.clone();
+        let codec = script.and_then(|script| {
+            let output = script.outputs().into_iter().find(|output| output.sink == rows.sink)?;
+            script.codec(&output.target?.name)
+        });
+        let codec = codec.ok_or("it is no table of a script")?;
+        rows.fields = RowField::of_records();
+        let fields: Arc<[RowField]> = rows.fields.clone().into();
+        let shown =
+            |bytes: &[u8]| str::from_utf8(bytes).map_or(Value::Bytes(bytes.into()), Value::from);
+        for change in &mut rows.changes {
+            let tuple = [&[change.kind.name().into()], &change.row.values[..]].concat();
+            let record = codec.write(&tuple).map_err(|why| why.0)?;
+            let values =
+                [record.key(), record.value()].map(|bytes| bytes.map_or(Value::Null, shown));
+            change.row = PublishedRow { values: values.into(), fields: fields.clone() };
+        }
+        Ok(rows)
+    }
+
     /// Returns the multiplicity of each row in the table that the changes add up to. It is never 0,
     /// and negative for a row that was retracted more often than added.
     pub fn counts(&self) -> BTreeMap<PublishedRow, i64> {

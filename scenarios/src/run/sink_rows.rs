@@ -158,6 +158,9 @@ fn row_difference(
     }
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");
     let rows = recorder.rows_of(sink.id).expect("each sink has a recorder");
+    if expected.are_records() {
+        return record_difference(&cluster.setup, rows, expected, outcome);
+    }
     let mut difference = expected.compare(&rows.counts());
     let compared = CheckFacts::new(CheckKind::WholeInput, Ok(())).with_subject(&expected.sink);
     let result = outcome.results.iter().find(|result| result.sink == expected.sink);
@@ -189,6 +192,36 @@ fn row_difference(
             replayed: flow.replayed,
         }),
         false => Ok(Some(difference)),
+    }
+}
+
+/// Returns the difference between the encoded changes of a sink and the expected records. A replay
+/// may repeat a record, and a sink with keys may skip one that a later record replaces.
+fn record_difference(
+    setup: &Setup,
+    rows: &SinkRows,
+    expected: &ExpectedRows,
+    outcome: &RunOutcome,
+) -> Result<Option<RowDifference>, Skipped> {
+    let encoded = rows.encoded(setup.scenario.origin.script().map(|parsed| parsed.script()));
+    let mut records = BTreeMap::new();
+    // Rows that cannot be encoded are reported as unexpected.
+    for change in &encoded.as_ref().unwrap_or(rows).changes {
+        *records.entry(change.row.clone()).or_insert(0) += 1;
+    }
+    let mut difference = RowDifference { repeated: Vec::new(), ..expected.compare(&records) };
+    if rows.changes.iter().any(|change| change.key.is_some()) {
+        difference.missing.clear();
+    }
+    let may_lose =
+        setup.scenario.guarantee != Guarantee::ExactlyOnce && outcome.duplicates.lost > 0;
+    if difference == RowDifference::default() {
+        Ok(None)
+    } else if may_lose && difference.unexpected.is_empty() {
+        let (restarts, replayed) = (outcome.restarts.len() as u64, outcome.flow.replayed);
+        Err(Skipped::EffectsRepeated { restarts, replayed })
+    } else {
+        Ok(Some(difference))
     }
 }
 
