@@ -109,6 +109,7 @@ pub fn file(name: &str) -> Result<InputFile, String> {
     let found = FILES.iter().find(|(file, _)| *file == name);
     found
         .map(|(_, text)| InputFile::from_text(*text))
+        .or_else(|| jobs::RecordedScript::file(name).map(InputFile::from_text))
         .ok_or_else(|| no_such_file(name, FILES.iter().map(|(file, _)| *file)))
 }
 

@@ -28,6 +28,7 @@ use self::choice::{ArrayRow, Offer, hash};
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 pub use self::pairs::paired_dimensions;
+pub use self::script::RecordedScript;
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};

@@ -21,6 +21,7 @@ pub const MAX_PRECISION: u8 = 38;
 /// a list of its elements, and a map a list of `[key, value]` lists with distinct keys.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SqlType {
+    /// Not drawn: only the literal `NULL` has it, which is no key.
     Null,
     Boolean,
     TinyInt,

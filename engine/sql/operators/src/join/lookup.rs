@@ -53,6 +53,7 @@ pub struct LookupJoin {
     /// The entries of `TABLE` before its first change.
     pub initial: Arc<[Value]>,
     /// Whether the second input has only the initial rows.
+    /// Not drawn: the records of a run decide it.
     pub is_static: bool,
 }
 
