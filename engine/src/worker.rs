@@ -52,6 +52,15 @@ use task_driver::Task;
 const MAIN: Lane = Lane(0);
 const RECONNECT_DELAY: Span = Span::millis(200);
 
+#[derive(Clone, Copy, Debug)]
+pub struct PendingTrees {
+    pub task: TaskId,
+    pub lane: Lane,
+    pub trees: u64,
+    /// Number of ticks of the message timeout that the task has handled in its generation.
+    pub ticks: u64,
+}
+
 #[derive(Clone, Debug)]
 pub struct Worker {
     cluster: Arc<Cluster>,
@@ -233,9 +242,20 @@ impl Worker {
         })
     }
 
-    /// With acking: returns the number of pending tuple trees in the acker of each source task.
-    pub fn pending_trees(&self) -> impl Iterator<Item = (TaskId, u64)> {
-        self.sources().map(|source| (source.task, source.pending_trees()))
+    /// With acking: returns the pending tuple trees in the acker of each source task.
+    pub fn pending_trees(&self) -> impl Iterator<Item = PendingTrees> {
+        self.regions.iter().flat_map(|region| {
+            region.tasks.iter().filter_map(move |task| {
+                let Role::Source(source) = &task.runtime.role else { return None };
+                let tracker = source.tracker.as_ref()?;
+                Some(PendingTrees {
+                    task: source.task,
+                    lane: region.assignment.lane_of(source.task),
+                    trees: tracker.acker.pending_trees(),
+                    ticks: tracker.ticks,
+                })
+            })
+        })
     }
 
     /// Returns the event time of each partition, per source task.

@@ -16,6 +16,8 @@ use crate::task::links::Env;
 pub(crate) struct SourceTracker {
     pub(crate) pending: PendingRecords,
     pub(crate) acker: Acker,
+    /// Number of ticks of the message timeout so far.
+    pub(crate) ticks: u64,
     /// Offsets that the broker has confirmed as durable.
     pub(crate) committed: Vec<(Partition, u64)>,
     /// Whether the current fetch is for failed records.
@@ -32,6 +34,7 @@ impl SourceTracker {
         SourceTracker {
             pending,
             acker: Acker::new(),
+            ticks: 0,
             committed,
             is_replaying: false,
             first_partition: 0,

@@ -594,6 +594,7 @@ impl Source {
     /// Advances the message timeout by one tick, and fails the records that have timed out.
     pub(crate) fn on_timeout_tick(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
+        tracker.ticks += 1;
         if !tracker.acker.has_expiring() || !env.cx.bug(bugs::ACKER_WITHOUT_TICKS) {
             tracker.acker.rotate();
         }
@@ -618,11 +619,6 @@ impl Source {
             tracker.on_record_failed(task, root, env);
             env.call(task, |_| self.spout.fail(root));
         }
-    }
-
-    /// Returns the number of incomplete tuple trees in the source's acker.
-    pub(crate) fn pending_trees(&self) -> u64 {
-        self.tracker.as_ref().map_or(0, |tracker| tracker.acker.pending_trees())
     }
 
     /// Returns the event time of each partition; empty unless the source generates watermarks.

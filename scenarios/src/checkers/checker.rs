@@ -259,6 +259,10 @@ pub(crate) struct AckerStatus {
     pub(crate) node: NodeId,
     pub(crate) trees: u64,
     pub(crate) records_read: u64,
+    /// Number of ticks of the message timeout that the task has handled in its generation.
+    pub(crate) ticks: u64,
+    /// Whether the task's executor works or waits for a core, so that a due tick waits too.
+    pub(crate) is_busy: bool,
 }
 
 /// A task that has input and is not blocked.

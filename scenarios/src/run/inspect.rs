@@ -276,10 +276,16 @@ fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
     let mut all = Vec::new();
     // The reads of older generations are not counted, so their trees are not either.
     for (node, worker) in cluster.current_workers() {
-        all.extend(worker.pending_trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
-            let records_read = cluster.world.watcher().metrics.useful.executions(task);
-            AckerStatus { task, node, trees, records_read }
-        }));
+        for pending in worker.pending_trees().filter(|pending| pending.trees > 0) {
+            all.push(AckerStatus {
+                task: pending.task,
+                node,
+                trees: pending.trees,
+                records_read: cluster.world.watcher().metrics.useful.executions(pending.task),
+                ticks: pending.ticks,
+                is_busy: cluster.world.is_lane_busy(node, pending.lane),
+            });
+        }
     }
     all
 }

@@ -23,11 +23,12 @@ use crate::checkers::checker::{
 
 /// Allowed delay of a periodic timer.
 const SLACK: Span = Span::secs(1);
+/// Number of ticks, one per message timeout, after which an acker must have dropped a tree.
+const TREE_TICKS: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryChecker {
-    /// Time after which an acker must have dropped a tree: three message timeouts.
-    tree_lifetime: Span,
+    message_timeout: Span,
     /// Time after which an object store must have removed an abandoned upload: twice the timeout,
     /// because the store scans once per timeout.
     upload_lifetime: Span,
@@ -36,18 +37,64 @@ pub(crate) struct MemoryChecker {
     uploads: SortedMap<UploadStatus, Instant>,
     /// Start time of the current generation, if it is running. Its timers started then.
     running_since: Option<Instant>,
-    /// By source task: the number of records read at each recent snapshot.
-    read_samples: SortedMap<TaskId, VecDeque<(Instant, u64)>>,
+    ackers: SortedMap<TaskId, AckerHistory>,
+}
+
+/// The recent snapshots of an acker. Ticks measure the age of its trees, because each tick that
+/// waits for a busy executor delays all later ones.
+#[derive(Clone, Debug, Default)]
+struct AckerHistory {
+    samples: VecDeque<AckerSample>,
+    handled_ticks: u64,
+    missed_ticks: u64,
+    /// Time of the first snapshot after the last tick, handled or missed.
+    last_tick: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct AckerSample {
+    at: Instant,
+    records_read: u64,
+    ticks: u64,
+}
+
+impl AckerHistory {
+    const fn ticks(&self) -> u64 {
+        self.handled_ticks + self.missed_ticks
+    }
+
+    /// Adds a snapshot. An idle executor without a tick for `period` has missed one.
+    fn add(&mut self, acker: &AckerStatus, now: Instant, calm_since: Instant, period: Span) {
+        if self.last_tick.is_none() || acker.ticks != self.handled_ticks {
+            self.handled_ticks = acker.ticks;
+            self.last_tick = Some(now);
+        }
+        let is_overdue = self.last_tick.is_some_and(|last| last.max(calm_since) + period <= now);
+        if is_overdue && !acker.is_busy {
+            self.missed_ticks += 1;
+            self.last_tick = Some(now);
+        }
+        let sample = AckerSample { at: now, records_read: acker.records_read, ticks: self.ticks() };
+        self.samples.push_back(sample);
+    }
+
+    /// Returns the latest sample whose trees must be gone, and forgets the earlier ones.
+    fn expire(&mut self, now: Instant, lifetime: Span) -> Option<AckerSample> {
+        let latest = self.samples.iter().rposition(|sample| {
+            sample.at + lifetime <= now && sample.ticks + TREE_TICKS <= self.ticks()
+        })?;
+        self.samples.drain(..latest);
+        self.samples.front().copied()
+    }
 }
 
 impl Checker for MemoryChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::MemoryReleased];
 
     fn new(run: &RunDescription) -> Self {
-        let tree_lifetime = run.scenario.acking.message_timeout * 3;
         let upload_lifetime = run.scenario.store.objects.unwrap_or_default().abandoned_after * 2;
         MemoryChecker {
-            tree_lifetime,
+            message_timeout: run.scenario.acking.message_timeout,
             upload_lifetime,
             clock_ppm: run.clock_ppm,
             ..Default::default()
@@ -112,18 +159,16 @@ impl MemoryChecker {
         snapshot: &ClusterSnapshot<'_>,
         findings: &mut Findings,
     ) {
-        let AckerStatus { task, node, trees, records_read: read } = *acker;
-        let (now, lifetime) = (snapshot.now, self.upper_bound(self.tree_lifetime));
-        let samples = self.read_samples.entry(task).or_default();
-        samples.push_back((now, read));
-        while samples.get(1).is_some_and(|(at, _)| *at + lifetime <= now) {
-            samples.pop_front();
-        }
-        let (sampled_at, read_before) = samples[0];
-        let recent = read - read_before;
-        let Some(running) = self.running_since else { return };
-        let since = sampled_at.max(snapshot.healthy_since(node)).max(running);
-        if since + lifetime <= now && trees > recent {
+        let AckerStatus { task, node, trees, records_read, .. } = *acker;
+        let now = snapshot.now;
+        let period = self.upper_bound(self.message_timeout);
+        let lifetime = self.upper_bound(self.message_timeout * TREE_TICKS);
+        let calm_since = snapshot.healthy_since(node).max(self.running_since.unwrap_or(now));
+        let history = self.ackers.entry(task).or_default();
+        history.add(acker, now, calm_since, period);
+        let Some(expired) = history.expire(now, lifetime) else { return };
+        let recent = records_read - expired.records_read;
+        if calm_since + lifetime <= now && trees > recent {
             let finding = ClusterFinding::TreesKept { task, trees: trees - recent, lifetime };
             findings.report(Subject::Role(Role::Worker), finding.for_process(node), []);
         }

@@ -20,7 +20,7 @@ use super::mini::MiniEngine;
 use super::{checkpoint_loss_proof, conditions, topologies};
 use crate::checkers::Checkers;
 use crate::checkers::checker::{
-    ClusterSnapshot, MembershipSize, ReplicaStatus, RunDescription, RunnableTask,
+    AckerStatus, ClusterSnapshot, MembershipSize, ReplicaStatus, RunDescription, RunnableTask,
 };
 use crate::checkers::checkpoints::files::FileDefect;
 
@@ -487,4 +487,21 @@ fn a_loss_that_nobody_reports_is_noticed() {
     let mut faulty = start();
     faulty.disturbed.insert(STORE, Instant(5_000_000_000));
     assert_eq!(faulty.observe(LEADER, leads).inspect_for(26, short).violated(), []);
+}
+
+#[test]
+fn an_acker_keeps_a_tree_only_while_its_third_tick_waits_for_the_executor() {
+    let task = TaskId(1);
+    let idle =
+        AckerStatus { task, node: WORKER, trees: 1, records_read: 1, ticks: 0, is_busy: false };
+    let leaks = |later: AckerStatus| {
+        let mut history = start();
+        history.grant(1, 1).observe(LEADER, O::Running { generation: Generation(1) });
+        history.inspect_for(1, |look| look.ackers = vec![idle]);
+        history.inspect_for(100, |look| look.ackers = vec![later]);
+        history.violated().contains(&Invariant::MemoryReleased)
+    };
+    assert!(!leaks(AckerStatus { ticks: 2, is_busy: true, ..idle }));
+    assert!(leaks(AckerStatus { ticks: 3, is_busy: true, ..idle }));
+    assert!(leaks(idle), "the ticks have stopped");
 }

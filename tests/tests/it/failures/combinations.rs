@@ -205,3 +205,9 @@ fn few_records_that_cause_many_changes_are_overload() {
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
     assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
 }
+
+#[test]
+fn late_ticks_of_an_overloaded_acker_are_no_leak() {
+    let outcome = case("not-judged/late-ticks-of-an-acker.toml", &[]).run();
+    assert!(outcome.violations().is_empty(), "{:?}", outcome.verdict);
+}
