@@ -411,7 +411,14 @@ impl Worker {
             match env.links.clients.failed.contains(&client) {
                 true => Ok(()),
                 false if client.is_changelog => task.on_changelog_event(event, env),
-                false => task.on_client_event(event, env),
+                false => {
+                    if let ClientEvent::Reply { message, .. } = event
+                        && env.cx.is_traced()
+                    {
+                        env.cx.detail(message);
+                    }
+                    task.on_client_event(event, env)
+                }
             }
         });
         self.report_if_deployed(cx);

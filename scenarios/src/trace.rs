@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::component::Record;
-use stormglass_api::ids::Root;
+use stormglass_api::ids::{Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
@@ -38,6 +38,8 @@ pub struct Trace {
     pub log: InputLog,
     /// In the order in which they happened. An index in this list identifies an entry.
     pub entries: Vec<TraceEntry>,
+    /// The replies of services to sinks, in order. A long run has only the first ones.
+    pub answers: Vec<ServiceAnswer>,
     /// Time at which the budget of memory was spent. Later steps are only those of the [`Focus`].
     pub full_at: Option<Instant>,
     /// Time from which even the steps of the focus are missing.
@@ -53,6 +55,14 @@ pub struct Trace {
     /// The tables of sinks that differ from their references.
     pub tables: Vec<TableDifference>,
     pub gauges: Vec<GaugeSample>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ServiceAnswer {
+    pub at: Instant,
+    pub task: TaskId,
+    /// Starts with the `Debug` output of the message, whose type only its connector knows.
+    pub debug_text: String,
 }
 
 impl PartialEq for Trace {

@@ -1,5 +1,6 @@
 //! `explain`: what is wrong, the lives of the records, the faults that a failure depends on, and
-//! the point of no return. `query` answers `--record` and `--key` for any run.
+//! the point of no return. `query` answers `--record` and `--key` for any run. `wrong_query`
+//! shows the SQL behind wrong rows.
 
 use std::path::Path;
 
@@ -35,10 +36,17 @@ use crate::text::lives::{LifeLine, LifeWriter};
 use crate::text::words::{self, Names, join_with_and};
 
 mod query;
+mod wrong_query;
+
+use wrong_query::WrongQuery;
 
 /// Maximum number of lines of lives without `--all`, in a short and in a verbose report.
 const SHORT_LINES: usize = 24;
 const VERBOSE_LINES: usize = 80;
+/// Maximum number of lines of a query, and of its plan, without `--all`.
+const QUERY_LINES: usize = 10;
+/// Maximum number of operations beside a causal chain. The latest are kept.
+const MAX_OPERATIONS: usize = 4;
 const DEFAULT_FORKS: u64 = 8;
 const DEFAULT_POINTS: u64 = 8;
 
@@ -102,7 +110,10 @@ pub struct ExplainArgs {
 struct ExplanationJson<'a> {
     violation: serde_json::Value,
     differences: &'a [Difference],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    query: Option<&'a WrongQuery>,
     lives: &'a [LifeLine],
+    answers: &'a [LifeLine],
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
@@ -196,6 +207,7 @@ fn explain_job(
     let explanation = Explanation {
         report,
         records: WrongRecords::find(&report, args.all).unwrap_or_default(),
+        query: WrongQuery::find(&report),
         violation,
         chain: &chain,
         faults: &faults,
@@ -288,6 +300,7 @@ struct WrongRecords {
     differences: Vec<Difference>,
     title: String,
     lines: Vec<LifeLine>,
+    answers: Vec<LifeLine>,
     is_guess: bool,
 }
 
@@ -295,13 +308,14 @@ impl WrongRecords {
     fn find(report: &Report<'_>, shows_all: bool) -> Option<WrongRecords> {
         let writer = LifeWriter::new(report, shows_all)?;
         let mut violations = report.outcome.violations().iter();
-        let lives =
-            writer.finder.of_violation(violations.find(|found| lives::is_about_data(found))?);
+        let violation = violations.find(|found| lives::is_about_data(found))?;
+        let lives = writer.finder.of_violation(violation);
         let (title, lines) = (writer.title(&lives), writer.lines(&lives));
         Some(WrongRecords {
             differences: writer.differences(),
             title,
             lines,
+            answers: writer.answers(violation, &lives),
             is_guess: lives.is_guess,
         })
     }
@@ -311,6 +325,7 @@ struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
     records: WrongRecords,
+    query: Option<WrongQuery>,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
     without_any: RerunResult,
@@ -321,18 +336,23 @@ struct Explanation<'a> {
 impl Explanation<'_> {
     fn page(&self) -> String {
         let terminal = self.report.terminal;
-        let WrongRecords { differences, title, lines, is_guess } = &self.records;
+        let WrongRecords { differences, title, lines, answers, is_guess } = &self.records;
         // The causal chain is left out if the records alone explain the failure.
         let records_suffice = lives::is_about_data(self.violation)
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
             && self.violation.invariant() != Invariant::Progress;
         let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
         let shows_curve = terminal.is_verbose() || !self.failure_curve.is_empty();
+        let shows_chain = self.shows_all || !records_suffice;
+        let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
         let parts = [
             failure::page(&self.report) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
+            self.query.iter().map(|query| query.render(query_lines, terminal)).collect::<String>(),
             lives_section(title, lines, self.shows_all, terminal),
-            if records_suffice && !self.shows_all { String::new() } else { self.chain_section() },
+            lives_section("Answers of the sink's service", answers, self.shows_all, terminal),
+            if shows_chain { self.operations_section() } else { String::new() },
+            if shows_chain { self.chain_section() } else { String::new() },
             self.faults_section(),
             if shows_curve { self.curve_section() } else { String::new() },
             self.report.footer(),
@@ -348,6 +368,17 @@ impl Explanation<'_> {
             Vec::from_iter(topology.in_order().map(|component| component.name.as_str())).join(", ");
         let text = format!("{components}; {} by {}", scenario.guarantee, scenario.recovery.name());
         labelled("job", &text, 2, 12, terminal)
+    }
+
+    fn operations_section(&self) -> String {
+        let planned = self.report.outcome.plan.operations.iter();
+        let mut earlier = Vec::from_iter(planned.filter(|planned| planned.at <= self.violation.at));
+        earlier.sort_by_key(|planned| planned.at);
+        let mut table = Table::default().numbers(&["at"]).texts(&["request"]);
+        for planned in &earlier[earlier.len().saturating_sub(MAX_OPERATIONS)..] {
+            table.row([words::instant(planned.at), planned.operation.describe()]);
+        }
+        self.report.table_section("Last operations before the failure", &table)
     }
 
     /// Renders the causal chain: one line per event, causes first.
@@ -507,7 +538,9 @@ impl Explanation<'_> {
         super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
             differences: &self.records.differences,
+            query: self.query.as_ref(),
             lives: &self.records.lines,
+            answers: &self.records.answers,
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,

@@ -16,7 +16,9 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::trace::{Concern, Trace, TraceEvent, shown_key};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_studies::failure::explain::answers;
 use stormglass_studies::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
+use stormglass_verdict::finding::Violation;
 
 use crate::page::printable;
 use crate::summary::report::Report;
@@ -412,6 +414,10 @@ impl<'a> LifeWriter<'a> {
                 (LineKind::Data, (topology.topic_name(root.partition()).to_string(), text))
             }
             LifeEvent::Fault(index) => (LineKind::Fault, self.fault(at, index)),
+            LifeEvent::Operation(index) => {
+                let request = self.outcome.plan.operations[index].operation.describe();
+                (LineKind::Control, ("operator".to_string(), format!("requests: {request}")))
+            }
             LifeEvent::Entry(index) => match &self.trace.entries[index].event {
                 TraceEvent::Step(step, _) => {
                     let (place, text) = (self.names.task(step.task), self.step(step, Some(index)));
@@ -444,6 +450,18 @@ impl<'a> LifeWriter<'a> {
 
     pub(crate) fn lines(&self, lives: &Lives) -> Vec<LifeLine> {
         lives.events.iter().map(|event| self.line(*event)).collect()
+    }
+
+    /// Returns the answers of a service that bear on a violation.
+    pub(crate) fn answers(&self, violation: &Violation, lives: &Lives) -> Vec<LifeLine> {
+        let lines =
+            answers::around(self.trace, violation, lives).into_iter().map(|answer| LifeLine {
+                at_ns: answer.at.nanos(),
+                place: self.names.task(answer.task),
+                text: format!("receives {}", shortened(&answers::in_words(answer))),
+                kind: LineKind::Data,
+            });
+        lines.collect()
     }
 
     /// Returns a heading for lives: `Life of p0@3`.

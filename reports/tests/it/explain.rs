@@ -231,3 +231,65 @@ fn the_old_job_of_an_upgrade_is_shown_if_the_new_one_does_not_start() {
     let refused = folder.run(&["query-state", "job.toml", "SELECT total FROM publish", "--json"]);
     assert!(refused.code == Some(2) && refused.out.contains("total"), "{refused:?}");
 }
+
+#[test]
+fn only_the_query_and_the_plan_of_the_wrong_sink_are_shown() {
+    let script = "CREATE TABLE notes (note STRING) WITH ('connector' = 'print');
+        CREATE TABLE sizes (n BIGINT, cities BIGINT) WITH ('connector' = 'print');
+        CREATE VIEW counts AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;
+        EXECUTE STATEMENT SET BEGIN
+        INSERT INTO notes SELECT note FROM orders;
+        INSERT INTO sizes SELECT n, COUNT(*) FROM counts GROUP BY n;
+        END;";
+    let text = explain_query(&Folder::new("wrong_query"), script, "--bug retraction-ignored").out;
+    for part in ["FROM counts GROUP BY n", "GROUP BY city", "Plan\n  Sink `sizes`"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(!text.contains("SELECT note") && !text.contains("Sink `notes`"), "{text}");
+}
+
+/// Explains a short word count with a planted bug, and returns the text on one line.
+fn explain_words(bug: &str, settings: &str) -> String {
+    let scenario = "name = 'words'
+        topology.name = 'word-count'
+        input = { rate = '250/s', words = { count = 600, vocabulary = 1000 } }
+        checkpoint.interval = '500ms'";
+    let folder = Folder::new(&format!("words-{bug}"));
+    folder.write("job.toml", &format!("{scenario}\n{settings}"));
+    let output = folder.run(&["explain", "job.toml", "--bug", bug]);
+    assert_eq!(output.code, Some(1), "{output:?}");
+    Vec::from_iter(output.out.split_whitespace()).join(" ")
+}
+
+#[test]
+fn both_states_of_a_key_are_shown_if_its_task_has_many_keys() {
+    let settings = "state = { backend = 'remote', cache = 10 }\ntopology.parallelism.count = 1";
+    let text = explain_words("changed-rows-dropped", settings);
+    assert!(
+        text.contains("differs: expected count: ") && text.contains(" actual count: "),
+        "{text}"
+    );
+    assert!(!text.contains("Answers of"), "{text}");
+}
+
+#[test]
+fn the_answers_to_a_lost_commit_are_shown() {
+    let settings = "topology.services.publish = 'out'\nservices.out.kind = 'table-format'";
+    let text = explain_words("lost-race-ignored", settings);
+    assert!(text.contains("receives metadata (snapshots 1, last checkpoint none)"), "{text}");
+}
+
+#[test]
+fn an_operation_is_shown_in_the_life_of_a_record() {
+    let settings = "operation = [{ at = '1300ms', savepoint = {} }]";
+    let text = explain_words("savepoint-not-restored", settings);
+    assert!(text.contains("1.300 s operator requests: savepoint"), "{text}");
+}
+
+#[test]
+fn only_earlier_operations_are_shown_beside_a_causal_chain() {
+    let settings = "operation = [{ at = '500ms', deactivate = {} }, { at = '2s', activate = {} }]
+        fault = [{ at = '1s', crash.who = 'worker-1' }]";
+    let text = explain_words("deactivation-forgotten", settings);
+    assert!(text.contains("at request 0.500 s deactivate Causal chain"), "{text}");
+}

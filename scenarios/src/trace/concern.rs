@@ -75,6 +75,7 @@ impl Concern {
             | O::RowsKept { .. }
             | O::Queue(Q::Recovered { .. })
             | O::Stopped { .. }
+            | O::Activated { .. }
             | O::Killed { .. }
             | O::StateLost { .. } => Concern::Job,
             O::Acking(A::RowUsed { .. } | A::Unanchored { .. }) => return None,

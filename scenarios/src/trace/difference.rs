@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
-use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep};
+use stormglass_cluster::observation::step::{KeyAndState, SnapshotScope, StepKind, TaskStep};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::expectations::Expectations;
 
@@ -39,15 +39,17 @@ pub(super) fn differing_key<'a>(
     else {
         return None;
     };
-    let states = |key| {
-        [expected, found].map(|rows| {
-            let mut filled =
-                rows.iter().filter(|(_, cells)| cells.iter().any(|c| *c != Value::Null));
-            filled.find(|(other, _)| other == key).map_or(&[][..], |(_, cells)| cells)
-        })
-    };
+    let states = |key: &[Value]| [state_of(expected, key), state_of(found, key)];
     let keys = expected.iter().filter(|_| *scope != SnapshotScope::Changed).chain(found);
     keys.map(|(key, _)| (&key[..], states(&key[..]))).find(|(_, [one, other])| one != other)
+}
+
+/// Returns the cells of a key among sorted rows; none if all are empty.
+fn state_of<'a>(rows: &'a [KeyAndState], key: &[Value]) -> &'a [Value] {
+    match rows.binary_search_by(|(other, _)| other.as_slice().cmp(key)) {
+        Ok(at) if rows[at].1.iter().any(|cell| *cell != Value::Null) => &rows[at].1,
+        _ => &[],
+    }
 }
 
 /// Finds the first stateful bolt that restores other rows than it has saved as that version.

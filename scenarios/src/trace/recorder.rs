@@ -10,19 +10,22 @@ use stormglass_api::time::END;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::message::Data;
+use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::step::{StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;
 use stormglass_sim::watch::Stamp;
-use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes};
+use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, within_budget};
 
 use super::gauges::GaugeSampler;
 use super::{
-    Concern, Focus, MAX_LATER_RESULTS, Trace, TraceEntry, TraceEvent, difference, is_join,
+    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, Trace, TraceEntry, TraceEvent, difference,
+    is_join,
 };
 
 /// Number of records that are remembered for each key or window of a full trace.
 const RECENT_RECORDS: usize = 7;
+const MAX_ANSWERS: usize = 50_000;
 
 /// The steps of a task that have emitted equal tuples. Each subscriber gets them in order.
 #[derive(Clone, Debug, Default)]
@@ -80,6 +83,7 @@ impl TraceRecorder {
                 topology: Arc::clone(topology),
                 log: log.clone(),
                 entries,
+                answers: Vec::new(),
                 full_at,
                 ends_at: None,
                 missed: BTreeSet::new(),
@@ -128,7 +132,8 @@ impl TraceRecorder {
         if self.trace.full_at.is_some() && !is_in_focus || self.trace.ends_at.is_some() {
             return;
         }
-        self.bytes += step_bytes(step);
+        let kept = within_budget(step.clone(), self.bytes);
+        self.bytes += step_bytes(&kept);
         self.roots.extend(step.held_roots().chain([step.root()]));
         for (_, values) in &step.emitted {
             let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
@@ -138,7 +143,7 @@ impl TraceRecorder {
             emissions.steps.push((self.trace.entries.len(), is_in_focus));
         }
         step.key.iter().for_each(|key| add_values(&mut self.trace.values, key));
-        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|(index, _)| index)));
+        self.push(at, TraceEvent::Step(Arc::new(kept), parent.map(|(index, _)| index)));
     }
 
     /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
@@ -220,6 +225,16 @@ impl TraceRecorder {
                 tuple_step(data.from, head.stream, &sink.inputs[input].grouping, values);
             let step = TaskStep::new(data.to, data.generation, (head.root, head.child), kind);
             self.on_step(at, &TaskStep { key, ..step });
+        }
+    }
+
+    /// Records the reply of a service, if it goes to a sink.
+    pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Envelope) {
+        let task = reply.client.task;
+        let is_sink = matches!(self.trace.topology.component_of(task).kind, ComponentKind::Sink(_));
+        if is_sink && self.trace.answers.len() < MAX_ANSWERS {
+            let debug_text = format!("{reply:?}");
+            self.trace.answers.push(ServiceAnswer { at: at.time, task, debug_text });
         }
     }
 

@@ -8,6 +8,18 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep};
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub const STEP_BUDGET: u64 = 160 << 20;
+/// Maximum number of keys of a snapshot whose rows are kept throughout a trace.
+const FEW_KEYS: usize = 64;
+
+/// Drops the rows of a large snapshot once a quarter of the budget is spent, to leave the rest to
+/// the steps of records.
+#[must_use]
+pub fn within_budget(mut step: TaskStep, spent_bytes: u64) -> TaskStep {
+    if let StepKind::Snapshot { rows, .. } = &mut step.kind {
+        rows.take_if(|rows| rows.len() > FEW_KEYS && spent_bytes > STEP_BUDGET / 4);
+    }
+    step
+}
 
 /// Returns the approximate bytes of memory that a step takes in a trace. The numbers are rough
 /// sizes of a value (24), and of the fixed parts of a list, a row, a tuple and a step.
@@ -48,6 +60,7 @@ impl Expectations {
 
     pub fn add_step(&mut self, step: TaskStep) {
         if self.has_room() {
+            let step = within_budget(step, self.bytes);
             self.bytes += step_bytes(&step);
             self.steps.push(step);
         }

@@ -14,7 +14,7 @@ use stormglass_sim::sorted::ColdSort;
 /// Maximum number of values that are copied from one cell of state.
 const MAX_CELL_VALUES: usize = 48;
 /// Maximum number of keys of a snapshot whose rows are copied.
-const MAX_SNAPSHOT_KEYS: usize = 64;
+const MAX_SNAPSHOT_KEYS: usize = 1_024;
 
 /// A key, and a value for each keyed cell.
 pub type KeyAndState = (Vec<Value>, Vec<Value>);

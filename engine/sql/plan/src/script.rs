@@ -172,6 +172,11 @@ impl Script {
         self.origins.iter().find(|origin| origin.component == component)
     }
 
+    /// Returns the range of each statement that creates a view.
+    pub fn view_locations(&self) -> impl Iterator<Item = &std::ops::Range<usize>> {
+        self.views.iter().map(|view| &view.location)
+    }
+
     /// Returns the name of the view whose statement contains a byte of the script.
     pub fn view_at(&self, offset: usize) -> Option<&str> {
         let view = self.views.iter().find(|view| view.location.contains(&offset))?;

@@ -34,7 +34,7 @@ mod source_keys;
 
 #[derive(Clone, Debug)]
 pub struct JobOracle {
-    job: Job,
+    pub job: Job,
     pub sinks: Vec<SinkOracle>,
     stages: Vec<Stage>,
     stateful_bolts: Vec<StatefulBolt>,

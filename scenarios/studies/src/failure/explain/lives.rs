@@ -43,6 +43,8 @@ pub enum LifeEvent {
     Entry(usize),
     /// An index in [`RunOutcome::faults`].
     Fault(usize),
+    /// A request, by its index among the operations of [`RunOutcome::plan`].
+    Operation(usize),
 }
 
 /// Some records, and all that happened to them.
@@ -558,6 +560,9 @@ impl<'a> LifeFinder<'a> {
         let control = self.control_events(&entries, &nodes, &span, violated.is_some());
         events.extend(control.into_iter().map(timed));
         events.extend(self.faults(&nodes, &span, violated.is_some()));
+        let operations = self.outcome.plan.operations.iter().enumerate();
+        let requests = operations.map(|(index, planned)| (planned.at, LifeEvent::Operation(index)));
+        events.extend(requests.filter(|(at, _)| span.contains(at)));
         Lives { records, has_more, is_guess: false, events: events.into_iter().collect() }
     }
 
@@ -584,6 +589,7 @@ impl<'a> LifeFinder<'a> {
                         && (is_after_restart || lineage.is_rollback(*index))
                 }
                 Observation::Stopped { .. }
+                | Observation::Activated { .. }
                 | Observation::Killed { .. }
                 | Observation::StateLost { .. } => true,
                 _ => {

@@ -86,6 +86,23 @@ impl DebugTree {
         out
     }
 
+    /// Formats the value without the syntax of Rust: `metadata (last checkpoint 2)`.
+    pub(super) fn to_words(&self) -> String {
+        let shown = self.children.iter().take(MAX_ELEMENTS);
+        let mut parts = Vec::from_iter(shown.map(|(key, value)| match key {
+            Some(key) => format!("{} {}", key.to_words(), value.to_words()),
+            None => value.to_words(),
+        }));
+        parts.extend((self.children.len() > MAX_ELEMENTS).then(|| "...".to_string()));
+        let name = name_in_words(&self.head);
+        match (self.open, &parts[..]) {
+            (None, _) => name,
+            (Some('('), [inner]) if self.head == "Some" => inner.clone(),
+            (Some('('), [inner]) => format!("{name} {inner}"),
+            _ => format!("{name} ({})", parts.join(", ")).trim_start().to_string(),
+        }
+    }
+
     /// Formats the value on as many lines as needed. Omits long values that are the same in
     /// `baseline`.
     pub(super) fn render(&self, baseline: Option<&DebugTree>, indent: usize) -> String {
@@ -133,6 +150,19 @@ impl DebugTree {
         };
         found.map(|(_, value)| value)
     }
+}
+
+/// Splits an identifier into lowercase words. Numbers and strings stay as they are.
+fn name_in_words(name: &str) -> String {
+    if !name.starts_with(char::is_alphabetic) {
+        return name.to_string();
+    }
+    let spaced = name.chars().map(|letter| match letter {
+        '_' => " ".to_string(),
+        'A'..='Z' => format!(" {}", letter.to_ascii_lowercase()),
+        _ => letter.to_string(),
+    });
+    String::from_iter(spaced).trim_start().to_string()
 }
 
 const fn closing_bracket(open: char) -> char {

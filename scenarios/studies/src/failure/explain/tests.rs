@@ -150,3 +150,9 @@ fn what_debug_writes_is_read_and_cut() {
         DebugTree::parse(odd);
     }
 }
+
+#[test]
+fn a_message_is_put_into_words() {
+    let message = DebugTree::parse(r#"CommitRefused { last_id: Some(2), why: Lost("A_b") }, Rest"#);
+    assert_eq!(message.to_words(), r#"commit refused (last id 2, why lost "A_b")"#);
+}

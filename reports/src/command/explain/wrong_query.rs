@@ -1,0 +1,99 @@
+//! The query and the plan behind wrong rows.
+
+use serde::Serialize;
+use stormglass_api::topology::Component;
+use stormglass_format::scenario::Scenario;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::{physical, redact_secrets};
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_studies::failure::explain::lives::wrong_tables;
+use stormglass_verdict::finding::Finding;
+
+use crate::page::{Terminal, printable, wrap};
+use crate::summary::Report;
+use crate::text::words::plural;
+
+#[derive(Serialize)]
+pub(super) struct WrongQuery {
+    sql: String,
+    plan: String,
+}
+
+impl WrongQuery {
+    /// Returns `None` unless the rows of a SQL job are wrong. Those of an upgrade have two queries.
+    pub(super) fn find(report: &Report<'_>) -> Option<WrongQuery> {
+        let oracle = JobOracle::of(report.topology).filter(|_| report.outcome.upgrade.is_none())?;
+        let sink = &wrong_sink(report)?.name;
+        let inserts =
+            Vec::from_iter(oracle.job.inserts.iter().filter(|insert| insert.sink == *sink));
+        let sql = redact_secrets(&statements(report.scenario, &inserts)?);
+        Some(WrongQuery { sql, plan: plan(&oracle.job, sink)? })
+    }
+
+    pub(super) fn render(&self, max_lines: usize, terminal: Terminal) -> String {
+        let sections = [("Query", &self.sql), ("Plan", &self.plan)];
+        sections
+            .map(|(title, text)| terminal.heading(title) + &listing(text, max_lines, terminal))
+            .join("\n")
+    }
+}
+
+/// Returns the first sink with a wrong table, or else one that a wrong operator feeds.
+fn wrong_sink<'a>(report: &Report<'a>) -> Option<&'a Component> {
+    let (topology, outcome) = (report.topology, report.outcome);
+    if let Some(table) = wrong_tables(outcome.trace.as_deref()?, outcome).first() {
+        return Some(topology.component(table.component));
+    }
+    let mut component =
+        outcome.violations().iter().find_map(|violation| match violation.finding {
+            Finding::OperatorDiffers { task, .. } => Some(topology.component_of(task)),
+            _ => None,
+        })?;
+    while let Some((subscriber, _)) = topology.subscribers(component.id).next() {
+        component = subscriber;
+    }
+    Some(component)
+}
+
+/// Returns the text of the inserts, and then that of the views before them, latest first.
+fn statements(scenario: &Scenario, inserts: &[&Insert]) -> Option<String> {
+    let end = inserts.last()?.location.end;
+    let mut locations = Vec::from_iter(inserts.iter().map(|insert| &insert.location));
+    let text = match (scenario.origin.script(), &scenario.topology.query) {
+        (Some(parsed), _) => {
+            let views = parsed.script().view_locations().filter(|view| view.start < end);
+            locations.extend(Vec::from_iter(views).into_iter().rev());
+            parsed.text()
+        }
+        (None, Some(query)) => return Some(query.clone()),
+        (None, None) => scenario.topology.sql.as_deref()?,
+    };
+    let texts = locations.into_iter().filter_map(|location| text.get(location.clone()));
+    Some(Vec::from_iter(texts).join(";\n"))
+}
+
+/// Returns the operator trees of a sink. They are cut from the plan of the whole job, which
+/// decides the names of the components.
+fn plan(job: &Job, sink: &str) -> Option<String> {
+    let (text, _) = physical::explain(job).ok()?;
+    let lines = Vec::from_iter(text.lines());
+    let trees = lines.chunk_by(|_, next| next.starts_with(' ')).zip(&job.inserts);
+    let own = trees.filter(|(_, insert)| insert.sink == sink).map(|(tree, _)| tree.join("\n"));
+    Some(Vec::from_iter(own).join("\n"))
+}
+
+/// Renders the first lines of a text. A wrapped line keeps its indentation.
+fn listing(text: &str, max_lines: usize, terminal: Terminal) -> String {
+    let mut lines = Vec::new();
+    for line in printable(text.trim()).lines() {
+        let indent = (2 + line.len() - line.trim_start().len()).min(terminal.width() / 2);
+        let parts = wrap(line, terminal.width() - indent);
+        lines.extend(parts.iter().map(|part| format!("{}{part}\n", " ".repeat(indent))));
+    }
+    let omitted = lines.len().saturating_sub(max_lines);
+    if omitted > 1 {
+        lines.truncate(max_lines);
+        lines.push(format!("  ({} omitted; see --all)\n", plural(omitted as u64, "line")));
+    }
+    lines.concat()
+}
