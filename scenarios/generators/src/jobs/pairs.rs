@@ -62,6 +62,13 @@ pub(super) const GROUPS: &[PairGroup] = &[
         is_required: true,
     },
     PairGroup {
+        name: "clause and format of changes",
+        earlier: &["source table"],
+        later: &["clause on changes"],
+        worth: 2,
+        is_required: false,
+    },
+    PairGroup {
         name: "operator or clause, and mechanism, backend or operation",
         earlier: &["operator", "clause"],
         later: &["recovery", "backend", "operation"],
