@@ -297,6 +297,9 @@ fn keys_of_all_releases() -> impl Iterator<Item = std::str::Split<'static, char>
 
 /// Returns the newest key of any option of Flink, simulated or not.
 pub fn current_key(key: &str) -> Option<&'static str> {
+    if let Some(option) = OPTIONS.iter().find(|option| option.key == key) {
+        return Some(option.key);
+    }
     current_keys_in(FlinkVersion::V2_3, key).chain(current_keys_in(FlinkVersion::V1_20, key)).next()
 }
 
