@@ -8,8 +8,10 @@ use stormglass_generators::jobs::{
 };
 use stormglass_harness::help::heading;
 
+use crate::command::progress::is_quiet;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
+use crate::stderr::note;
 
 #[derive(Clone, Debug, Args)]
 pub struct UpdatePairsArgs {
@@ -17,7 +19,7 @@ pub struct UpdatePairsArgs {
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Tries to force a pair, before it counts as one that cannot meet
-    #[arg(long, default_value = "2", value_name = "N", help_heading = "Search")]
+    #[arg(long, default_value = "1", value_name = "N", help_heading = "Search")]
     pub tries: u32,
     /// List the alternatives and pairs that the first 300 seeds lack
     #[arg(long, help_heading = heading::OUTPUT)]
@@ -25,7 +27,12 @@ pub struct UpdatePairsArgs {
 }
 
 pub fn update(args: &UpdatePairsArgs) -> Result<CommandResult, Error> {
-    let CoveringArray { text, groups, failures } = CoveringArray::search(args.tries);
+    let on_stage = |stage: &str| {
+        if !is_quiet() {
+            note!("{stage}");
+        }
+    };
+    let CoveringArray { text, groups, failures } = CoveringArray::search(args.tries, &on_stage);
     files::write(&args.file, text.as_bytes()).map_err(Error::unwritable)?;
     let mut report = String::new();
     if args.missing {

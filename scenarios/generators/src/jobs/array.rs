@@ -54,19 +54,26 @@ pub struct CoverageGoal {
 
 impl CoveringArray {
     /// Draws some thousand jobs, and runs none. It gives a pair up after `tries` to force it.
-    pub fn search(tries: u32) -> CoveringArray {
+    /// `on_stage` receives the name of each stage that begins.
+    pub fn search(tries: u32, on_stage: &dyn Fn(&str)) -> CoveringArray {
         let mut search = Search::default();
+        on_stage("finding the alternatives");
         // A rehearsal shows the alternatives, and most of the pairs that can meet.
         for seed in 0..FIRST_SEEDS {
             search.steer(seed, &[]);
             search.coverage.record_job(Some(seed));
         }
+        on_stage("forcing the required pairs");
         search.force_pairs(tries, |pair| GROUPS[pair.group].is_required);
         search.coverage.forget_seeds();
         let mut text = HEADER.to_string();
         for seed in 0..ARRAY_SEEDS {
+            if seed % 100 == 0 {
+                on_stage(&format!("steering seed {seed} of {ARRAY_SEEDS}"));
+            }
             text += &format!("{seed}:{}\n", search.add_seed(seed));
         }
+        on_stage("forcing the pairs that no seed has");
         search.force_pairs(tries, |pair| !pair.was_forced);
         CoveringArray { text, groups: goal_groups(&search.coverage), failures: search.failures }
     }
