@@ -12,7 +12,7 @@ use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::Value;
 use stormglass_verdict::finding::TupleId;
 
-use crate::dataflow::{Dataflow, KeyGroupAssigner, Outlet, hash_fields};
+use crate::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
 use crate::keyed_state::OracleTable;
 use crate::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_of};
 
@@ -70,13 +70,12 @@ impl PendingTuples {
 /// Collects the tuples that one execution emits.
 struct Emissions<'a> {
     component: &'a Component,
-    default_stream: Option<u16>,
     task: TaskId,
     /// Streams, direct targets and values, in order.
     tuples: Vec<(u16, Option<TaskId>, Arc<[Value]>)>,
     /// The recorded nondeterministic values of the execution, if the bolt makes look-ups.
     answers: VecDeque<u64>,
-    outlets: &'a [Outlet],
+    routing: &'a ComponentRouting,
     used_nondet: bool,
 }
 
@@ -85,17 +84,14 @@ impl ExecutionHost for Emissions<'_> {
         self.component
     }
     fn default_stream(&self) -> Option<u16> {
-        self.default_stream
+        self.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.task
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         self.tuples.extend(stream.map(|stream| (stream, direct, values.into())));
-        // Random routes are recorded, too.
-        let outlets =
-            self.outlets.iter().filter(|outlet| Some(outlet.stream) == stream && direct.is_none());
-        let routes = outlets.filter(|outlet| is_random(&outlet.grouping)).count();
+        let routes = self.routing.random_routes(stream, direct);
         self.answers.drain(..routes.min(self.answers.len()));
     }
     fn next_nondet(&mut self) -> u64 {
@@ -258,19 +254,14 @@ impl ChangelogOracle {
     }
 }
 
-const fn is_random(grouping: &Grouping) -> bool {
-    matches!(grouping, Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random)
-}
-
 fn emissions<'a>(dataflow: &'a Dataflow, component: &'a Component, task: TaskId) -> Emissions<'a> {
     let routing = &dataflow.routing[usize::from(component.id.0)];
     Emissions {
         component,
-        default_stream: routing.default_stream,
         task,
         tuples: Vec::new(),
         answers: VecDeque::new(),
-        outlets: &routing.outlets,
+        routing,
         used_nondet: false,
     }
 }

@@ -239,6 +239,19 @@ impl Dataflow {
 }
 
 impl ComponentRouting {
+    /// Returns the number of random targets of a tuple. The engine records each of them among the
+    /// clock readings and random numbers of the execution.
+    pub(crate) fn random_routes(&self, stream: Option<u16>, direct: Option<TaskId>) -> usize {
+        let is_random = |outlet: &&Outlet| {
+            matches!(
+                outlet.grouping,
+                Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random
+            )
+        };
+        let is_taken = |outlet: &&Outlet| Some(outlet.stream) == stream && direct.is_none();
+        self.outlets.iter().filter(is_taken).filter(is_random).count()
+    }
+
     fn new(component: &Component, components: usize) -> Self {
         ComponentRouting {
             outlets: Vec::new(),

@@ -152,6 +152,9 @@ impl ExecutionHost for DigestCollector<'_> {
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         self.digest = add_to_digest(self.digest, stream, direct, values);
+        for _ in 0..self.routing.random_routes(stream, direct) {
+            self.nondet_values.next();
+        }
     }
     fn watermark(&self) -> i64 {
         self.watermark
