@@ -34,6 +34,6 @@ pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
     ConnectorKind::new::<kafka::KafkaSettings>(kafka::KafkaSettings::KIND),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
-    ConnectorKind::new::<rabbitmq::RabbitMqSettings>("rabbitmq"),
+    ConnectorKind::new::<rabbitmq::RabbitMqSettings>(rabbitmq::RabbitMqSettings::KIND),
     ConnectorKind::new::<table_format::TableFormatSettings>("table-format"),
 ];

@@ -37,6 +37,10 @@ pub struct RabbitMqSettings {
     pub remove_duplicates: bool,
 }
 
+impl RabbitMqSettings {
+    pub const KIND: &str = "rabbitmq";
+}
+
 impl Connector for RabbitMqSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
         Box::new(broker::QueueBroker::new(setup, *self))

@@ -39,6 +39,8 @@ pub struct ScenarioScript {
     /// The options at its last insert: those of the cluster, and its own.
     pub options: FlinkOptions,
     text: String,
+    /// Names of the topics whose one record starts literal rows; `None` stands for `input`.
+    internal_topics: Vec<Option<String>>,
     /// A script is never changed, so a panic cannot leave it inconsistent.
     script: AssertUnwindSafe<Script>,
 }
@@ -61,12 +63,22 @@ impl ScenarioScript {
             Diagnostic { others: all.collect(), ..first }
         })?;
         let (file, text) = (file.to_string(), text.to_string());
-        Ok(ScenarioScript {
+        let mut parsed = ScenarioScript {
             file,
             options: cluster.after(&script.settings().sets),
             text,
+            internal_topics: Vec::new(),
             script: AssertUnwindSafe(script),
-        })
+        };
+        let topics = parsed.topics().into_iter().enumerate();
+        let internal = topics.filter(|(_, table)| table.is_internal);
+        let names = internal.map(|(at, table)| (at > 0).then(|| table.name.clone())).collect();
+        parsed.internal_topics = names;
+        Ok(parsed)
+    }
+
+    pub(super) fn is_internal_topic(&self, name: Option<&str>) -> bool {
+        self.internal_topics.iter().any(|topic| topic.as_deref() == name)
     }
 
     pub fn script(&self) -> &Script {

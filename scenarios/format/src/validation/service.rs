@@ -39,7 +39,9 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
     let rabbitmq =
         |queue, remove_duplicates| Arc::new(RabbitMqSettings { queue, remove_duplicates });
     match scenario.broker_medium() {
-        Medium::Queue => services.push((Role::Broker, "rabbitmq", rabbitmq(scenario.queue, false))),
+        Medium::Queue => {
+            services.push((Role::Broker, RabbitMqSettings::KIND, rabbitmq(scenario.queue, false)))
+        }
         Medium::GrowingFiles => services.push((Role::Broker, "hdfs", Arc::new(scenario.files))),
         Medium::Database => {
             let database = Arc::new(scenario.database.clone());
@@ -49,7 +51,7 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
     }
     if let Some(output) = scenario.sink.queue {
         let broker = rabbitmq(Default::default(), output.remove_duplicates);
-        services.push((Role::Receiver, "rabbitmq", broker));
+        services.push((Role::Receiver, RabbitMqSettings::KIND, broker));
     }
     for role in [Role::Broker, Role::Receiver] {
         if services.iter().all(|(other, ..)| *other != role) {

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use stormglass_api::ids::Partition;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
+use stormglass_connectors::rabbitmq::RabbitMqSettings;
+use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
 use stormglass_sql::TableDescription;
 
 use crate::scenario::{InputSettings, InputSource, Medium, Scenario};
@@ -38,8 +40,22 @@ impl Scenario {
             let medium = service.is_none().then(|| medium.unwrap_or(Medium::Topic));
             let partitions = *next..next.saturating_add(settings.partitions);
             *next = partitions.end;
-            Some(TopicPlace { name, settings, partitions, medium, service: service.as_deref() })
+            let place =
+                TopicPlace { name, settings, partitions, medium, service: service.as_deref() };
+            Some(match self.could_lose_literal_rows(&place) {
+                true => TopicPlace { medium: Some(Medium::Spout), service: None, ..place },
+                false => place,
+            })
         })
+    }
+
+    /// Whether a queue could remove the record that starts the rows of a script's `VALUES`.
+    fn could_lose_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
+        let service = place.service.and_then(|name| self.cluster.services.get(name));
+        let may_remove = service.is_some_and(|service| service.kind == RabbitMqSettings::KIND)
+            || place.medium == Some(Medium::Queue) && self.queue != QueueSettings::default();
+        may_remove
+            && self.origin.script().is_some_and(|script| script.is_internal_topic(place.name))
     }
 
     /// Returns the tables of the script that have a topic, each with the topic's settings.
