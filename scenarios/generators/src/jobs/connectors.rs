@@ -53,7 +53,6 @@ pub(super) const SECOND_MEDIUM: &[ClusterOption] = options! {
 };
 
 const ANY_KIND: &str = "kind = '<<classic|quorum>>'";
-/// A classic queue refuses a record that is larger than `max-bytes` for ever.
 const LENGTH: &str = "<<max-length = 3|max-length = 10|max-bytes = '300B'>>";
 
 pub(super) const QUEUE: &[ClusterOption] = options! {

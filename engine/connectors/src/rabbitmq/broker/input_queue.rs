@@ -10,7 +10,7 @@ use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::queue::{DeathReason, QueueBrokerEvent};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::time::Instant;
 
@@ -19,7 +19,7 @@ use crate::rabbitmq::checker::{Admission, BrokerReport, Offer};
 use crate::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
-use crate::rabbitmq::model::settings::{QueueOverflow, QueueSettings};
+use crate::rabbitmq::model::settings::{QueueKind, QueueOverflow, QueueSettings};
 use crate::rabbitmq::source::Settlement;
 use crate::rabbitmq::storage::StorageRequest;
 use crate::rabbitmq::storage::done_records::DoneRecords;
@@ -194,13 +194,23 @@ impl InputQueue {
                 && self.offer(root, properties, arrival, cx) == Admission::Refused
                 && self.settings.overflow == QueueOverflow::RejectPublish
             {
-                // The producer retries later.
-                break;
+                if self.settings.kind == QueueKind::Quorum || !self.queue.is_empty() {
+                    // The producer retries later.
+                    break;
+                }
+                self.give_up(root, cx);
             }
             self.next[at] = Root::new(root.partition(), root.offset() + 1);
         }
         self.queue.expire(now);
         self.drain_events(cx);
+    }
+
+    /// Makes a dead letter of a record for which even the empty queue has no room.
+    fn give_up(&mut self, root: Root, cx: &mut Cx) {
+        self.newly_done.push(root);
+        let (component, reason) = (self.component, DeathReason::MaxLength);
+        cx.observe(Observation::Queue(QueueBrokerEvent::Died { component, root, reason }));
     }
 
     /// Publishes a new record, or restores one that an earlier incarnation may have accepted.

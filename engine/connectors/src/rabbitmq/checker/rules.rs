@@ -126,7 +126,8 @@ impl QueueRules {
                 broken("refused", root, "its queue can take it")
             }
             Admission::Refused => {
-                let dies = self.settings.overflow == QueueOverflow::RejectPublishDlx;
+                let never_fits = is_full && self.ready.is_empty();
+                let dies = never_fits || self.settings.overflow == QueueOverflow::RejectPublishDlx;
                 self.step.refused = dies.then_some(root);
                 Ok(())
             }

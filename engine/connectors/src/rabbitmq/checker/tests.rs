@@ -3,6 +3,7 @@
 use stormglass_api::ids::Root;
 use stormglass_cluster::observation::queue::DeathReason::{DeliveryLimit, Expired, MaxLength};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Size;
 
 use super::rules::Admission::{Accepted, Refused, Restored};
 use super::rules::{Admission, Offer, QueueRules};
@@ -36,6 +37,18 @@ fn a_full_queue_refuses_only_new_records() {
     (0..2).for_each(|offset| queue.on_offered(offer(offset, Restored)).unwrap());
     assert!(queue.clone().on_offered(offer(3, Refused)).is_err());
     queue.on_offered(offer(3, Restored)).unwrap();
+}
+
+#[test]
+fn a_producer_gives_up_only_a_record_that_never_fits() {
+    let mut queue = with_two_records(|settings| {
+        (settings.max_bytes, settings.overflow) = (Some(Size(2)), QueueOverflow::RejectPublish);
+    });
+    queue.on_offered(offer(2, Refused)).unwrap();
+    assert!(queue.clone().on_died(Root(2), MaxLength).is_err());
+    (0..2).for_each(|offset| queue.on_delivered(Root(offset), 0).unwrap());
+    queue.on_offered(Offer { bytes: 3, ..offer(3, Refused) }).unwrap();
+    queue.on_died(Root(3), MaxLength).unwrap();
 }
 
 #[test]
