@@ -14,6 +14,9 @@ use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
 
+/// Pause before a failed step is requested again.
+const RETRY_PAUSE: Span = Span::millis(300);
+
 #[derive(Clone, Debug)]
 pub enum Workload {
     /// Reads and changes random registers until `until`.
@@ -39,17 +42,27 @@ pub struct ClientStep {
     /// Time without a reply after which the step is abandoned; `None` retries forever. An abandoned
     /// step may still take effect.
     pub timeout: Option<Span>,
+    /// Maximum number of new requests after replies that report a failure.
+    pub retries: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RunningStep {
+    deadline: Instant,
+    retries_left: u32,
 }
 
 #[derive(Clone, Debug)]
 pub struct Client {
     workload: Workload,
     pending: PendingRequest,
+    finished_steps: usize,
+    running: Option<RunningStep>,
 }
 
 impl Client {
     pub fn new(cluster: Arc<Cluster>, workload: Workload) -> Self {
-        Client { workload, pending: PendingRequest::new(cluster) }
+        Client { workload, pending: PendingRequest::new(cluster), finished_steps: 0, running: None }
     }
 
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
@@ -64,16 +77,26 @@ impl Client {
                 let Some((request, answer)) = self.pending.on_message(from, &message, cx) else {
                     return;
                 };
-                if let Some(value) = answer {
-                    report_answer(&request, value, cx);
-                }
+                let Some(value) = answer else { return self.on_failure(cx) };
+                report_answer(&request, value, cx);
                 self.schedule_next(cx);
             }
             _ => {}
         }
     }
 
+    fn on_failure(&mut self, cx: &mut Cx) {
+        match &mut self.running {
+            Some(step) if step.retries_left > 0 && cx.now() + RETRY_PAUSE < step.deadline => {
+                step.retries_left -= 1;
+                self.pending.reset_timer(RETRY_PAUSE, cx);
+            }
+            _ => self.schedule_next(cx),
+        }
+    }
+
     fn schedule_next(&mut self, cx: &mut Cx) {
+        self.finished_steps += usize::from(self.running.take().is_some());
         // The retry timer of the previous operation must not start another one.
         self.pending.cancel_timer(cx);
         let now = cx.now();
@@ -84,7 +107,7 @@ impl Client {
                 self.pending.reset_timer(pause, cx);
             }
             Workload::Script(steps) => {
-                if let Some(step) = steps.get(self.pending.request_count as usize) {
+                if let Some(step) = steps.get(self.finished_steps) {
                     self.pending.reset_timer(step.at.since(now), cx);
                 }
             }
@@ -108,9 +131,12 @@ impl Client {
                 ClientOperation::Call(key, if *writes { call } else { RegisterOp::Read })
             }
             Workload::Script(steps) => {
-                let ClientStep { request, timeout, .. } =
-                    &steps[self.pending.request_count as usize];
-                deadline = timeout.map_or(Instant::FAR, |timeout| cx.now() + timeout);
+                let ClientStep { request, timeout, retries, .. } = &steps[self.finished_steps];
+                let first_attempt = RunningStep {
+                    deadline: timeout.map_or(Instant::FAR, |timeout| cx.now() + timeout),
+                    retries_left: *retries,
+                };
+                deadline = self.running.get_or_insert(first_attempt).deadline;
                 request.clone()
             }
         };

@@ -298,6 +298,7 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
                 at: Instant::ZERO,
                 request: asked.clone(),
                 timeout: None,
+                retries: 0,
             };
             let steps = variant.script.iter().map(step);
             Node::Client(Client::new(cluster, Workload::Script(steps.collect())))

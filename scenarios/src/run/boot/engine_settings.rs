@@ -217,6 +217,8 @@ pub(super) fn script(
     topology: &Topology,
     plan: &Plan,
 ) -> Arc<[ClientStep]> {
+    /// Limited, because each failed savepoint of an upgrade restarts the job.
+    const UPGRADE_RETRIES: u32 = 9;
     let steps = plan.operations.iter().map(|planned| {
         let supervisor = || -> NodeId {
             let number = planned.operation.supervisor().expect("a scenario names it by number");
@@ -252,7 +254,8 @@ pub(super) fn script(
                 ClientOperation::Membership { voters, learners: learners.iter().map(id).collect() }
             }
         };
-        ClientStep { at: planned.at, request, timeout: planned.patience }
+        let retries = if planned.operation.is_upgrade() { UPGRADE_RETRIES } else { 0 };
+        ClientStep { at: planned.at, request, timeout: planned.patience, retries }
     });
     steps.collect()
 }
