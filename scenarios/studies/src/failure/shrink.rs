@@ -27,7 +27,6 @@ use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
-use stormglass_inputs::rows::NO_ROWS;
 pub use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::shrink::{Search, ShrinkProgress};
 use stormglass_runner::signature::Signature;
@@ -42,7 +41,7 @@ use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 
 mod job;
@@ -109,9 +108,10 @@ pub fn shrink(
     let drawn = scenario.drawn(outcome.seed);
     let reason = FailureKey::of(&outcome.violations()[0]);
     let mut text = ScenarioKeys::from_source(&drawn.origin).expect("a case has a text");
-    if reason.invariant != Invariant::ExpectedRows {
-        // The expected rows apply only to the complete input.
-        text.remove("expected-rows");
+    // Expected rows apply only to the complete input and job. Those of the failing sink stay.
+    text.remove("expected-rows");
+    if let Finding::RowsDiffer { sink, file, .. } = &outcome.violations()[0].finding {
+        *text.0.at("expected-rows").child(&sink.0) = file.0.clone().into();
     }
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
@@ -126,6 +126,7 @@ pub fn shrink(
         loader,
         must_pass_without_bugs: false,
         max_size: None,
+        required_finding: None,
     };
     runner.must_pass_without_bugs =
         !original.bugs.is_empty() && runner.passes_without_bugs(&original);
@@ -212,6 +213,8 @@ struct CandidateRunner<'a> {
     must_pass_without_bugs: bool,
     /// Size of the best candidate when the current pass began. A larger one is not run.
     max_size: Option<PlanSize>,
+    /// The exact finding that a candidate must have in the current pass.
+    required_finding: Option<Finding>,
 }
 
 impl CandidateRunner<'_> {
@@ -239,6 +242,17 @@ impl CandidateRunner<'_> {
         }
     }
 
+    fn first_violation(&self, setup: Setup) -> Option<Violation> {
+        // A plan that does not fit a smaller cluster may make the run panic.
+        let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
+            Invariant::NoPanic => setup.run().violations().first().cloned(),
+            _ => {
+                Run::new(setup.recording(|record| record.trusts_children = true)).first_violation()
+            }
+        }));
+        violation.ok().flatten()
+    }
+
     fn run(&self, candidate: &Candidate) -> Option<RunOutcome> {
         self.setup(candidate).ok().map(Setup::run)
     }
@@ -261,15 +275,9 @@ impl Failure for CandidateRunner<'_> {
         if self.max_size.is_some_and(|max| !PlanSize::from_setup(&setup).fits(max)) {
             return false;
         }
-        // A plan that does not fit a smaller cluster may make the run panic.
-        let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
-            Invariant::NoPanic => setup.run().violations().first().cloned(),
-            _ => {
-                Run::new(setup.recording(|record| record.trusts_children = true)).first_violation()
-            }
-        }));
-        let Ok(Some(violation)) = violation else { return false };
+        let Some(violation) = self.first_violation(setup) else { return false };
         FailureKey::of(&violation) == self.reason
+            && self.required_finding.as_ref().is_none_or(|required| *required == violation.finding)
             && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
     }
 }
@@ -295,12 +303,11 @@ impl Shrinker<'_> {
         let records: Pass<'_> = ("records", Shrinker::shrink_records);
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
-        // But a limit on failures, or an empty expected result, also holds for any part of a job.
+        // But a limit on failures also holds for any part of a job.
         let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
-        let expects_no_rows = scenario.expected_rows.values().all(|rows| rows == NO_ROWS);
         match self.search.failure.reason.invariant {
             Invariant::Threshold => passes.extend(limits_failures.then_some(job)),
-            Invariant::ExpectedRows => passes.extend(expects_no_rows.then_some(job)),
+            Invariant::ExpectedRows => passes.push(("job", Shrinker::shrink_job_with_same_rows)),
             // Each attempt starts processes.
             Invariant::SameRows => passes.extend([job, records]),
             _ => passes.extend_from_slice(&[

@@ -166,6 +166,30 @@ fn a_stale_pinned_case_reports_why() {
 }
 
 #[test]
+fn a_script_keeps_only_the_statements_of_its_wrong_sink() {
+    let text = r#"
+        topology.script = "generated-job"
+        scripts.generated-job = """
+        CREATE TABLE a (id INT, region STRING, amount INT)
+            WITH ('connector' = 'kafka', 'format' = 'canal-json');
+        CREATE TABLE complete WITH ('connector' = 'print') AS SELECT * FROM a;
+        CREATE TABLE lacking (id INT, region STRING, amount INT) WITH ('connector' = 'print');
+        INSERT INTO lacking SELECT * FROM a WHERE amount = 20;
+        INSERT INTO lacking SELECT * FROM a WHERE region = 'eu';
+        """
+        topics.a = { jsonl.file = "recorded/canal-operations.jsonl", rate = "50/s" }
+        expected-rows.complete = "recorded/canal-operations.records.jsonl"
+        expected-rows.lacking = "recorded/canal-operations.records.jsonl"
+    "#;
+    let scenario = Arc::new(Scenario::parse(text, "rows.toml").unwrap());
+    let case = Case::new(&scenario, &setup(&scenario, 0).run()).unwrap();
+    let small = shrunk(&case, 20, 1);
+    let script = small.scenario.origin.script().unwrap().text();
+    assert!(!script.contains("complete"), "{script}");
+    assert_eq!(script.matches("INSERT INTO lacking").count(), 2, "{script}");
+}
+
+#[test]
 fn a_stalled_run_names_the_failing_service() {
     // A corrupt receiver log is out of budget. The receiver, and only the receiver, exits
     // repeatedly.

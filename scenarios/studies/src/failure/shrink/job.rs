@@ -1,6 +1,8 @@
 //! Shrink pass that removes the components or the statements of a generated job.
 
+use stormglass_inputs::rows::NO_ROWS;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
+use stormglass_verdict::finding::Finding;
 
 use super::{Candidate, Shrinker};
 
@@ -62,6 +64,19 @@ impl Shrinker<'_> {
                 self.search.accept_first(vec![next]);
             }
         }
+    }
+
+    /// Shrinks a job whose sink differs from its expected rows. The difference must stay the same,
+    /// because those rows need their statements. An empty result holds for any part of the job.
+    pub(super) fn shrink_job_with_same_rows(&mut self) {
+        let (runner, best) = (&self.search.failure, &self.search.best);
+        let violation = runner.setup(best).ok().and_then(|setup| runner.first_violation(setup));
+        let Some(finding) = violation.map(|violation| violation.finding) else { return };
+        let expects_rows =
+            matches!(&finding, Finding::RowsDiffer { file, .. } if file.0 != NO_ROWS);
+        self.search.failure.required_finding = expects_rows.then_some(finding);
+        self.shrink_job();
+        self.search.failure.required_finding = None;
     }
 
     /// Returns a key that is refused because it names a removed part.
