@@ -308,7 +308,7 @@ impl RowFormat for CsvFormat {
             let Some(quote) = self.quote.filter(|_| *value != Value::Null) else { return text };
             let needs_quotes = text.len() > MAX_UNQUOTED
                 || text.chars().any(|letter| letter <= quote.max(self.delimiter.into()))
-                || self.escape.is_some_and(|escape| text.contains(escape))
+                || text.contains(self.escape.unwrap_or('\\'))
                 || text.is_empty() && self.is_export;
             let is_bare = column.ty.is_number() || column.ty == SqlType::Boolean;
             if is_bare || !needs_quotes {

@@ -115,10 +115,5 @@ pub(super) fn shortest_decimal(value: &Value, scale: u8) -> String {
     while units % 10 == 0 {
         (units, scale) = (units / 10, scale - 1);
     }
-    let digits = units.unsigned_abs().ilog10();
-    let exponent = digits as i32 - scale;
-    match scale >= 0 && exponent >= -6 {
-        true => decimal::to_text(units, scale as u8),
-        false => format!("{}E{exponent:+}", decimal::to_text(units, digits as u8)),
-    }
+    decimal::to_java_text(units, scale)
 }

@@ -172,7 +172,7 @@ pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
                 fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
             return fits.then_some(Value::Int(number));
         }
-        ty if ty.is_float() => from_float(trimmed.parse().ok()?, ty),
+        ty if ty.is_float() => from_float(parse_double(trimmed)?, ty),
         SqlType::Decimal(..) => {
             let (units, scale) = decimal::parse_wide(trimmed)?;
             from_exact(units, scale, ty)
@@ -190,6 +190,14 @@ pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
             Value::from(text.chars().take(length as usize).collect::<String>())
         }
         _ => Value::from(text),
+    })
+}
+
+/// Parses a number that may end in a letter for its type, as in Java: `1.5d`.
+fn parse_double(text: &str) -> Option<f64> {
+    text.parse().ok().or_else(|| {
+        let number = text.strip_suffix(['d', 'D', 'f', 'F'])?;
+        number.parse().ok().filter(|_| !number.ends_with(char::is_alphabetic))
     })
 }
 

@@ -91,6 +91,16 @@ pub fn to_text(units: i128, scale: u8) -> String {
     format!("{sign}{whole}{point}{fraction}")
 }
 
+/// Formats a number like Java's `BigDecimal.toString()`, which writes some with an exponent.
+pub fn to_java_text(units: i128, scale: i32) -> String {
+    let digits = units.unsigned_abs().checked_ilog10().unwrap_or(0);
+    let exponent = i64::from(digits) - i64::from(scale);
+    match scale >= 0 && exponent >= -6 {
+        true => to_text(units, scale as u8),
+        false => format!("{}E{exponent:+}", to_text(units, digits as u8)),
+    }
+}
+
 /// Like `parse_wide`, for a number that fits into 128 bits.
 pub fn parse(text: &str) -> Option<(i128, u8)> {
     let (units, scale) = parse_wide(text)?;

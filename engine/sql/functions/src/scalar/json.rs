@@ -13,7 +13,11 @@ use super::{
     texts_then_ints, with_pattern,
 };
 use crate::cast::{self, entries, list};
+use crate::decimal;
 use crate::types::{STRING, SqlType};
+
+/// Depth to which the keys of a result are sorted. It limits the recursion.
+const SORTED_LEVELS: u32 = 64;
 
 enum PathStep {
     Member(String),
@@ -85,11 +89,10 @@ impl JsonPath {
             found = found.into_iter().flat_map(|json| step.apply(json)).collect();
         }
         if self.steps.iter().any(|step| matches!(step, PathStep::Wildcard)) {
-            return Ok(compact(&format!("[{}]", found.join(","))));
+            return Ok(with_sorted_keys(&format!("[{}]", found.join(",")), SORTED_LEVELS));
         }
         match found[..] {
-            ["null"] => Err(PathMiss::Empty),
-            [json] => Ok(compact(json)),
+            [json] if json != "null" => Ok(with_sorted_keys(json, SORTED_LEVELS)),
             _ => Err(miss),
         }
     }
@@ -135,6 +138,29 @@ fn compact(json: &str) -> String {
         is_quoted || !letter.is_whitespace()
     };
     json.chars().filter(keeps).collect()
+}
+
+/// Returns a compact text in which the objects of the outer `levels` have sorted keys.
+fn with_sorted_keys(json: &str, levels: u32) -> String {
+    if levels == 0 || is_scalar(json) {
+        return compact(json);
+    }
+    let inner = |json: &str| with_sorted_keys(json, levels - 1);
+    if json.starts_with('[') {
+        return format!("[{}]", Vec::from_iter(elements(json).into_iter().map(inner)).join(","));
+    }
+    let Ok(members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(json) else {
+        return compact(json);
+    };
+    let values = Vec::from_iter(members.values().map(|value| inner(value.get())));
+    object(members.keys().zip(&values).map(|(key, json)| (key.as_str(), json.as_str())))
+}
+
+/// Returns the result of `JSON_VALUE`. Flink reads a number as a decimal: `1e3` gives `1E+3`.
+fn scalar_text(json: &str) -> Value {
+    let number = decimal::parse_wide(json)
+        .and_then(|(units, scale)| Some(decimal::to_java_text(units.try_into().ok()?, scale)));
+    number.map_or_else(|| unquote(json), Value::from)
 }
 
 fn is_scalar(json: &str) -> bool {
@@ -259,7 +285,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "JSON_VALUE",
         (6, 6),
         |t| TEXT_TO_TEXT(&t[..2]),
-        |path| at_path(path, |_, json, miss| is_scalar(&json).then(|| unquote(&json)).ok_or(miss)),
+        |path| {
+            at_path(path, |_, json, miss| is_scalar(&json).then(|| scalar_text(&json)).ok_or(miss))
+        },
     )),
     // The last argument is the kind of array wrapper.
     lenient_at_path(with_pattern(
