@@ -211,6 +211,16 @@ impl Recovery {
         matches!(self, Recovery::ActiveReplication(_))
     }
 
+    /// Maximum time for which a fetch waits for records.
+    pub const fn fetch_wait(&self) -> Span {
+        match self {
+            // An idle task holds up the whole batch. This is the poll timeout of Storm's spouts.
+            Recovery::MicroBatches(_) => Span::millis(200),
+            // Four times Kafka's `fetch.max.wait.ms`, so that idle sources cost little.
+            _ => Span::secs(2),
+        }
+    }
+
     pub const fn micro_batches(&self) -> Option<&MicroBatchSettings> {
         match self {
             Recovery::MicroBatches(settings) => Some(settings),

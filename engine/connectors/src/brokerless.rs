@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::Partition;
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::model::file_names::path_of;
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
@@ -87,7 +87,8 @@ impl SourceReader for BrokerlessReader {
             };
             let last: Vec<_> = fetch.from.iter().map(last_of_unit).collect();
             let next = input.next_arrival(&last, now);
-            return cx.retry_after(next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT)));
+            let max_wait = cx.cluster().recovery.fetch_wait();
+            return cx.retry_after(next.map_or(max_wait, |next| next.min(max_wait)));
         }
         if ranges.iter().all(|&(partition, from, _)| self.load_file(partition, from, cx)) {
             self.has_waited = false;

@@ -6,11 +6,6 @@ use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_sim::node::Lane;
-use stormglass_sim::time::Span;
-
-/// Maximum time that the broker holds a fetch for which it has no records. Four times the default
-/// of Kafka's `fetch.max.wait.ms`, so that idle sources cost little.
-pub const FETCH_WAIT: Span = Span::secs(2);
 
 /// A source's request for records.
 #[derive(Clone, Debug, Encode)]

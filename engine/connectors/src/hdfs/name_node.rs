@@ -23,7 +23,7 @@ use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
-use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::files::{FileAnswer, FileBlocks, FileRequest};
 use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::message::{Message, not_to};
@@ -170,8 +170,9 @@ impl NameNode {
             return;
         }
         if let Some(fetch) = request.body::<Fetch>() {
-            self.waiting.push((conn, client, fetch.clone(), cx.elapsed() + FETCH_WAIT));
-            cx.set_timer(Lane(0), FETCH_WAIT, 0);
+            let max_wait = self.cluster.recovery.fetch_wait();
+            self.waiting.push((conn, client, fetch.clone(), cx.elapsed() + max_wait));
+            cx.set_timer(Lane(0), max_wait, 0);
             self.serve_fetches(cx);
         } else if let Some(offsets) = request.body::<Offsets>() {
             self.on_offsets_request(conn, client, offsets.clone(), cx);

@@ -17,7 +17,7 @@ use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{ConsoleMessage, ConsoleRequest};
-use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
@@ -66,6 +66,7 @@ pub struct Broker {
     /// Fetches that wait for a record, by timer token.
     waiting: SortedMap<u64, (Arc<Envelope>, ConnId)>,
     next_token: u64,
+    fetch_wait: Span,
 }
 
 /// A fault that serves fetches from `records` before the requested offset, until a deadline.
@@ -124,6 +125,7 @@ impl Broker {
             rewind_fault: None,
             waiting: SortedMap::new(),
             next_token: 0,
+            fetch_wait: cluster.recovery.fetch_wait(),
         }
     }
 
@@ -265,9 +267,9 @@ impl Broker {
     fn wake_joined_fetches(&mut self, was_sealed: bool, cx: &mut Cx) {
         let Some(topic) = self.read_topic() else { return };
         let is_due = |request: &Envelope| {
-            let fetch = request.body::<JoinedFetch>();
-            fetch
-                .is_some_and(|fetch| topic.is_sealed() != was_sealed || topic.has_records(&fetch.0))
+            request.body::<JoinedFetch>().is_some_and(|joined| {
+                topic.is_sealed() != was_sealed || topic.has_records(&joined.fetch)
+            })
         };
         let due = self.waiting.iter().filter(|(_, (request, _))| is_due(request));
         let due: Vec<u64> = due.map(|(token, _)| *token).collect();
@@ -321,11 +323,11 @@ impl Broker {
     /// Answers a fetch. Without records, holds it back first, unless it has `waited` already.
     fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
         // The fence does not apply to the generations of another job.
-        if let Some(JoinedFetch(fetch)) = request.body() {
+        if let Some(JoinedFetch { fetch, max_wait }) = request.body() {
             cx.spend(Lane(0), FETCH_CPU);
             let topic = self.read_topic().expect("the job fetches from the service of the sink");
             if !waited && !topic.has_records(fetch) {
-                return self.hold_fetch(request, conn, FETCH_WAIT, cx);
+                return self.hold_fetch(request, conn, *max_wait, cx);
             }
             let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
             let reply = Message::service(request.client, topic.reply(fetch, limit));
@@ -368,7 +370,7 @@ impl Broker {
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
     fn delay_fetch(&mut self, request: &Arc<Envelope>, fetch: &Fetch, conn: ConnId, cx: &mut Cx) {
         let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
-        let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
+        let mut after = next.map_or(self.fetch_wait, |next| next.min(self.fetch_wait));
         if self.replicas.is_some() {
             after = after.max(COMMIT_WAIT);
         }

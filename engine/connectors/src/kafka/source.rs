@@ -11,6 +11,7 @@ use stormglass_cluster::message::acking::Offsets;
 use stormglass_cluster::message::fetch::Fetch;
 use stormglass_cluster::message::service::MessageBody;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Span;
 
 use super::bugs;
 
@@ -57,11 +58,14 @@ impl OffsetCommitter for TopicSource {
 
 /// A fetch from a task of another job.
 #[derive(Debug, Encode)]
-pub(super) struct JoinedFetch(pub(super) Fetch);
+pub(super) struct JoinedFetch {
+    pub(super) fetch: Fetch,
+    pub(super) max_wait: Span,
+}
 
 impl MessageBody for JoinedFetch {
     fn size(&self) -> u64 {
-        MessageBody::size(&self.0)
+        MessageBody::size(&self.fetch)
     }
 }
 
@@ -84,7 +88,8 @@ impl JoinedSource {
 
 impl SourceReader for JoinedSource {
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
-        cx.send_to(self.brokers[0], JoinedFetch(fetch));
+        let max_wait = cx.cluster().recovery.fetch_wait();
+        cx.send_to(self.brokers[0], JoinedFetch { fetch, max_wait });
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {

@@ -13,7 +13,7 @@ use stormglass_api::topology::SourceKind;
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
-use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::MessageBody;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::sorted::SortedMap;
@@ -197,9 +197,10 @@ impl SourceReader for OrderedQueueReader {
 
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         assert!(self.waiting.is_none(), "a task has one fetch at a time");
+        let max_wait = cx.cluster().recovery.fetch_wait();
         match self.serve(&fetch, cx) {
             Some(records) => cx.deliver(records),
-            None => self.waiting = Some((fetch, cx.set_timer(FETCH_WAIT, 0))),
+            None => self.waiting = Some((fetch, cx.set_timer(max_wait, 0))),
         }
     }
 

@@ -23,7 +23,7 @@ use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, S
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
-use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
@@ -111,6 +111,7 @@ impl Connector for DebeziumSettings {
             fence: Fence::new(setup.resource()),
             replies: Replies::default(),
             waiting: Vec::new(),
+            fetch_wait: setup.cluster.recovery.fetch_wait(),
         })
     }
 
@@ -189,6 +190,7 @@ struct CaptureProcess {
     replies: Replies,
     /// Fetches that wait for events, with their deadlines.
     waiting: Vec<(ConnId, ClientId, Fetch, Instant)>,
+    fetch_wait: Span,
 }
 
 impl CaptureProcess {
@@ -263,8 +265,9 @@ impl CaptureProcess {
                     && self.fence.admits(client.generation, client.task, conn, cx)
                 {
                     cx.spend(Lane(0), FETCH_CPU);
-                    self.waiting.push((conn, client, fetch.clone(), cx.elapsed() + FETCH_WAIT));
-                    cx.set_timer(Lane(0), FETCH_WAIT, 0);
+                    let deadline = cx.elapsed() + self.fetch_wait;
+                    self.waiting.push((conn, client, fetch.clone(), deadline));
+                    cx.set_timer(Lane(0), self.fetch_wait, 0);
                 }
             }
             _ => {}
