@@ -53,6 +53,9 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[
         ("fault", faults::WORKERS, may_restart),
         ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.sets("wire")),
+        ("stale members", connectors::STALE_MEMBERS, |draft| {
+            may_restart(draft) && draft.sets("services.events.group")
+        }),
         ("chaos", faults::CHAOS, may_restart),
         ("rare events", faults::RARE_EVENTS, may_restart),
     ],

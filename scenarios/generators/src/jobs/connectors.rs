@@ -13,12 +13,19 @@ const EAGER: &str = "services.events.group.assignor = '<<range|round-robin|stick
 const QUEUES: &str = "services.queues.kind = 'rabbitmq'";
 
 pub(super) const GROUP: &[ClusterOption] = options! {
-    "none", 3: [],
+    "none", 1: [],
     "eager", 1, "partitions-revoked": [EVENTS, KAFKA, NODES, SESSION, EAGER],
     "cooperative", 1, "partitions-revoked":
         [EVENTS, KAFKA, NODES, SESSION, "services.events.group.assignor = 'cooperative-sticky'"],
     "consumer protocol", 1, "partitions-revoked":
         [EVENTS, KAFKA, NODES, SESSION, "services.events.group.protocol = 'consumer'"],
+};
+
+/// The pause is longer than a session, and usually too short to replace the worker.
+pub(super) const STALE_MEMBERS: &[ClusterOption] = options! {
+    "none", 1: [],
+    "paused", 4, "partitions-lost":
+        ["fault += { at = '20%..60%', times = 2, pause = { who = 'worker', for = '2100ms..3s' } }"],
 };
 
 pub(super) const MEDIUM: &[ClusterOption] = options! {

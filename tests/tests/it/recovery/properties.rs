@@ -104,7 +104,7 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
 /// Whether a feature leaves faults and timing to this test, which replaces the key `fault`.
 fn is_undisturbed(feature: Feature) -> bool {
     match feature {
-        ("fault" | "tampering", name)
+        ("fault" | "tampering" | "stale members", name)
         | ("declared keys" | "new query", name)
         | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
         // Its input has a fixed duration, and a failure restarts only a part of it.

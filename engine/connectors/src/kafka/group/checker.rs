@@ -1,16 +1,19 @@
 //! Verifies the consumer groups of a service:
 //!
 //! * No partition has two owners in one generation of its group.
-//! * The coordinator accepts a commit only from the member that got the partition last.
+//! * A partition moves only after its owner has given it up, has disconnected, or was late.
+//! * The coordinator accepts a commit only from the member that got the partition last, during its
+//!   session, and with the classic protocol only in the newest generation.
 //! * A committed offset passes only records that were acked, unless the job is at most once.
-//! * A member loses its partitions only after it was silent, or did not poll, for too long.
+//! * A member loses its partitions if and only if it was silent, or did not poll, for too long.
 //!
-//! The assignors assert their balance. A silent member that stays breaks `progress`.
+//! The assignors assert their balance.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::any::Any;
 
 use stormglass_api::ids::{ComponentId, Partition, Root, ServiceId, TaskId};
@@ -20,40 +23,36 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 
 use super::ConsumerGroupSettings;
+use crate::kafka::model::membership::GroupProtocol;
 
-/// Report of a group coordinator. A member is known by its connection.
-#[derive(Clone, Copy, Debug)]
+mod session;
+
+use session::MemberSession;
+pub(super) use session::PollResult;
+
+/// Report of a group coordinator.
+#[derive(Clone, Debug)]
 pub(super) enum GroupReport {
     /// The broker begins without members. `commits_first`: the job is at most once.
     Began {
         commits_first: bool,
     },
-    /// A heartbeat or a poll arrives, at this time of the coordinator's clock.
-    Heard {
-        member: ConnId,
-        now: Instant,
-        is_poll: bool,
-    },
-    /// A member learns that the group has removed it.
-    Removed {
-        member: ConnId,
-        task: TaskId,
-    },
-    Assigned {
-        member: ConnId,
-        task: TaskId,
-        partition: Partition,
-        generation: u32,
-    },
-    Committed {
-        member: ConnId,
-        task: TaskId,
-        partition: Partition,
-        offset: u64,
-    },
+    /// A heartbeat or a poll arrives.
+    Heard(MemberRequest),
+    Polled(MemberRequest, PollResult),
+    Committed(MemberRequest, Vec<(Partition, u64)>),
+    Disconnected(ConnId),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MemberRequest {
+    pub(super) member: ConnId,
+    pub(super) task: TaskId,
+    /// Time of arrival on the coordinator's clock.
+    pub(super) now: Instant,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,29 +62,12 @@ struct Owner {
     generation: u32,
 }
 
-/// The requests of a member since it has joined.
-#[derive(Clone, Copy, Debug, Default)]
-struct MemberSession {
-    heard_at: Option<Instant>,
-    polled_at: Option<Instant>,
-    was_late: bool,
-}
-
-impl MemberSession {
-    fn on_heard(&mut self, now: Instant, settings: &ConsumerGroupSettings) {
-        // The coordinator counts whole milliseconds.
-        let since = |last: Option<Instant>| now.since(last.unwrap_or(now)) + Span::millis(1);
-        // To join again takes up to two polls, for which a rebalance waits one interval.
-        self.was_late |= since(self.heard_at) > settings.session_timeout
-            || since(self.polled_at) * 2 > settings.max_poll_interval;
-        self.heard_at = Some(now);
-    }
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct GroupChecker {
     settings: ConsumerGroupSettings,
-    sessions: SortedMap<ConnId, MemberSession>,
+    sessions: SortedMap<(NodeId, ConnId), MemberSession>,
+    /// Newest generation that a member has received, by coordinator and group.
+    generations: SortedMap<(NodeId, ComponentId), u32>,
     topology: Arc<Topology>,
     service: ServiceId,
     commits_first: bool,
@@ -101,9 +83,16 @@ impl GroupChecker {
         service: ServiceId,
         settings: ConsumerGroupSettings,
     ) -> Self {
-        let (topology, owners, acked) = (Arc::clone(topology), SortedMap::new(), SortedMap::new());
-        let sessions = SortedMap::new();
-        GroupChecker { settings, sessions, topology, service, commits_first: false, owners, acked }
+        GroupChecker {
+            settings,
+            sessions: SortedMap::new(),
+            generations: SortedMap::new(),
+            topology: Arc::clone(topology),
+            service,
+            commits_first: false,
+            owners: SortedMap::new(),
+            acked: SortedMap::new(),
+        }
     }
 
     fn on_acked(&mut self, task: TaskId, root: Root) {
@@ -120,57 +109,91 @@ impl GroupChecker {
         }
     }
 
-    fn on_group_report(&mut self, node: NodeId, report: GroupReport) -> Result<(), String> {
-        let topology = &self.topology;
+    fn session(&mut self, node: NodeId, request: MemberRequest) -> &mut MemberSession {
+        let new = MemberSession::new(self.settings, request.now);
+        self.sessions.entry((node, request.member)).or_insert(new)
+    }
+
+    fn on_group_report(&mut self, node: NodeId, report: &GroupReport) -> Result<(), String> {
         match report {
             GroupReport::Began { commits_first } => {
-                self.commits_first = commits_first;
+                self.commits_first = *commits_first;
                 self.owners.retain(|(coordinator, ..), _| *coordinator != node);
+                self.sessions.retain(|(coordinator, _), _| *coordinator != node);
+                self.generations.retain(|(coordinator, _), _| *coordinator != node);
             }
-            GroupReport::Heard { member, now, is_poll } => {
-                let session = self.sessions.entry(member).or_default();
-                session.on_heard(now, &self.settings);
-                if is_poll {
-                    session.polled_at = Some(now);
+            GroupReport::Heard(request) => self.session(node, *request).on_heard(request.now),
+            GroupReport::Polled(request, result) => self.on_polled(node, *request, result)?,
+            GroupReport::Committed(request, positions) => {
+                for &(partition, offset) in positions {
+                    self.check_commit(node, *request, partition, offset)?;
                 }
             }
-            GroupReport::Removed { member, task } => {
-                if !core::mem::take(&mut self.sessions.entry(member).or_default().was_late) {
-                    let task = topology.task_name(task);
-                    return Err(format!("removed {task} from its group, though it was never late"));
-                }
-            }
-            GroupReport::Assigned { member, task, partition, generation } => {
-                let key = (node, topology.component_of(task).id, partition);
-                if let Some(last) = self.owners.insert(key, Owner { member, task, generation })
-                    && last.generation == generation
-                    && last.member != member
-                {
-                    let (former, other) = (topology.task_name(last.task), topology.task_name(task));
-                    return Err(format!(
-                        "assigned {partition} to {former} and to {other} in generation \
-                         {generation} of their group"
-                    ));
-                }
-            }
-            GroupReport::Committed { member, task, partition, offset } => {
-                let group = topology.component_of(task).id;
-                let unfinished = self.acked.get(&(group, partition)).map_or(0, |(first, _)| *first);
-                let problem = match self.owners.get(&(node, group, partition)) {
-                    None => String::from("which it had assigned to no member"),
-                    Some(owner) if owner.member != member => {
-                        format!("which it had assigned to {}", topology.task_name(owner.task))
-                    }
-                    Some(_) if offset > unfinished && !self.commits_first => {
-                        format!("whose record @{unfinished} was never acked")
-                    }
-                    Some(_) => return Ok(()),
-                };
-                let task = topology.task_name(task);
-                return Err(format!("let {task} commit @{offset} of {partition}, {problem}"));
+            GroupReport::Disconnected(member) => _ = self.sessions.remove(&(node, *member)),
+        }
+        Ok(())
+    }
+
+    fn on_polled(
+        &mut self,
+        node: NodeId,
+        request: MemberRequest,
+        result: &PollResult,
+    ) -> Result<(), String> {
+        let MemberRequest { member, task, now } = request;
+        if let Err(objection) = self.session(node, request).on_polled(now, result) {
+            let task = self.topology.task_name(task);
+            return Err(format!("answered a poll of {task}, which {objection}"));
+        }
+        let (group, generation) = (self.topology.component_of(task).id, result.generation);
+        let newest = self.generations.entry((node, group)).or_default();
+        *newest = generation.max(*newest);
+        for &partition in &result.assigned {
+            let owner = Owner { member, task, generation };
+            let last = self.owners.insert((node, group, partition), owner);
+            let Some(last) = last.filter(|last| last.member != member) else { continue };
+            let session = self.sessions.get(&(node, last.member));
+            if last.generation == generation
+                || session.is_some_and(|session| session.is_entitled_to(partition, now))
+            {
+                let [former, task] = [last.task, task].map(|task| self.topology.task_name(task));
+                return Err(format!(
+                    "let {task} read {partition}, which it had assigned to {former}"
+                ));
             }
         }
         Ok(())
+    }
+
+    fn check_commit(
+        &self,
+        node: NodeId,
+        request: MemberRequest,
+        partition: Partition,
+        offset: u64,
+    ) -> Result<(), String> {
+        let group = self.topology.component_of(request.task).id;
+        let unfinished = self.acked.get(&(group, partition)).map_or(0, |(first, _)| *first);
+        let session = self.sessions.get(&(node, request.member));
+        let is_outdated = self.settings.protocol == GroupProtocol::Classic
+            && session.map(MemberSession::generation)
+                < self.generations.get(&(node, group)).copied();
+        let problem = match self.owners.get(&(node, group, partition)) {
+            None => String::from("which it had assigned to no member"),
+            Some(owner) if owner.member != request.member => {
+                format!("which it had assigned to {}", self.topology.task_name(owner.task))
+            }
+            Some(_) if session.is_none_or(|session| session.is_over(request.now)) => {
+                String::from("though its session was over")
+            }
+            Some(_) if is_outdated => String::from("though its group has a newer generation"),
+            Some(_) if offset > unfinished && !self.commits_first => {
+                format!("whose record @{unfinished} was never acked")
+            }
+            Some(_) => return Ok(()),
+        };
+        let task = self.topology.task_name(request.task);
+        Err(format!("let {task} commit @{offset} of {partition}, {problem}"))
     }
 }
 
@@ -182,28 +205,8 @@ impl ServiceChecker for GroupChecker {
             self.on_acked(task, root);
         }
         match report.downcast_ref::<GroupReport>() {
-            Some(report) => self.on_group_report(node, *report),
+            Some(report) => self.on_group_report(node, report),
             None => Ok(()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_is_late_after_a_silence_or_without_polls() {
-        let was_late = |heartbeats: &[u64]| {
-            let start = Some(Instant::ZERO);
-            let mut session = MemberSession { heard_at: start, polled_at: start, was_late: false };
-            for &second in heartbeats {
-                let now = Instant::ZERO + Span::secs(second);
-                session.on_heard(now, &ConsumerGroupSettings::default());
-            }
-            session.was_late
-        };
-        assert!(!was_late(&[5, 10]));
-        assert!(was_late(&[7, 8]) && was_late(&[5, 10, 15, 20]));
     }
 }

@@ -21,7 +21,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{CloseReason, ConnId};
 use stormglass_sim::sorted::SortedMap;
 
-use super::checker::GroupReport;
+use super::checker::{GroupReport, MemberRequest, PollResult};
 use super::{ConsumerGroupSettings, GroupReply, GroupRequest};
 use crate::kafka::bugs;
 use crate::kafka::model::assignors::Assignor;
@@ -60,12 +60,6 @@ fn commit(
         let name = TopicPartition { topic: spout.name.clone(), partition };
         consumer.commit_offset(topics, &name, *offset, now).is_ok()
     })
-}
-
-fn report_commit(member: ConnId, task: TaskId, positions: &[(Partition, u64)], cx: &mut Cx) {
-    for &(partition, offset) in positions {
-        cx.detail(&GroupReport::Committed { member, task, partition, offset });
-    }
 }
 
 impl HostedMembers {
@@ -120,14 +114,14 @@ impl HostedMembers {
     ) -> Option<(GroupReply, Option<GroupCommit>)> {
         let now = now_ms(cx);
         let is_poll = matches!(request, GroupRequest::Poll(_));
-        let heard = GroupReport::Heard { member: conn, now: cx.elapsed(), is_poll };
-        cx.detail(&heard);
         if is_poll && !self.consumers.contains_key(&conn) {
             self.topics = self.topics.take().or_else(|| Some(self.begin(cx)));
             let consumer = self.subscribe(task, now);
             self.consumers.insert(conn, consumer);
         }
         let (topics, consumer) = (self.topics.as_mut()?, self.consumers.get_mut(&conn)?);
+        let heard = MemberRequest { member: conn, task, now: cx.elapsed() };
+        cx.detail(&GroupReport::Heard(heard));
         topics.expire_members(now);
         let GroupRequest::Poll(finished) = request else {
             consumer.heartbeat(topics, now);
@@ -148,19 +142,22 @@ impl HostedMembers {
             changed.extend(partitions.iter().map(|it| Partition(first + it.partition as u16)));
         }
         let committed = (may_commit && !revoked.is_empty()).then(|| {
-            report_commit(conn, task, finished, cx);
+            cx.detail(&GroupReport::Committed(heard, finished.clone()));
             (spout.id, finished.clone())
         });
-        let generation = consumer.member().map_or(0, |member| member.generation);
-        for &partition in &assigned {
-            cx.detail(&GroupReport::Assigned { member: conn, task, partition, generation });
-        }
+        let result = PollResult {
+            lost: lost.clone(),
+            revoked: revoked.clone(),
+            assigned: assigned.clone(),
+            generation: consumer.member().map_or(0, |member| member.generation),
+            is_joining: consumer.is_joining(),
+        };
+        cx.detail(&GroupReport::Polled(heard, result));
         if !revoked.is_empty() {
             cx.probe(Probe::PartitionsRevoked);
         }
         if !lost.is_empty() {
             cx.probe(Probe::PartitionsLost);
-            cx.detail(&GroupReport::Removed { member: conn, task });
         }
         Some((GroupReply::Polled { lost, revoked, assigned }, committed))
     }
@@ -180,7 +177,8 @@ impl HostedMembers {
             commit(consumer, topics, spout, positions, now)
         });
         if is_accepted {
-            report_commit(conn, task, positions, cx);
+            let request = MemberRequest { member: conn, task, now: cx.elapsed() };
+            cx.detail(&GroupReport::Committed(request, positions.to_vec()));
         } else {
             cx.probe(Probe::OffsetCommitRefused);
             cx.observe(Observation::Input(InputEvent::OffsetsRefused { task, generation }));
@@ -192,6 +190,7 @@ impl HostedMembers {
     /// keeps its partitions until its session ends.
     pub(crate) fn on_closed(&mut self, conn: ConnId, reason: CloseReason, cx: &mut Cx) {
         if let Some((consumer, topics)) = self.consumers.remove(&conn).zip(self.topics.as_mut()) {
+            cx.detail(&GroupReport::Disconnected(conn));
             consumer.close(topics, reason == CloseReason::Closed, now_ms(cx));
         }
     }

@@ -181,6 +181,11 @@ impl TopicConsumer {
         self.group.as_ref().map(|group| &group.member)
     }
 
+    /// Whether the consumer has not finished a rebalance.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.state != JoinState::Stable)
+    }
+
     /// Closes the consumer. With automatic commits, first commits all records returned so far.
     /// Unless it `leaves`, the group waits for the end of its session, as for a static member.
     pub fn close(self, topics: &mut Topics, leaves: bool, now: i64) {
