@@ -284,6 +284,7 @@ impl BrokerState {
             self.next_cleanup_at = *now + CLEANUP_INTERVAL_MS;
             topics.forget_expired(*now);
             topics.apply_retention(*now);
+            topics.assert_cleaned_up(*now);
             let compacted = self.sinks.compacted(topics);
             if !compacted.is_empty()
                 || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
@@ -291,6 +292,9 @@ impl BrokerState {
                 let bug = Some(bugs::NEWEST_RECORD_COMPACTED).filter(|bug| reporter.cx.bug(*bug));
                 topics.planted = BugSwitches::new(bug);
                 topics.compact(*now);
+            }
+            for partition in &compacted {
+                topics.log(partition).expect("no topic is deleted").assert_mostly_compacted();
             }
         }
     }
@@ -362,6 +366,20 @@ impl BrokerState {
             tasks: self.changelogs.save(&self.topics),
             unreported: self.unreported.iter().cloned().collect(),
         }
+    }
+
+    /// Asserts that this empty state gets all of a snapshot back. Few runs restore one.
+    pub(super) fn assert_restores(mut self, saved: &StateSnapshot) {
+        self.restore(saved);
+        let BrokerState { topics, sinks, .. } = &self;
+        assert_eq!((self.generation, self.now), (saved.generation, saved.now));
+        assert!(self.offsets() == saved.offsets, "a snapshot restores the offsets");
+        assert!(sinks.has_exactly(&saved.transactions), "a snapshot restores the transactions");
+        assert!(sinks.rows(topics).encode() == saved.rows.encode(), "a snapshot restores the rows");
+        assert!(self.sums.updates().encode() == saved.sums.encode(), "a snapshot restores sums");
+        assert_eq!(self.unreported.len(), saved.unreported.len());
+        let tasks = self.changelogs.save(&self.topics);
+        assert!(tasks.encode() == saved.tasks.encode(), "a snapshot restores the topics of tasks");
     }
 
     pub(super) fn restore(&mut self, snapshot: &StateSnapshot) {

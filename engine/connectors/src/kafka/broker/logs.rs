@@ -455,6 +455,7 @@ impl BrokerLogs {
                 }
             }
         }
+        log.assert_consistent();
         hosted.durable_end = hosted.durable_end.min(log.end());
         hosted.syncing_end = hosted.syncing_end.min(log.end());
     }
@@ -473,6 +474,7 @@ impl BrokerLogs {
             self.topics.planted = BugSwitches::new(bug);
         }
         self.topics.apply_retention(to_millis(now));
+        self.topics.assert_cleaned_up(to_millis(now));
     }
 
     pub(super) fn start(&self, cx: &mut Cx) {

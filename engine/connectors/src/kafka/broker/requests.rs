@@ -61,6 +61,8 @@ pub(super) struct RequestLog {
     record_cpu: Span,
     /// Offset of the first entry that is not applied.
     applied: u64,
+    /// Offset of the last snapshot that was restored as a test. It doubles, to limit the cost.
+    verified: u64,
     /// Whether this broker leads, and has reported the state at `applied`.
     pub(super) is_reported: bool,
     own_entries: VecDeque<OwnEntry>,
@@ -85,6 +87,7 @@ impl RequestLog {
             is_replicated,
             record_cpu: cpu,
             applied: 0,
+            verified: 0,
             is_reported: false,
             own_entries: VecDeque::new(),
             clients: Vec::new(),
@@ -224,7 +227,12 @@ impl RequestLog {
         }
         // Another job may read any record again, so the entries of its topic stay.
         if logs.is_snapshot_due() && self.state.read_topic().is_none() {
-            logs.set_snapshot(self.applied, self.state.snapshot(cx), cx);
+            let snapshot = self.state.snapshot(cx);
+            if self.applied >= 2 * self.verified {
+                self.verified = self.applied;
+                (*self.empty_state).clone().assert_restores(&snapshot);
+            }
+            logs.set_snapshot(self.applied, snapshot, cx);
         }
         let is_due = match self.own_entries.back() {
             Some(last) => is_late && last.offset < readable.end,

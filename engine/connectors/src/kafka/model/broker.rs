@@ -269,6 +269,17 @@ impl Topics {
         }
     }
 
+    /// Asserts the invariants of all logs after retention, if no setting has ever changed.
+    pub(crate) fn assert_cleaned_up(&self, now: i64) {
+        for Topic { partitions, settings, .. } in self.topics.values() {
+            for log in partitions {
+                log.assert_consistent();
+                log.assert_rolled(settings);
+                log.assert_trimmed(settings, now);
+            }
+        }
+    }
+
     /// Compacts partitions that have enough dirty records. Kafka checks every
     /// `log.cleaner.backoff.ms` (15 seconds).
     pub fn compact(&mut self, now: i64) {

@@ -68,6 +68,9 @@ impl TopicLog {
                 }
             }
         }
+        if keeps_newest {
+            self.assert_compacts_to(&self.segments[..count], &cleaned, now);
+        }
         self.segments.splice(..count, cleaned.into_iter().map(Arc::new));
         self.first_dirty = until;
     }

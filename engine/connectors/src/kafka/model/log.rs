@@ -16,6 +16,8 @@ use crate::kafka::model::record::{
 use crate::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::kafka::model::settings::{TimestampType, TopicSettings};
 
+mod checker;
+
 /// A batch in a produce request.
 #[derive(Clone, Debug)]
 pub(crate) struct ProducerBatch {

@@ -238,3 +238,22 @@ fn headers_count_towards_the_size_of_a_record() {
     // From 64 on, the lengths of the value and of the record take two bytes.
     assert_eq!(with(64).size(NOW, 0), 10 + (1 + 2) + (2 + 64));
 }
+
+#[test]
+#[should_panic(expected = "a segment is deleted after")]
+fn a_broker_notices_that_retention_has_not_run() {
+    let mut topics = topics(&[("retention.ms", "10")]);
+    topics.append(&partition(), &batch(None, "a", Some("1")), NOW).unwrap();
+    topics.assert_cleaned_up(NOW + 11);
+}
+
+#[test]
+#[should_panic(expected = "exactly the last record")]
+fn a_broker_notices_that_compaction_has_kept_too_much() {
+    let mut topics = topics(&[]);
+    for value in ["1", "2"] {
+        topics.append(&partition(), &batch(None, "a", Some(value)), NOW).unwrap();
+    }
+    let log = topics.log(&partition()).unwrap();
+    log.assert_compacts_to(log.segments(), core::slice::from_ref(log.active()), NOW);
+}

@@ -296,6 +296,10 @@ impl ChangelogTopics {
     }
 
     pub(super) fn save(&mut self, model: &Topics) -> Vec<SavedTaskTopics> {
+        for topics in self.tasks.values() {
+            let retained = batches(model, &topics.changelog_topic).count() as u64;
+            assert_eq!(topics.oldest + retained, topics.durable, "older transactions are purged");
+        }
         let save = |(task, topics): (&TaskId, &mut TaskTopics)| SavedTaskTopics {
             task: *task,
             transactions: topics.durable,

@@ -412,6 +412,16 @@ impl SinkTopics {
         self.transactions.iter().map(|hosted| hosted.transaction.clone()).collect()
     }
 
+    /// Whether these are the transactions, apart from the offsets of their batches.
+    pub(super) fn has_exactly(&self, transactions: &[SinkTransaction]) -> bool {
+        let summary = |transaction: &SinkTransaction| {
+            let SinkTransaction { id, began_at, checkpoint, records, outcome, .. } = *transaction;
+            (id, began_at, checkpoint, records, outcome, transaction.parts.len())
+        };
+        let own = self.transactions.iter().map(|hosted| summary(&hosted.transaction));
+        own.eq(transactions.iter().map(summary))
+    }
+
     /// Repeats the transactions of a snapshot in an empty model. Their batches keep their order,
     /// which decides when a committed transaction is readable.
     pub(super) fn restore(&mut self, saved: &[SinkTransaction], topics: &mut Topics) {
