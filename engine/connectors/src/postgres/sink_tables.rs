@@ -71,6 +71,7 @@ pub(crate) struct SinkDatabase {
     database: Database,
     /// Open transactions, and whether each is prepared.
     open: SortedMap<GlobalId, (DatabaseTransaction, bool)>,
+    statements: u64,
     /// Planted bug only: rows that a lagging standby has not applied yet.
     standby_lag: Vec<SinkRecord>,
 }
@@ -134,7 +135,13 @@ impl SinkDatabase {
             }
         });
         assert_eq!(created, Ok(()));
-        SinkDatabase { topology, database, open: SortedMap::new(), standby_lag: Vec::new() }
+        SinkDatabase {
+            topology,
+            database,
+            open: SortedMap::new(),
+            statements: 0,
+            standby_lag: Vec::new(),
+        }
     }
 
     /// Returns the committed row of a sink with this key fingerprint.
@@ -213,6 +220,10 @@ impl ExternalSystem for SinkDatabase {
     fn apply(&mut self, request: SinkStatement, cx: &mut SystemContext) -> Option<SinkProgress> {
         // No subscriber reads these changes.
         self.database.clear_log();
+        self.statements += 1;
+        if self.statements.is_power_of_two() {
+            self.database.assert_consistent(self.open.len());
+        }
         Some(match request {
             SinkStatement::Write(batch) => {
                 let rows: Vec<SinkRecord> = batch.records().collect();

@@ -225,6 +225,9 @@ impl ChangeCapture {
         assert_eq!(self.database.commit(transaction), Ok(()), "no statement has failed");
         events.extend(changes.iter().map(|change| CaptureEvent::Committed(*table, change.clone())));
         self.executed += 1;
+        if self.executed.is_power_of_two() {
+            self.database.assert_consistent(0);
+        }
         // Whatever is left happens after the last transaction.
         let is_last = self.executed == transactions.len();
         self.run_connector(if is_last { Instant::FAR } else { *arrival }, &mut events);

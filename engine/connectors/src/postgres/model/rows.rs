@@ -143,6 +143,22 @@ impl Heap {
         found.map_or(&[], Vec::as_slice)
     }
 
+    /// Asserts that each index lists exactly the versions, and one committed row per key at most.
+    pub(super) fn assert_indexed(&self) {
+        for (columns, index) in &self.indexes {
+            let mut expected = Index::new();
+            for (id, version) in &self.versions {
+                let Some(key) = key_of(columns, &version.row.values) else { continue };
+                expected.entry(key).or_default().push(*id);
+            }
+            assert!(*index == expected, "an index lists the versions of its table");
+            for ids in index.values() {
+                let committed = ids.iter().filter(|id| self.versions[*id].written_by.is_none());
+                assert!(committed.count() <= 1, "a unique key has one committed row");
+            }
+        }
+    }
+
     pub(super) fn write(&mut self, id: RowId, version: StoredVersion) {
         for (columns, index) in &mut self.indexes {
             if let Some(key) = key_of(columns, &version.row.values) {

@@ -159,3 +159,11 @@ fn a_reader_skips_what_lies_before_a_later_position_and_never_goes_back() {
     assert_eq!(read(&mut reader, &database), "b +2 c b +3 c");
     assert_eq!(reader.position(), 4);
 }
+
+#[test]
+#[should_panic(expected = "is not open")]
+fn a_server_notices_a_forgotten_transaction() {
+    let mut database = database();
+    database.begin();
+    database.assert_consistent(0);
+}

@@ -137,6 +137,18 @@ impl Database {
         }
     }
 
+    /// Asserts that this number of transactions is open, and that all others have left nothing.
+    pub(crate) fn assert_consistent(&self, open: usize) {
+        assert_eq!(self.open.len(), open, "a transaction that has ended is not open");
+        for heap in self.heaps.values() {
+            heap.assert_indexed();
+            for (_, version) in heap.versions() {
+                let mut holders = version.written_by.iter().chain(&version.deleted_by);
+                assert!(holders.all(|id| self.open.contains_key(id)), "a lock ends with its owner");
+            }
+        }
+    }
+
     /// Returns the log of all committed and prepared transactions.
     pub const fn log(&self) -> &ChangeLog {
         &self.log

@@ -204,6 +204,24 @@ impl InputQueue {
         }
         self.queue.expire(now);
         self.drain_events(cx);
+        self.assert_consumers_served();
+    }
+
+    /// Asserts that no credit or record is forgotten, and that only active consumers get records.
+    fn assert_consumers_served(&self) {
+        for (rank, TaskConsumer { id, unacked, .. }) in self.consumers.iter().enumerate() {
+            let holds_none = self.queue.unacked(*id).next().is_none();
+            assert_eq!(holds_none, unacked.is_empty(), "a queue holds only unsettled records");
+            if self.settings.single_active_consumer && rank > 0 {
+                assert!(holds_none, "the oldest consumer is the single active one");
+            } else {
+                assert!(
+                    self.queue.is_empty()
+                        || self.prefetch.is_some_and(|max| unacked.len() >= max as usize),
+                    "no record waits while a consumer has credit"
+                );
+            }
+        }
     }
 
     /// Makes a dead letter of a record for which even the empty queue has no room.

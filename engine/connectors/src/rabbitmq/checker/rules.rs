@@ -65,6 +65,8 @@ pub(super) struct QueueRules {
     held: BTreeMap<Root, KnownMessage>,
     /// Whether the queue was over a limit, and no delivery has left it at most 80% full since.
     has_overflowed: bool,
+    /// Whether a quorum queue was over a limit after a step, and certainly over 80% full since.
+    must_drain: bool,
     now: Instant,
     step: QueueStep,
 }
@@ -134,6 +136,9 @@ impl QueueRules {
             Admission::Accepted if is_full && !self.drops_head() => {
                 broken("accepted", root, "its queue is full")
             }
+            Admission::Accepted if self.must_drain && !self.drops_head() => {
+                broken("accepted", root, "its queue has not drained to 80% of its limit")
+            }
             Admission::Accepted | Admission::Restored => {
                 let last = self.accepted.entry(root.partition()).or_insert(root);
                 *last = root.max(*last);
@@ -167,6 +172,8 @@ impl QueueRules {
         let Some(message) = self.held.remove(&root) else {
             return broken("took back", root, "no task held it");
         };
+        // Returns are reported before the deliveries between them, which hides the lowest level.
+        self.must_drain = false;
         let (step, limit) = (self.step.number, self.settings.delivery_limit);
         let rank = match self.settings.kind {
             QueueKind::Classic => message.rank,
@@ -218,6 +225,7 @@ impl QueueRules {
     }
 
     fn begin_step(&mut self) {
+        self.must_drain |= self.is_quorum() && self.is_fuller_than(100);
         self.step = QueueStep { number: self.step.number + 1, ..QueueStep::default() };
     }
 
@@ -234,6 +242,7 @@ impl QueueRules {
         };
         self.ready_order.remove(&(message.rank, root));
         self.ready_bytes -= message.bytes;
+        self.must_drain &= self.is_fuller_than(80);
         Ok(message)
     }
 

@@ -85,3 +85,16 @@ fn a_record_returns_to_the_front_until_its_delivery_limit() {
     assert!(queue.clone().on_delivered(Root(0), 2).is_err());
     queue.on_died(Root(0), DeliveryLimit).unwrap();
 }
+
+#[test]
+fn a_quorum_queue_drains_before_it_accepts_again() {
+    let mut queue = with_two_records(|settings| {
+        settings.kind = QueueKind::Quorum;
+        (settings.max_length, settings.overflow) = (Some(1), QueueOverflow::RejectPublish);
+    });
+    queue.on_offered(offer(2, Refused)).unwrap();
+    queue.on_delivered(Root(0), 0).unwrap();
+    assert!(queue.clone().on_offered(offer(2, Accepted)).is_err());
+    queue.on_delivered(Root(1), 0).unwrap();
+    queue.on_offered(offer(2, Accepted)).unwrap();
+}
