@@ -4,15 +4,18 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 
-use stormglass_api::topology::Delivery;
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::lookup::{AsyncLookup, LookupSetup};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::watch::IoStep;
 
 #[doc(hidden)]
 pub mod bugs;
+mod checker;
 mod driver;
 mod lookup;
 mod message;
@@ -33,6 +36,10 @@ impl Connector for TableSettings {
 
     fn check(&self, nodes: u16) -> Result<(), String> {
         self.validate(nodes).map_err(|(key, rule, remedy)| format!("`{key}`: {rule}; {remedy}"))
+    }
+
+    fn checker(&self, _: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {
+        Some(Box::new(checker::HandoffChecker::new(self.timeout)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {

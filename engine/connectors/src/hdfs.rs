@@ -3,6 +3,7 @@
 
 #[doc(hidden)]
 pub mod bugs;
+mod checker;
 pub mod name_node;
 mod source;
 pub mod writer;

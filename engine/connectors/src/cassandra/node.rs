@@ -31,6 +31,7 @@ use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+use super::checker::{HandoffReport, SentWrite};
 use super::message::{TableCall, TableReply, TableRequest, TableRequestId};
 use crate::cassandra::bugs;
 use crate::cassandra::model::rows::{LatestRows, RowKey};
@@ -116,6 +117,7 @@ impl ServiceProcess for TableNode {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             Event::Start => {
+                cx.detail(&HandoffReport::Started);
                 self.rows.start(cx);
                 cx.set_timer(MAIN, TICK, 0);
             }
@@ -138,7 +140,11 @@ impl ServiceProcess for TableNode {
                 }
             }
             Event::Timer { .. } => {
+                let now = cx.now();
+                cx.detail(&HandoffReport::TickBegan { now });
                 self.tick(cx);
+                let writes = self.requests.values().filter(|request| request.read_key.is_none());
+                cx.detail(&HandoffReport::TickEnded { pending_writes: writes.count() });
                 cx.set_timer(MAIN, TICK, 0);
             }
             _ => {}
@@ -228,6 +234,11 @@ impl TableNode {
             Some(key) => TableRequest::Fetch(key),
             None => TableRequest::Replicate(pending.rows.clone()),
         };
+        if let TableRequest::Replicate(rows) = &operation {
+            let keys = rows.partitions().copied().collect();
+            let write = SentWrite { at: cx.now(), keys, unconfirmed: pending.targets };
+            cx.detail(&HandoffReport::Sent(request, write));
+        }
         let call = Message::service(ClientId::SERVICE, TableCall { request, operation });
         let is_split = pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS);
         for node in self.table.nodes_in(pending.targets) {
@@ -245,9 +256,11 @@ impl TableNode {
 
     fn on_reply(&mut self, from: NodeId, reply: &TableReply, cx: &mut Cx) {
         let TableRequestId { epoch, number } = reply.request;
-        let Some(replica) = self.table.index_of(from).filter(|_| epoch == cx.incarnation()) else {
+        let Some(replica) = self.table.index_of(from) else { return };
+        cx.detail(&HandoffReport::Replied { request: reply.request, replica });
+        if epoch != cx.incarnation() {
             return;
-        };
+        }
         if number == BOOTSTRAP {
             let (queued_rows, _) = &mut self.queued;
             queued_rows.merge(&reply.rows);

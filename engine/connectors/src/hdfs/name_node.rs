@@ -16,11 +16,12 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Partition, Root};
+use stormglass_api::ids::{Partition, Root, ServiceId};
 use stormglass_api::log::InputLog;
+use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
-use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::fetch::{Fetch, Records};
@@ -42,6 +43,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::IoStep;
 
 use super::bugs;
+use super::checker::{LeaseChecker, LeaseReport};
 use super::source::GrowingFileReader;
 
 pub mod namespace;
@@ -86,6 +88,10 @@ impl Connector for GrowingFileSettings {
 
     fn is_fenced(&self) -> bool {
         true
+    }
+
+    fn checker(&self, _: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {
+        Some(Box::new(LeaseChecker::new(self.lease)))
     }
 
     fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
@@ -156,7 +162,9 @@ impl NameNode {
             Message::File { writer, request } => {
                 let request = *request;
                 cx.spend(Lane(0), REQUEST_CPU);
-                self.last_contact.insert(writer, cx.elapsed());
+                let now = cx.elapsed();
+                cx.detail(&LeaseReport::Heard { writer, now });
+                self.last_contact.insert(writer, now);
                 self.on_file_request(conn, writer, request, cx);
             }
             _ => {}
@@ -233,6 +241,11 @@ impl NameNode {
                 renamed.then_some(FileAnswer::Completed { folder, lease, to })
             }
         };
+        let report = match answer {
+            Some(_) => LeaseReport::Granted { writer, request },
+            None => LeaseReport::Refused { writer, request },
+        };
+        cx.detail(&report);
         match (answer, request) {
             (Some(answer @ FileAnswer::Completed { .. }), _) if cx.bug(bugs::RENAME_NOT_SYNCED) => {
                 self.reply(conn, answer, cx);
@@ -368,6 +381,7 @@ impl ServiceProcess for NameNode {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => {
+                cx.detail(&LeaseReport::Started);
                 self.fence.on_start(cx);
                 self.started_at = cx.elapsed();
                 self.durable.start(cx);

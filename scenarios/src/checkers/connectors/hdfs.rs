@@ -9,8 +9,8 @@
 //! If files have a temporary name until they are complete, only complete files count, and a new
 //! file begins where they end.
 //!
-//! A download verifies the checksum of a block. Does not verify that a writer keeps its lease for
-//! the whole period, or that deleted blocks are freed: no record depends on either.
+//! A download verifies the checksum of a block. The connector checks the period of leases.
+//! Does not verify that deleted blocks are freed: no record depends on that.
 
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
