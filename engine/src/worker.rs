@@ -366,6 +366,7 @@ impl Worker {
             region.links.stores.on_store_opened(store, cx);
             self.with_region(index, cx, |tasks, env| {
                 tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
+                tasks.iter_mut().for_each(|task| task.assert_settled(env));
                 Ok(())
             });
         }
@@ -784,11 +785,7 @@ impl Worker {
         f: impl FnOnce(&mut Task, &mut Env) -> TaskResult,
     ) {
         if let Some((index, at)) = self.task_index(task, generation) {
-            self.with_region(index, cx, |tasks, env| {
-                f(&mut tasks[at], env)?;
-                tasks[at].runtime.outbox.assert_flush_is_scheduled(env);
-                Ok(())
-            });
+            self.with_region(index, cx, |tasks, env| tasks[at].handle(f, env));
         }
     }
 

@@ -23,13 +23,14 @@ use stormglass_cluster::observation::detail::Detail;
 use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::expectations::Expectations;
 
 use crate::checkers::checkpoints::{
-    data_loss, files, obsolete_files, schedule, store_memory, tolerated_failures,
+    data_loss, files, local_recovery, obsolete_files, schedule, store_memory, tolerated_failures,
 };
 use crate::checkers::connectors::{
     cassandra, cassandra_sink, hdfs, kafka, lookups, old_transactions, postgres, rabbitmq_acks,
@@ -158,6 +159,7 @@ checkers! {
     availability: availability::AvailabilityChecker,
     catch_up: catch_up::CatchUpChecker,
     files: files::DurableFilesChecker,
+    local_recovery: local_recovery::LocalRecoveryChecker,
     restarts: restart_reason::RestartReasonChecker,
     restart_delay: restart_delay::RestartStrategyChecker,
     missed_failure: missed_failure::DetectionChecker,
@@ -360,6 +362,11 @@ impl Checkers {
         self.injected.add(action);
         self.common.on_fault(&self.injected);
         self.recovery.on_fault(&self.injected);
+    }
+
+    /// Handles a step of a fault, which names its machine.
+    pub(crate) fn on_fault_step(&mut self, step: &Fault) {
+        self.common.local_recovery.on_fault_step(step);
     }
 
     pub(crate) fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>) {

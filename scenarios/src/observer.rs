@@ -238,9 +238,10 @@ impl RunObserver {
         self.targets().resolve(target, context)
     }
 
-    /// Reports a fault that is being injected to the metrics.
+    /// Reports a fault that is being injected to the metrics and the checkers.
     pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault) {
         self.metrics.on_fault(now, fault, &self.protocols);
+        self.checkers.on_fault_step(fault);
     }
 
     /// Starts recording the run's history, with checkpoints unless `skip_checkpoints` is set.

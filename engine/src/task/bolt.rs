@@ -69,6 +69,30 @@ impl BoltTask {
         }
     }
 
+    pub(crate) fn assert_settled(&self, env: &Env) {
+        self.inputs.assert_settled(env);
+        self.reads.iter().for_each(|reads| reads.assert_settled());
+        self.lookups.iter().for_each(|lookups| lookups.assert_settled(&self.inputs));
+        self.states.remote_ref().iter().for_each(|remote| remote.assert_settled(&self.inputs, env));
+    }
+
+    /// Timers that come from a flush, a rollback or a changelog are armed with the next batch.
+    pub(crate) fn assert_timer_is_armed(&mut self, task: TaskId, env: &Env) {
+        let timing = &env.component(task).timing;
+        let arms_at_once = env.cluster.recovery.has_barriers() && !timing.flushes;
+        if timing.has_processing_timers
+            && arms_at_once
+            && !self.is_stopped
+            && let Some(keyed) = self.states.keyed.as_mut().map(Arc::make_mut)
+            && let Some(first) = keyed.first_timer(TimeDomain::Processing)
+        {
+            assert!(
+                self.armed_for.is_some_and(|armed| armed <= first),
+                "the first processing-time timer has a machine timer"
+            );
+        }
+    }
+
     /// Fires the processing-time timers, if one is set for `until` or earlier. No record causes
     /// these calls, so their emissions have their own root.
     pub(crate) fn fire_processing_timers(

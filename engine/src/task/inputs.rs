@@ -107,6 +107,19 @@ impl Inputs {
         self.queue.iter().any(|(_, data)| !data.batch.is_empty())
     }
 
+    pub(crate) fn queued_batches(&self) -> usize {
+        self.queue.len()
+    }
+
+    pub(crate) fn assert_settled(&self, env: &Env) {
+        let max_owed = env.cluster.flow.credits / 4;
+        assert!(
+            self.channels.iter().all(|channel| channel.credit_owed <= max_owed),
+            "a task withholds at most a quarter of a channel's credit"
+        );
+        self.assert_barriers_are_awaited();
+    }
+
     fn channel_index(&self, from: TaskId) -> usize {
         usize::from(self.channel_from[from.index()])
     }

@@ -135,6 +135,18 @@ impl TaskLookups {
         }
     }
 
+    pub(crate) fn assert_settled(&self, inputs: &Inputs) {
+        let (pending, unsent) = (self.sent.pending.len(), self.unsent.len());
+        assert_eq!(pending, self.capacity.min(pending + unsent), "look-ups fill their capacity");
+        assert!(pending == 0 || self.is_timer_set, "a pending look-up has a timeout");
+        assert!(self.batches.len() <= inputs.queued_batches(), "only queued batches have look-ups");
+        assert_eq!(
+            self.batches.values().flatten().flatten().count(),
+            unsent + pending + self.sent.answers.len(),
+            "each request of a queued tuple has one look-up or one answer"
+        );
+    }
+
     /// Whether a queued batch has all its answers, and may be executed next.
     pub(crate) fn is_ready(&self, number: u64) -> bool {
         let is_answered = |id| self.sent.answers.contains_key(id);

@@ -366,8 +366,6 @@ impl Outbox {
             }
         }
         if self.open_batches > 0 && self.flush_timer.is_none() {
-            let has_room = |channel: &Channel| channel.open.len() < channel.batch_size;
-            assert!(self.channels.iter().all(has_room), "a full batch waits for no timer");
             if env.cx.rare(RareEvent::BatchLeavesEarly) {
                 return self.flush(env);
             }
@@ -411,14 +409,25 @@ impl Outbox {
         self.cancel_flush(env);
     }
 
-    /// Holds between events. Otherwise only the next tuple or barrier would send an open batch.
-    #[inline]
-    pub(crate) fn assert_flush_is_scheduled(&self, env: &Env) {
+    pub(crate) fn assert_settled(&self, env: &Env) {
+        self.assert_invariants();
+        assert!(self.acks.is_empty(), "acks are passed on after each event");
         assert!(
-            self.open_batches == 0
-                || self.flush_timer.is_some()
-                || env.cx.bug_is_on(bugs::OPEN_BATCH_LEFT_BEHIND),
-            "an open batch has a flush timer"
+            self.topic_output.as_ref().is_none_or(Vec::is_empty),
+            "output for topics joins a transaction after each event"
+        );
+        if self.open_batches > 0 && !env.cx.bug_is_on(bugs::OPEN_BATCH_LEFT_BEHIND) {
+            assert!(self.flush_timer.is_some(), "an open batch has a flush timer");
+            let has_room = |channel: &Channel| channel.open.len() < channel.batch_size;
+            assert!(self.channels.iter().all(has_room), "a full batch waits for no timer");
+        }
+    }
+
+    #[inline]
+    pub(crate) fn assert_has_room(&self) {
+        assert!(
+            self.stalled_channels == 0 && !self.is_topic_full && self.firing_timers == 0,
+            "a bolt executes no input while its output waits"
         );
     }
 

@@ -28,6 +28,8 @@ pub(crate) struct FileDownload {
     task: TaskId,
     started_at: Instant,
     files: Vec<File>,
+    /// Whether a disk error has hit the only store that could supply a file.
+    has_given_up: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -64,7 +66,8 @@ impl FileDownload {
             contents: None,
         };
         let files = files.iter().map(file).collect();
-        let mut download = FileDownload { task, started_at: env.cx.now(), files };
+        let mut download =
+            FileDownload { task, started_at: env.cx.now(), files, has_given_up: false };
         download.request_missing(env);
         download
     }
@@ -149,6 +152,7 @@ impl FileDownload {
                     && env.links.stores.is_reachable(*other)
             });
             if !has_other_store {
+                self.has_given_up = true;
                 return DownloadStatus::Unreadable;
             }
         } else {
@@ -162,6 +166,23 @@ impl FileDownload {
         }
         self.request_missing(env);
         DownloadStatus::InProgress
+    }
+
+    pub(crate) fn assert_settled(&self, env: &Env) {
+        for file in self.files.iter().filter(|file| file.contents.is_none()) {
+            let can_answer = |store: &u16| {
+                env.links.stores.is_reachable(*store) && !file.bad_replicas.contains(*store)
+            };
+            if let Some(store) = &file.requested_from {
+                assert!(can_answer(store), "a file is awaited only from a store that can send it");
+                continue;
+            }
+            assert!(file.packets.is_empty(), "an abandoned request leaves no packets");
+            assert!(
+                self.has_given_up || !file.order.iter().any(can_answer),
+                "a missing file is requested if a store can send it"
+            );
+        }
     }
 
     pub(crate) fn has_request_in_flight(&self) -> bool {

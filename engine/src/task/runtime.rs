@@ -261,6 +261,20 @@ impl TaskRuntime {
         }
     }
 
+    /// Holds between two events: nothing waits that the task could send or request.
+    pub(crate) fn assert_settled(&mut self, env: &Env) {
+        self.outbox.assert_settled(env);
+        self.uploads.assert_settled();
+        if let Some(download) = self.download() {
+            download.assert_settled(env);
+        }
+        match &self.role {
+            Role::Source(source) => source.assert_settled(),
+            Role::Bolt(bolt) => bolt.assert_settled(env),
+            Role::Sink(sink) => sink.inputs.assert_settled(env),
+        }
+    }
+
     /// Whether a request for a file to restore is in flight.
     pub(crate) fn is_downloading(&self) -> bool {
         matches!(&self.stage, RestoreStage::Reading(reading) if reading.has_request_in_flight())

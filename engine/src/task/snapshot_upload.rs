@@ -50,6 +50,12 @@ struct PendingUpload {
     awaits_receiver: Option<CheckpointId>,
 }
 
+impl PendingUpload {
+    fn is_durable(&self) -> bool {
+        self.unconfirmed.is_empty() && self.awaits_receiver.is_none()
+    }
+}
+
 impl SnapshotUploads {
     pub(crate) fn new(task: TaskId) -> Self {
         SnapshotUploads { task, pending: Vec::new(), acknowledged: Vec::new() }
@@ -57,6 +63,13 @@ impl SnapshotUploads {
 
     pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
+    }
+
+    pub(crate) fn assert_settled(&self) {
+        assert!(
+            !self.pending.iter().any(PendingUpload::is_durable),
+            "a durable snapshot is acknowledged at once"
+        );
     }
 
     /// Returns the memory held by pending snapshots.
@@ -203,14 +216,12 @@ impl SnapshotUploads {
 
     /// Acknowledges the snapshots that are durable.
     fn acknowledge(&mut self, env: &mut Env) {
-        let is_durable = |upload: &PendingUpload| {
-            upload.unconfirmed.is_empty() && upload.awaits_receiver.is_none()
-        };
-        while let Some(at) = self.pending.iter().position(is_durable) {
+        while let Some(at) = self.pending.iter().position(PendingUpload::is_durable) {
             let PendingUpload { checkpoint, handle, bytes, checksum, .. } = self.pending.remove(at);
             assert!(
-                handle.inline.is_some() || !handle.files.is_empty(),
-                "an acknowledged snapshot can be restored"
+                handle.inline.is_some()
+                    || handle.files.last().is_some_and(|file| file.replicas.count() > 0),
+                "an acknowledged snapshot names a store that has it"
             );
             if handle.inline.is_none() {
                 let handle = Arc::clone(&handle);

@@ -66,6 +66,7 @@ impl Worker {
         self.with_region(index, cx, |tasks, env| {
             env.links.stores.on_store_lost(store, env.cx);
             tasks.iter_mut().for_each(|task| task.runtime.on_store_lost(store, env));
+            tasks.iter_mut().for_each(|task| task.assert_settled(env));
             Ok(())
         });
     }

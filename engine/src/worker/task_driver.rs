@@ -30,11 +30,16 @@ use crate::task::states::prefetch::batch_keys;
 use crate::task::timer_tokens::{TaskTimer, Token};
 use crate::worker::bugs;
 
+mod settled;
+
+use settled::CheckSchedule;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
     pub(crate) runtime: TaskRuntime,
     recovery: Box<dyn TaskRecovery>,
     is_wake_pending: bool,
+    checks: CheckSchedule,
 }
 
 impl Task {
@@ -52,7 +57,7 @@ impl Task {
         }
         let mut recovery = task_recovery(env.cluster, &runtime);
         recovery.deploy(&mut runtime, deployment, env);
-        Task { runtime, recovery, is_wake_pending: false }
+        Task { runtime, recovery, is_wake_pending: false, checks: CheckSchedule::default() }
     }
 
     /// Handles a packet of a file, or the store's error. Returns false if the state to restore is
@@ -414,6 +419,7 @@ impl Task {
             env.spend_cpu(*id, component.cpu, data.batch.len() as u64);
             match role {
                 Role::Bolt(bolt) => {
+                    outbox.assert_has_room();
                     bolt.states.load_rows(|| batch_keys(data, component, topology), env);
                     bolt.execute(*id, component, data, outbox, env)?;
                     bolt.states.after_batch(env);

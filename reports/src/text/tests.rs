@@ -461,6 +461,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
     let setting = Name("checkpoint.interval".into());
     let all = [
         (worker, C::FollowsOldLeader { term: Term(2), newer: Term(3) }),
+        (worker, C::LocalStateUnused { checkpoint, task }),
         (store, C::FileNotDurable { checkpoint, task }),
         (store, C::ReplicaMissing { checkpoint, task }),
         (store, C::FileGone { checkpoint, file: file.clone() }),

@@ -2,6 +2,7 @@
 
 pub(crate) mod data_loss;
 pub(crate) mod files;
+pub(crate) mod local_recovery;
 pub(crate) mod obsolete_files;
 pub(crate) mod schedule;
 pub(crate) mod store_memory;

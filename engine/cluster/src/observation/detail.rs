@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use stormglass_api::component::ComponentError;
-use stormglass_api::ids::{Child, ComponentId, Generation, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::time::LateTuple;
 
 use crate::message::service::ClientId;
@@ -29,6 +29,16 @@ pub enum Detail {
     },
     /// A worker has received the order to start its tasks.
     TasksStarted { generation: Generation },
+    /// A task asks the stores for its snapshot.
+    DownloadBegan {
+        task: TaskId,
+        generation: Generation,
+        checkpoint: CheckpointId,
+        /// The generation that completed the checkpoint.
+        taken_in: Generation,
+    },
+    /// A rare event or a planted bug has cost a task the state on its machine's disk.
+    LocalStateDropped { task: TaskId },
     /// Tasks have lost a connection that only a new generation can replace.
     TasksDisconnected { generation: Generation },
     /// The leader wants a checkpoint at once, because it is about to move tasks.

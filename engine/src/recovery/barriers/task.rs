@@ -18,6 +18,7 @@ use stormglass_cluster::model::checkpoint::{
 use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::model::snapshot::in_flight::{InFlight, TupleIdHasher};
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, CheckpointStep, Observation};
 use stormglass_cluster::probes::{Probe, Site};
 use stormglass_sim::node::TimerId;
@@ -81,6 +82,12 @@ impl TaskRecovery for TaskCheckpointer {
         let local = || local::take_snapshot(runtime.id, completed, env);
         let snapshot = inline.or_else(|| can_use_local.then(local).flatten());
         if !snapshot.is_some_and(|state| self.initialize(state, Some(*permit), runtime, env)) {
+            env.cx.detail(&Detail::DownloadBegan {
+                task: runtime.id,
+                generation: env.generation,
+                checkpoint: completed.checkpoint,
+                taken_in: completed.generation,
+            });
             runtime.stage =
                 RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env));
         }

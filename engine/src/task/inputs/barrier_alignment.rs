@@ -115,6 +115,26 @@ impl Inputs {
         }
     }
 
+    pub(super) fn assert_barriers_are_awaited(&self) {
+        for BarrierCount { checkpoint, arrived } in self.aligning.iter().chain(&self.tracked) {
+            assert!(*arrived < self.channels.len(), "the last barrier ends an alignment");
+            assert!(
+                *checkpoint > self.last_finished && !self.aborted.contains(checkpoint),
+                "a task awaits no barrier of a finished or aborted checkpoint"
+            );
+        }
+        let unaligned = self.unaligned.as_ref().map(|unaligned| unaligned.checkpoint());
+        assert!(
+            unaligned.is_none_or(|id| id >= self.last_finished && !self.aborted.contains(&id)),
+            "a task collects no data for an obsolete or aborted checkpoint"
+        );
+        let blocked = self.channels.iter().filter(|channel| channel.is_blocked).count();
+        assert!(
+            blocked <= self.aligning.map_or(0, |aligning| aligning.arrived),
+            "only a barrier of the current alignment blocks a channel"
+        );
+    }
+
     fn unblock(&mut self) {
         self.aligning = None;
         self.channels.iter_mut().for_each(|channel| channel.is_blocked = false);

@@ -171,6 +171,13 @@ impl Source {
         }
     }
 
+    pub(crate) fn assert_settled(&self) {
+        assert!(
+            self.reader.acked.is_empty() && self.reader.failed.is_empty(),
+            "a queue learns the outcome of a record at once"
+        );
+    }
+
     /// Drops fetched records that the task cannot take now, so that they come again.
     pub(crate) fn reject(&mut self, records: &Records, env: &mut Env) {
         self.is_fetching = false;

@@ -80,6 +80,11 @@ impl ForeignReads {
         batch.is_some_and(|batch| batch.queries.iter().all(|query| query.row.is_some()))
     }
 
+    pub(crate) fn assert_settled(&self) {
+        let is_waiting = self.current_batch().is_some_and(|number| !self.is_ready(number));
+        assert_eq!(self.timer.is_some(), is_waiting, "exactly the unanswered reads have a timeout");
+    }
+
     /// Starts the queries for the next batch.
     pub(crate) fn begin_batch(
         &mut self,

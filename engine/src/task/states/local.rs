@@ -13,6 +13,7 @@ use stormglass_api::storage_engine::{EntryChange, KeyRange, StorageError, Stored
 use stormglass_cluster::cluster::Backend;
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskError, DiskOp, FileName, Lane};
@@ -52,6 +53,7 @@ fn file_name(task: TaskId, generation: Generation, env: &mut Env) -> FileName {
     let component = env.component(task).id;
     let directory = &env.cluster.directory;
     if env.cx.bug(bugs::LOCAL_PATH_SHARED) {
+        env.cx.detail(&Detail::LocalStateDropped { task });
         return format!("{directory}state/{component}/{generation}").into();
     }
     format!("{directory}state/{component}-{task}/{generation}").into()
@@ -89,9 +91,8 @@ pub(crate) fn take_snapshot(
     if !env.cluster.state.backend.is_local() {
         return None;
     }
-    // In-flight data is part of an unaligned snapshot, but arrives after the local store is
-    // written.
-    if env.cluster.barriers.may_overtake() || env.cx.rare(RareEvent::LocalStateForgotten) {
+    if env.cx.rare(RareEvent::LocalStateForgotten) {
+        env.cx.detail(&Detail::LocalStateDropped { task });
         return None;
     }
     // A task that restarts have spared is older than the generation of the checkpoint.

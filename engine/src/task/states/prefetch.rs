@@ -88,8 +88,13 @@ impl BoltTask {
 
     /// Whether tuples are queued that are not waiting for rows.
     pub(crate) fn has_tuples(&self) -> bool {
-        let is_ready = || self.inputs.find_ready(|number| self.is_ready(number), false).is_some();
-        self.inputs.has_tuples() && (!self.needs_prefetch() || is_ready())
+        self.inputs.has_tuples() && (!self.needs_prefetch() || self.has_ready_batch())
+    }
+
+    /// Whether a queued batch waits neither for rows nor for barriers.
+    pub(crate) fn has_ready_batch(&self) -> bool {
+        self.inputs.has_next()
+            && self.inputs.find_ready(|number| self.is_ready(number), false).is_some()
     }
 
     /// Retries row lookups at stores that could not answer.

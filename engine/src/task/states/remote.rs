@@ -34,6 +34,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::task::bugs;
+use crate::task::inputs::Inputs;
 use crate::task::links::Env;
 use crate::task::snapshot_upload::SnapshotUploads;
 
@@ -344,6 +345,9 @@ impl RemoteState {
             "changes are recorded in order of checkpoints"
         );
         self.changes.push((checkpoint, keys));
+        if !env.cx.bug_is_on(bugs::CHANGED_ROWS_DROPPED) {
+            self.assert_cache_is_consistent(state);
+        }
     }
 
     /// Reduces `snapshot` to the changes since the last completed checkpoint. If a full snapshot is
@@ -382,6 +386,34 @@ impl RemoteState {
         env.cx.probe(Probe::IncrementTaken);
         snapshot.groups = Arc::default();
         snapshot.increment = Some(Increment { base: files, size, changed, needs_merge });
+    }
+
+    pub(crate) fn assert_settled(&self, inputs: &Inputs, env: &Env) {
+        self.lookups.assert_settled(env);
+        assert!(self.batches.len() <= inputs.queued_batches(), "only queued batches pin rows");
+        let mut missing = self.batches.values().filter_map(|batch| batch.missing.first());
+        assert!(missing.all(|key| self.lookups.is_wanted(key)), "a missing row has a lookup");
+    }
+
+    /// Derives the marks of the cache again from the batches and the changes of all snapshots.
+    fn assert_cache_is_consistent(&self, state: &KeyedState) {
+        assert!(state.keys() <= self.cached.len() as u64, "each row in memory counts as cached");
+        let (mut pins, mut evictable) = (0, 0);
+        for (key, entry) in &self.cached {
+            let has_changed = self.changes.iter().any(|(_, keys)| keys.contains(key));
+            assert_eq!(entry.is_dirty, has_changed, "a row is dirty until a checkpoint has it");
+            assert!(
+                self.has_base || has_changed || state.row(&key.1).is_none(),
+                "a clean row is in a file"
+            );
+            let is_evictable = entry.pins == 0 && !has_changed;
+            assert_eq!(entry.eviction_rank > 0, is_evictable, "clean, unused rows are evictable");
+            pins += entry.pins as usize;
+            evictable += usize::from(is_evictable);
+        }
+        assert_eq!(self.evictable.len(), evictable, "an evictable row is listed once");
+        let needed = self.batches.values().map(|batch| batch.keys.len() - batch.missing.len());
+        assert_eq!(pins, needed.sum::<usize>(), "each queued batch pins its cached rows");
     }
 
     /// Marks the rows that have not changed since the completed checkpoint `base` as clean.

@@ -24,6 +24,7 @@ use crate::checkers::checker::{
 };
 use crate::checkers::checkpoints::files::FileDefect;
 
+mod local_recovery;
 mod services;
 mod settings;
 

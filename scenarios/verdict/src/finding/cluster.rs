@@ -17,6 +17,12 @@ findings! {
     FollowsOldLeader { term: Term, newer: Term } = "follows-old-leader":
         "follows the leader of term {term}, after that of term {newer}",
 
+    [LocalRecovery]
+    /// A task downloaded the last snapshot that it had taken on the same machine.
+    LocalStateUnused { checkpoint: CheckpointId, task: TaskId } = "local-state-unused":
+        "downloads checkpoint {checkpoint:#} for {task}, which took it on this machine, though no \
+        fault has harmed the disk",
+
     [DurableFiles]
     /// A task acknowledged a checkpoint before a file of it was durable.
     FileNotDurable { checkpoint: CheckpointId, task: TaskId } = "file-not-durable":

@@ -45,6 +45,8 @@ invariants! {
     Fencing = "fencing":
         "once a generation or a leader is replaced, nobody obeys the older one",
     RestoreLatest = "restore-latest": "every task restores the newest completed checkpoint, once",
+    LocalRecovery = "local-recovery":
+        "a task downloads no snapshot that is intact on the disk of its machine",
     DurableFiles = "durable-files":
         "the files of completed checkpoints are durable, and lost replicas are replaced",
     ElectionSafety = "election-safety":

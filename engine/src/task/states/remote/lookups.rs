@@ -107,6 +107,21 @@ impl RowLookups {
         }
     }
 
+    pub(super) fn is_wanted(&self, key: &GroupedKey) -> bool {
+        self.active.contains_key(key) || self.queued_keys.contains(key)
+    }
+
+    pub(super) fn assert_settled(&self, env: &Env) {
+        let (active, limit) = (self.active.len(), env.cluster.state.in_flight as usize);
+        assert_eq!(active, limit.min(active + self.queue.len()), "row lookups fill `in-flight`");
+        for (key, lookup) in &self.active {
+            assert!(!self.queued_keys.contains(key), "a row has one lookup at a time");
+            lookup.assert_settled(env);
+            let awaits_retry = lookup.store.is_none() && lookup.failed_replicas.count() > 0;
+            assert!(!awaits_retry || self.is_retry_scheduled, "a disk error leads to a retry");
+        }
+    }
+
     /// Retries lookups at stores that had disk errors.
     pub(crate) fn retry(&mut self, env: &mut Env) {
         self.is_retry_scheduled = false;
@@ -181,6 +196,21 @@ impl RowLookup {
     fn new(files: &Arc<[FileRef]>) -> Self {
         let (files, none) = (files.clone(), Replicas::default());
         RowLookup { files, next_file: 0, store: None, bad_replicas: none, failed_replicas: none }
+    }
+
+    fn assert_settled(&self, env: &Env) {
+        let can_answer = |store: u16| {
+            env.links.stores.is_reachable(store)
+                && !self.bad_replicas.contains(store)
+                && !self.failed_replicas.contains(store)
+        };
+        match self.store {
+            Some(store) => assert!(can_answer(store), "a row is awaited only from a usable store"),
+            None => assert!(
+                !(0..env.cluster.stores.len() as u16).any(can_answer),
+                "a missing row is requested if a store can send it"
+            ),
+        }
     }
 
     /// Skips files that do not contain the key.
