@@ -2,6 +2,7 @@
 
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::StateBackend;
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, changes_job, components, options};
 use super::{connectors, faults, keys};
@@ -58,6 +59,13 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         }),
         ("chaos", faults::CHAOS, may_restart),
         ("rare events", faults::RARE_EVENTS, may_restart),
+        ("local state", LOCAL_STATE, |draft| {
+            may_restart(draft) && (has_log(draft) || has_backend(draft, StateBackend::Embedded))
+        }),
+        ("remote state", REMOTE_STATE, |draft| {
+            let is_throttled = draft.has(("storage", "throttled objects"));
+            !is_calm(draft) && has_backend(draft, StateBackend::Remote) && !is_throttled
+        }),
     ],
 ];
 
@@ -185,6 +193,44 @@ const BACKEND: &[ClusterOption] = options! {
     "remote with a cache", 1, "rows-awaited": ["state.backend = 'remote'", "state.cache = 2"],
 };
 
+fn has_backend(draft: &Draft<'_>, backend: StateBackend) -> bool {
+    draft.scenario.as_ref().is_some_and(|scenario| scenario.state.backend == backend)
+}
+
+fn has_log(draft: &Draft<'_>) -> bool {
+    has_backend(draft, StateBackend::Log)
+}
+
+/// Only a restart reads the local store.
+const LATE_CRASH: &str = "fault += { at = '60%..80%', crash.who = 'worker' }";
+
+const LOCAL_STATE: &[ClusterOption] = options! {
+    "none", 2: [],
+    "read again", 1, "local-state-taken": [LATE_CRASH],
+    "failing disk", 2, "local-store-failed": [
+        "fault += { at = '20%..60%', fail-<<writes|syncs|reads>> = { who = 'worker', \
+         count = '1..3', within = '3s' } }",
+        LATE_CRASH,
+    ],
+};
+
+/// Lets a task that caches only some rows merge its files often.
+const FEW_FILES: &str = "state.max-files = <<2|3>>";
+
+const REMOTE_STATE: &[ClusterOption] = options! {
+    "none", 2: [],
+    "store is lost with requests", 2, "files-merged": [
+        FEW_FILES,
+        "fault += { at = '45%', pause = { who = 'store-1', for = '1s' } }",
+        "fault += { at = '55%', crash = { who = 'store-1', down = '300ms' } }",
+    ],
+    "store cannot read", 1, "rows-awaited": [
+        FEW_FILES,
+        "fault += { at = '30%..70%', fail-reads = { who = 'store', count = '2..6', \
+         within = '3s' } }",
+    ],
+};
+
 const PACKETS: &str = "store.packet = '<<1KiB|32KiB>>'";
 const OBJECTS: &str = "store.objects.abandoned-after = '3s'";
 
@@ -206,6 +252,7 @@ const FLOW: &[ClusterOption] = options! {
         ["network.send-buffer = '4KiB'", "network.worker-bandwidth = '200kB/s'"],
     "slow snapshots", 1: [] => slow_down_snapshots,
     "large state", 1: ["state.bytes-per-key = '2kB'"],
+    "log that needs compaction", 5 if has_log: ["state.bytes-per-key = '2kB'"],
 };
 
 /// Barriers overtake only tuples that wait.

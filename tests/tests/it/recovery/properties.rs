@@ -105,6 +105,7 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
 fn is_undisturbed(feature: Feature) -> bool {
     match feature {
         ("fault" | "tampering" | "stale members", name)
+        | ("local state" | "remote state", name)
         | ("declared keys" | "new query", name)
         | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
         // Its input has a fixed duration, and a failure restarts only a part of it.
