@@ -34,13 +34,14 @@ struct Arguments {
     seeds: u64,
 }
 
-/// Modules of `engine` that neither run in a cluster nor plan a query.
+/// Modules of `engine` that are checks, or neither run in a cluster nor plan a query.
 const EXCLUDED: &[&str] = &[
     "tests",
     "benches",
     "examples",
     "bugs",
     "checker",
+    "task_driver/settled",
     "explain",
     "api/src/test_driver",
     "sql/syntax",

@@ -21,6 +21,8 @@ pub struct Mutant {
 }
 
 const SWITCH: &str = "MUTANT_SWITCH";
+/// Prefix of the functions that only check invariants.
+const ASSERTION: &str = "assert_";
 
 impl Mutant {
     /// Returns the code for `bytes`, which is changed if the expression `switch` is true.
@@ -29,7 +31,8 @@ impl Mutant {
     }
 }
 
-/// Returns all mutants of a file, except in tests, constants, macros, formatting and planted bugs.
+/// Returns all mutants of a file, except in tests, constants, macros, assertions, formatting and
+/// planted bugs.
 ///
 /// # Errors
 /// If the text is not Rust.
@@ -123,7 +126,7 @@ impl<'a> Finder<'a> {
     ) {
         let (first, last) = (nodes[0].span(), nodes[nodes.len() - 1].span());
         let bytes = first.byte_range().start..last.byte_range().end;
-        if !self.text[bytes.clone()].contains(".bug(") {
+        if ![".bug(", ASSERTION].iter().any(|call| self.text[bytes.clone()].contains(call)) {
             self.found.push(Mutant {
                 kind,
                 line: first.start().line,
@@ -161,6 +164,11 @@ impl<'a> Finder<'a> {
     }
 }
 
+fn is_mutable(function: &syn::Signature) -> bool {
+    let name = function.ident.to_string();
+    function.constness.is_none() && name != "fmt" && !name.starts_with(ASSERTION)
+}
+
 fn is_effect(statement: &Stmt) -> bool {
     matches!(
         statement,
@@ -174,7 +182,7 @@ fn is_effect(statement: &Stmt) -> bool {
 impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_item(&mut self, item: &'ast Item) {
         let attributes = match item {
-            Item::Fn(inner) if inner.sig.constness.is_none() => &inner.attrs,
+            Item::Fn(inner) if is_mutable(&inner.sig) => &inner.attrs,
             Item::Mod(inner) => &inner.attrs,
             Item::Impl(inner) => &inner.attrs,
             Item::Trait(inner) => &inner.attrs,
@@ -187,8 +195,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_impl_item(&mut self, item: &'ast ImplItem) {
         if let ImplItem::Fn(function) = item
-            && function.sig.constness.is_none()
-            && function.sig.ident != "fmt"
+            && is_mutable(&function.sig)
             && !self.is_test(&function.attrs)
         {
             self.visit_block(&function.block);
