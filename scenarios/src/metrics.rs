@@ -463,6 +463,13 @@ impl Metrics {
         lags.sum()
     }
 
+    /// Counts the partition of a record as read to its end by a spout.
+    pub(crate) fn on_drained(&mut self, spout: &Component, record: Root) {
+        let index = self.offset_index(spout.first_task, record);
+        self.positions[index] = self.log.partitions[usize::from(record.partition().0)].len();
+        self.lag = None;
+    }
+
     /// Samples the lag; called every `SAMPLE_INTERVAL`. `deaths` has the last crash time of each
     /// suspect.
     pub(crate) fn sample(&mut self, now: Instant, deaths: &[(NodeId, Option<Instant>)]) {

@@ -85,6 +85,20 @@ impl Progress {
         }
     }
 
+    /// Clears the lag of a finished job whose queues have removed records. No source reads those,
+    /// so its last recovery would never end.
+    pub(super) fn discount_dead_letters(&self, cluster: &mut SimulatedCluster) {
+        let observer = cluster.world.watcher_mut();
+        if self.complete_at.is_none() || !observer.metrics.restarts.is_recovering() {
+            return;
+        }
+        for spout in cluster.setup.topology.spouts() {
+            for record in observer.checkers.recovery.removed_records(spout) {
+                observer.metrics.on_drained(spout, record);
+            }
+        }
+    }
+
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
     pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());

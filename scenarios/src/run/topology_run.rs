@@ -90,6 +90,7 @@ impl TopologyRun {
         inspector.inspect(cluster, faults, &mut self.event_times);
         let suspects = cluster.world.watcher().metrics.detection.suspects();
         let deaths: Vec<_> = suspects.map(|node| (node, cluster.world.died_at(node))).collect();
+        progress.discount_dead_letters(cluster);
         cluster.world.watcher_mut().metrics.sample(now, &deaths);
         progress.sample_completion(cluster, now);
         if progress.is_overdue(cluster, faults) {
