@@ -107,11 +107,20 @@ impl Coordinator {
                 self.on_leader_event(event, cx);
                 // Most events are heartbeats, which lead to no proposal.
                 if self.log.is_idle(cx.now()) {
-                    return;
+                    return self.assert_nothing_left_undone();
                 }
             }
         }
         self.drive_replica(cx);
+        self.assert_nothing_left_undone();
+    }
+
+    /// Any later heartbeat would make up for a missed step, and hide it from the checkers.
+    fn assert_nothing_left_undone(&self) {
+        self.log.replica.assert_nothing_left_undone();
+        if let Some((job, leader)) = self.leading.as_deref() {
+            leader.assert_failures_are_counted(job, &self.log);
+        }
     }
 
     fn on_leader_event(&mut self, event: Event<Message>, cx: &mut Cx) {
@@ -157,11 +166,18 @@ impl Coordinator {
             self.log.replica.may_lead(),
             "a coordinator leads exactly while its replica is a ready leader"
         );
+        assert!(
+            self.reads.is_empty() || self.log.replica.leader() == Some(cx.me()),
+            "a coordinator that does not lead has redirected its readers"
+        );
         let MetadataLog { replica, metadata, .. } = &mut self.log;
         let compact_early = cx.rare(RareEvent::LogCompactedEarly);
         replica.compact_if_long(compact_early, || {
             let snapshot = metadata.encode();
-            assert!(Metadata::decode(&snapshot).is_some(), "a snapshot can be restored");
+            assert!(
+                Metadata::decode(&snapshot).is_some_and(|restored| restored.encode() == snapshot),
+                "a snapshot restores all that it holds"
+            );
             snapshot.into()
         });
         // Poll once more, so that a new snapshot is written.

@@ -18,6 +18,7 @@
 //! * `membership` and `reconfiguration` (4): members, quorums and membership changes.
 //! * `snapshot` (5): log compaction and snapshot transfer.
 //! * `read` (6.4): linearizable reads that bypass the log.
+//! * `invariants`: the assertions that follow each call.
 //!
 //! Sections are those of Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014).
 
@@ -38,6 +39,7 @@ pub mod bugs;
 mod election;
 mod entry;
 mod follower_progress;
+mod invariants;
 mod log;
 mod membership;
 mod message;
@@ -314,42 +316,6 @@ impl Raft {
     /// Whether any bug is planted, in which case the invariants may not hold.
     fn has_planted_bug(&self) -> bool {
         self.switches.any()
-    }
-
-    fn assert_invariants(&self) {
-        let is_leader = self.role == RaftRole::Leader;
-        assert_eq!(self.leader_state.is_some(), is_leader, "only a leader has a leader's state");
-        assert_eq!(
-            self.leader == Some(self.id),
-            is_leader,
-            "only a leader takes itself for the leader"
-        );
-        if is_leader || self.role == RaftRole::Candidate {
-            assert_eq!(self.vote, Some(self.id), "a candidate or leader has voted for itself");
-            assert!(self.early_appends.is_empty(), "only a follower buffers appends");
-            assert!(self.incoming_snapshot.is_none(), "only a follower receives a snapshot");
-        }
-        assert!(self.disk.confirmed <= self.disk.issued, "only issued writes are confirmed");
-        assert!(!self.disk.dirty, "term and vote are written before a call returns");
-        if is_leader {
-            assert_eq!(self.log.last_term(), self.term, "a leader's log ends in its own term");
-        }
-        if self.has_planted_bug() {
-            return;
-        }
-        if let Some(leading) = &self.leader_state {
-            leading.assert_invariants(self.id, self.log.last());
-        }
-        assert!(self.log.base() <= self.applied, "a snapshot holds only applied entries");
-        assert_eq!(self.applied, self.commit, "an entry is applied as soon as it is committed");
-        assert!(self.commit <= self.log.last(), "committed entries are in the log");
-        assert!(self.log.last_term() <= self.term, "no entry is of a future term");
-        assert!(self.disk.durable_index <= self.log.last(), "durable entries are in the log");
-        assert_eq!(
-            self.membership_index,
-            self.memberships.newest().0,
-            "the newest membership is active"
-        );
     }
 
     #[must_use]

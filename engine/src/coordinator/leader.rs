@@ -488,6 +488,16 @@ impl Leader {
         }
     }
 
+    pub(super) fn assert_failures_are_counted(&self, job: &Job, log: &MetadataLog) {
+        let continues = matches!(job.stage, Stage::Fencing | Stage::Deploying | Stage::Running);
+        if continues && log.cluster.restart.is_some() {
+            assert!(
+                self.staffing.slots.values().all(|slot| slot.suspected.is_none()),
+                "a restart strategy counts the loss of a worker at once"
+            );
+        }
+    }
+
     /// Proposes to count a failure of the generation, as the restart strategy determines.
     fn count_failure(&mut self, env: &mut Env) {
         assert!(

@@ -271,7 +271,12 @@ impl Metadata {
         }
         let (generation, last_reserved, was_stopped) =
             (self.generation(), self.last_reserved, self.is_stopped);
+        let author = generation_of(&command);
         let applied = self.apply_command(command, retained, switches);
+        assert!(
+            author.is_none_or(|author| author == generation) || applied == ApplyResult::Refused,
+            "a command of another generation is refused"
+        );
         let granted = u32::from(matches!(applied, ApplyResult::Granted(_)));
         assert_eq!(
             self.generation().0,
@@ -569,6 +574,19 @@ impl Metadata {
     fn bump_goal_version(&mut self) -> ApplyResult {
         self.goal.version += 1;
         ApplyResult::GoalVersion(self.goal.version)
+    }
+}
+
+/// Returns the generation on whose behalf a command was proposed, if any.
+fn generation_of(command: &Command) -> Option<Generation> {
+    match command {
+        Command::Reserve { generation }
+        | Command::Stop { generation, .. }
+        | Command::Step { generation, .. }
+        | Command::MarkUnreadable { generation, .. } => Some(*generation),
+        Command::Complete(completed) => Some(completed.generation),
+        Command::Fail { failures, .. } => Some(failures.generation),
+        _ => None,
     }
 }
 

@@ -391,13 +391,14 @@ impl Replica {
         None
     }
 
+    fn is_writing(&self) -> bool {
+        self.pending_sync.is_some() || self.pending_rewrite.is_some() || self.pending_seal.is_some()
+    }
+
     /// Writes the queued writes as one frame once the previous frame is durable. Without queued
     /// writes, seals the log if that is due.
     fn flush_writes(&mut self, cx: &mut Cx) {
-        if self.pending_sync.is_some()
-            || self.pending_rewrite.is_some()
-            || self.pending_seal.is_some()
-        {
+        if self.is_writing() {
             return;
         }
         let Some(&(through, _)) = self.queued_writes.last() else { return self.seal(cx) };
@@ -446,6 +447,21 @@ impl Replica {
         }
         let after = deadline.max(cx.now()).since(cx.now());
         self.timer = Some((cx.set_timer(MAIN, after, RAFT_TIMER), deadline));
+    }
+
+    pub(super) fn assert_nothing_left_undone(&self) {
+        assert!(self.outputs.is_empty(), "all outputs of Raft are performed");
+        assert!(
+            self.queued_writes.is_empty() || self.is_writing(),
+            "writes wait only for the disk"
+        );
+        let Some(raft) = &self.raft else { return };
+        let wakes_at = self.timer.map_or(Instant::FAR, |(_, at)| at);
+        assert!(wakes_at <= raft.deadline(), "a timer fires by Raft's next deadline");
+        assert!(
+            raft.applied().0 <= self.snapshot_index.0 + u64::from(self.cluster.raft.snapshot_after),
+            "a long log is compacted"
+        );
     }
 
     /// Compacts the log if enough entries were applied since the last snapshot; with `early`, one

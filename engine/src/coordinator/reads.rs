@@ -21,6 +21,10 @@ pub(super) enum ReadTarget {
 }
 
 impl PendingReads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Asks Raft to confirm a read. A client's retry is the same read.
     pub(super) fn start(
         &mut self,

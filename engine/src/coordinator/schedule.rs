@@ -51,12 +51,35 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
         placed.iter().all(|slot| slots.binary_search(slot).is_ok()),
         "executors are placed only in usable slots"
     );
-    let has_equal_shares = scheduler != Scheduler::SlotSharing && request.loads.is_empty();
-    if has_equal_shares && request.current.is_none() {
-        assert_balanced(&placed, request.worker_count());
-    }
+    assert_rules(scheduler, request, &placed);
     let tasks = request.executors.iter().zip(&placed);
     tasks.flat_map(|(executor, worker)| executor.tasks().map(|_| *worker)).collect()
+}
+
+/// A schedule that breaks its scheduler's rules still gives right results.
+fn assert_rules(scheduler: Scheduler, request: &ScheduleRequest<'_>, placed: &[NodeId]) {
+    let (alive, workers) = (request.live_slots(), request.worker_count());
+    let used = executors_per_slot(&alive).len();
+    let is_intact = used == workers && !alive.contains(&None);
+    match scheduler {
+        Scheduler::Even if (1..=workers).contains(&used) => assert_unmoved(&alive, placed),
+        Scheduler::Default if is_intact => assert_unmoved(&alive, placed),
+        Scheduler::Even | Scheduler::Default | Scheduler::Local => assert_balanced(placed, workers),
+        Scheduler::Load if used == 0 && request.loads.is_empty() => {
+            assert_balanced(placed, workers)
+        }
+        // It never frees a live worker.
+        Scheduler::SlotSharing if used > workers => return,
+        Scheduler::Load | Scheduler::SlotSharing => {}
+    }
+    assert!(ascending(placed.iter().copied()).len() <= workers, "no surplus worker is used");
+}
+
+fn assert_unmoved(alive: &[Option<NodeId>], placed: &[NodeId]) {
+    assert!(
+        alive.iter().zip(placed).all(|(before, after)| before.is_none_or(|slot| slot == *after)),
+        "executors stay on their live workers"
+    );
 }
 
 fn assert_balanced(placed: &[NodeId], workers: usize) {

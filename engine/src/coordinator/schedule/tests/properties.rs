@@ -172,35 +172,6 @@ proptest! {
         prop_assert_eq!(asked.schedule(Scheduler::Even), expected);
     }
 
-    /// The even scheduler moves no executor off a live slot, unless too many slots are in use.
-    #[test]
-    fn even_keeps_what_is_alive(asked in any_request()) {
-        let Some(current) = &asked.current else { return Ok(()) };
-        let tasks = asked.schedule(Scheduler::Even);
-        let alive: BTreeSet<_> = current.iter().filter(|at| asked.slots.contains(at)).collect();
-        if alive.len() <= asked.workers.into() {
-            for (before, after) in current.iter().zip(&tasks) {
-                prop_assert!(!asked.slots.contains(before) || before == after);
-            }
-        }
-    }
-
-    /// If a slot is dead or the number of workers differs, the default scheduler produces an even
-    /// schedule. Otherwise it moves nothing.
-    #[test]
-    fn default_repairs_evenly(asked in any_request()) {
-        let Some(current) = &asked.current else { return Ok(()) };
-        let tasks = asked.schedule(Scheduler::Default);
-        let alive: BTreeSet<_> = current.iter().filter(|at| asked.slots.contains(at)).collect();
-        let dead = current.iter().any(|at| !asked.slots.contains(at));
-        if dead || alive.len() != asked.slots.len().min(asked.workers.into()) {
-            let counts = asked.counts(&tasks);
-            prop_assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1);
-        } else {
-            prop_assert_eq!(&tasks, current);
-        }
-    }
-
     /// The local scheduler is as balanced as the even one, and keeps at least as much traffic
     /// local.
     #[test]
