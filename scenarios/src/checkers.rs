@@ -38,8 +38,8 @@ use crate::checkers::connectors::{
 };
 use crate::checkers::control_plane::{
     availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
-    membership, missed_failure, raft, rebalance, restart_delay, restart_reason, stable_leader,
-    task_ownership,
+    membership, missed_failure, operations, raft, rebalance, restart_delay, restart_reason,
+    stable_leader, task_ownership,
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
@@ -183,6 +183,7 @@ checkers! {
     obsolete_files: obsolete_files::ObsoleteFileChecker,
     stable_leader: stable_leader::StableLeaderChecker,
     rebalance: rebalance::RebalanceChecker,
+    operations: operations::OperationChecker,
     services: service_rules::ServiceRules,
 }
 

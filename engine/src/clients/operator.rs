@@ -7,8 +7,8 @@ use alloc::sync::Arc;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
-use stormglass_cluster::model::command::Command;
-use stormglass_cluster::observation::detail::{AcceptedRebalance, Detail};
+use stormglass_cluster::model::command::Answer;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
 use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome};
 use stormglass_sim::node::Event;
@@ -69,7 +69,10 @@ impl Client {
         match event {
             Event::Start => self.schedule_next(cx),
             Event::Timer { timer, .. } => match self.pending.on_timer(timer, cx) {
-                TimerOutcome::TimedOut => self.schedule_next(cx),
+                TimerOutcome::TimedOut => {
+                    cx.detail(&Detail::OperationAbandoned);
+                    self.schedule_next(cx);
+                }
                 TimerOutcome::PauseEnded => self.start_operation(cx),
                 TimerOutcome::Retried | TimerOutcome::Unrelated => {}
             },
@@ -77,9 +80,11 @@ impl Client {
                 let Some((request, answer)) = self.pending.on_message(from, &message, cx) else {
                     return;
                 };
-                let Some(value) = answer else { return self.on_failure(cx) };
-                report_answer(&request, value, cx);
-                self.schedule_next(cx);
+                report_answer(&request, answer, cx);
+                match answer {
+                    Some(_) => self.schedule_next(cx),
+                    None => self.on_failure(cx),
+                }
             }
             _ => {}
         }
@@ -144,24 +149,18 @@ impl Client {
         if let ClientOperation::Call(key, call) = request {
             let operation = OperationId { client: cx.me(), number };
             cx.observe(Observation::Invoked { operation, key, call });
+        } else {
+            cx.detail(&Detail::OperationRequested(request.clone()));
         }
         self.pending.start(ClientRequest { number, operation: request }, deadline, cx);
     }
 }
 
-fn report_answer(request: &ClientRequest, value: u64, cx: &mut Cx) {
-    match &request.operation {
-        ClientOperation::Call(..) => {
-            let operation = OperationId { client: cx.me(), number: request.number };
-            cx.observe(Observation::Responded { operation, value });
-        }
-        ClientOperation::Command(Command::Rebalance { workers, executors }) => {
-            cx.detail(&Detail::RebalanceAccepted(AcceptedRebalance {
-                goal_version: value,
-                workers: *workers,
-                executors: executors.clone(),
-            }));
-        }
-        _ => {}
+fn report_answer(request: &ClientRequest, answer: Answer, cx: &mut Cx) {
+    if !matches!(request.operation, ClientOperation::Call(..)) {
+        cx.detail(&Detail::OperationAnswered { operation: request.operation.clone(), answer });
+    } else if let Some(value) = answer {
+        let operation = OperationId { client: cx.me(), number: request.number };
+        cx.observe(Observation::Responded { operation, value });
     }
 }

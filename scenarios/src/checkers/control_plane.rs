@@ -9,6 +9,7 @@ pub(crate) mod leader_term;
 pub(crate) mod linearizability;
 pub(crate) mod membership;
 pub(crate) mod missed_failure;
+pub(crate) mod operations;
 pub(crate) mod raft;
 pub(crate) mod rebalance;
 pub(crate) mod restart_delay;

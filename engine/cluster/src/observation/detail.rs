@@ -1,12 +1,12 @@
 //! Reports for checkers that do not fit into an [`Observation`](super::Observation).
 
-use alloc::vec::Vec;
-
 use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::time::LateTuple;
 
+use crate::message::ClientOperation;
 use crate::message::service::ClientId;
+use crate::model::command::Answer;
 
 /// A report that only checkers read. Details are not part of a run's digest.
 #[derive(Clone, Debug)]
@@ -43,8 +43,12 @@ pub enum Detail {
     TasksDisconnected { generation: Generation },
     /// The leader wants a checkpoint at once, because it is about to move tasks.
     CheckpointRequested,
-    /// An operator has received the answer to a rebalance.
-    RebalanceAccepted(AcceptedRebalance),
+    /// The operator begins to send a request, until it is answered or abandoned.
+    OperationRequested(ClientOperation),
+    /// The operator has received the answer to its request.
+    OperationAnswered { operation: ClientOperation, answer: Answer },
+    /// The operator's patience has expired.
+    OperationAbandoned,
     /// A node of the distributed table adds a number to a counter.
     Increment {
         /// The client, its request, and the number of earlier attempts. All three are unchanged in
@@ -57,12 +61,4 @@ pub enum Detail {
         key: u64,
         number: i64,
     },
-}
-
-#[derive(Clone, Debug)]
-pub struct AcceptedRebalance {
-    /// Version of the goal that includes the request.
-    pub goal_version: u64,
-    pub workers: Option<u16>,
-    pub executors: Vec<(ComponentId, u16)>,
 }

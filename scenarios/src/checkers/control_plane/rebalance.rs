@@ -9,11 +9,13 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::Generation;
+use stormglass_api::ids::{ComponentId, Generation};
 use stormglass_api::topology::Topology;
+use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::command::Command;
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::detail::{AcceptedRebalance, Detail};
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
@@ -35,6 +37,14 @@ pub(crate) struct RebalanceChecker {
     max_completions: u32,
     accepted: Option<AcceptedRebalance>,
     outdated: Option<OutdatedGeneration>,
+}
+
+#[derive(Clone, Debug)]
+struct AcceptedRebalance {
+    /// Version of the goal that includes the request.
+    goal_version: u64,
+    workers: Option<u16>,
+    executors: Vec<(ComponentId, u16)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,8 +77,11 @@ impl Checker for RebalanceChecker {
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
-        if let Detail::RebalanceAccepted(request) = detail {
-            self.accepted = Some(request.clone());
+        if let Detail::OperationAnswered { operation, answer: Some(version) } = detail
+            && let ClientOperation::Command(Command::Rebalance { workers, executors }) =
+                operation.clone()
+        {
+            self.accepted = Some(AcceptedRebalance { goal_version: *version, workers, executors });
         }
     }
 

@@ -1,5 +1,6 @@
 //! Verifies that a leader steps down only after a fault of a coordinator, a transfer, a change of
-//! the membership, or while entries wait to be committed (`available`).
+//! the membership, or while entries wait to be committed, and that a transfer between healthy
+//! coordinators leads to an election (`available`).
 //!
 //! Does not verify: clusters whose network or disks can delay heartbeats for an election timeout.
 //! Raft promises them no stable leader.
@@ -32,11 +33,19 @@ pub(crate) struct StableLeaderChecker {
     stable_since: Option<Instant>,
     /// Judged at the next snapshot, which knows the faults.
     step_down: Option<StepDown>,
+    /// A transfer that no election has followed yet.
+    transfer: Option<Transfer>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct StepDown {
     term: Term,
+    witness: Witness,
+    stable_since: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Transfer {
     witness: Witness,
     stable_since: Instant,
 }
@@ -57,6 +66,7 @@ impl Checker for StableLeaderChecker {
             leader: ServingLeader::default(),
             stable_since: None,
             step_down: None,
+            transfer: None,
         }
     }
 
@@ -72,11 +82,16 @@ impl Checker for StableLeaderChecker {
                 self.stable_since = Some(event.at)
             }
             Observation::Raft(RaftPoint::Recovered { .. }) => {
-                self.stable_since = self.stable_since.and(Some(event.at))
+                self.stable_since = self.stable_since.and(Some(event.at));
+                self.transfer = None;
             }
-            Observation::Raft(
-                RaftPoint::TransferBegan { .. } | RaftPoint::MembershipChanged { .. },
-            ) => self.stable_since = None,
+            Observation::Raft(RaftPoint::MembershipChanged { .. }) => self.stable_since = None,
+            Observation::Raft(RaftPoint::TransferBegan { .. }) => {
+                let since = self.stable_since.take().filter(|_| was_idle_leader);
+                let witness = **event;
+                self.transfer = since.map(|stable_since| Transfer { witness, stable_since });
+            }
+            Observation::Raft(RaftPoint::Campaigned { .. }) => self.transfer = None,
             Observation::Raft(RaftPoint::SteppedDown { term }) if was_idle_leader => {
                 let witness = **event;
                 self.step_down =
@@ -87,14 +102,30 @@ impl Checker for StableLeaderChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let Some(StepDown { term, witness, stable_since }) = self.step_down.take() else { return };
-        let timeout = self.clocks.shortest(self.min_election_timeout);
-        let is_timely =
-            self.max_silence.is_some_and(|silence| self.clocks.longest(silence) < timeout);
-        let healthy = self.coordinators.iter().map(|node| snapshot.healthy_since(*node));
-        if is_timely && witness.at > healthy.fold(stable_since, Ord::max) + self.settling_time {
+        if let Some(StepDown { term, witness, stable_since }) = self.step_down.take()
+            && witness.at > self.settled_at(stable_since, snapshot)
+        {
             let finding = ClusterFinding::SteppedDownInVain { term }.for_process(witness.node);
             findings.report(Subject::COORDINATOR, finding, [witness]);
         }
+        if let Some(Transfer { witness, stable_since }) = self.transfer
+            && snapshot.now > witness.at + self.settling_time
+            && witness.at > self.settled_at(stable_since, snapshot)
+        {
+            let finding = ClusterFinding::NotTransferred { waited: snapshot.now.since(witness.at) };
+            findings.report(Subject::COORDINATOR, finding.for_process(witness.node), [witness]);
+        }
+    }
+}
+
+impl StableLeaderChecker {
+    /// Returns the time after which neither a fault nor a delay has disturbed the coordinators.
+    fn settled_at(&self, stable_since: Instant, snapshot: &ClusterSnapshot<'_>) -> Instant {
+        let timeout = self.clocks.shortest(self.min_election_timeout);
+        if self.max_silence.is_none_or(|silence| self.clocks.longest(silence) >= timeout) {
+            return Instant::FAR;
+        }
+        let healthy = self.coordinators.iter().map(|node| snapshot.healthy_since(*node));
+        healthy.fold(stable_since, Ord::max) + self.settling_time
     }
 }

@@ -54,6 +54,10 @@ findings! {
     /// A leader stepped down without a fault, load or request.
     SteppedDownInVain { term: Term } = "stepped-down-in-vain":
         "stepped down as the leader of term {term}, though all coordinators were up and connected",
+    /// No election followed a transfer of leadership.
+    NotTransferred { waited: Span } = "not-transferred":
+        "began to transfer its leadership {waited} ago, and no election has followed, though all \
+        coordinators are up and connected",
     /// Coordinators committed nothing, though a majority of them could.
     NothingCommitted { waited: Span } = "nothing-committed":
         "has waited {waited} for an answer, in which nothing was committed, though a majority of \
@@ -122,6 +126,17 @@ findings! {
     NotRebalanced { generation: Generation, waited: Span } = "not-rebalanced":
         "still completes checkpoints of generation {generation:#}, {waited} after a change of \
         workers or executors",
+
+    [Operations]
+    /// A leader ignores a request of the operator. Requests are numbered from 1.
+    NotServed { request: u64, waited: Span } = "not-served":
+        "has repeated its request {request} for {waited}, though the leader was free to serve it",
+    /// A request was confirmed without its effect.
+    ConfirmedInVain { request: u64 } = "confirmed-in-vain":
+        "got its request {request} confirmed, though it has not taken effect",
+    /// A request was refused without a reason.
+    RefusedInVain { request: u64 } = "refused-in-vain":
+        "got its request {request} refused without an attempt, though the job has not ended",
 
     [ReadOnce]
     /// A source read a record again that had not failed.

@@ -80,6 +80,8 @@ invariants! {
     CheckpointSchedule = "checkpoint-schedule":
         "checkpoints begin and expire when their settings say",
     Rebalance = "rebalance": "a change of workers or executors takes effect as it was requested",
+    Operations = "operations":
+        "an operator's request is served unless a fault is in the way, and its answer is true",
     CurrentAnswers = "current-answers":
         "a query result that claims to be current comes from the task that owns the key",
     ReadOnce = "read-once": "a record is read again only after a failure",

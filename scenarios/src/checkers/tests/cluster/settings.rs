@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::model::command::Command;
 use stormglass_cluster::model::files::FileId;
-use stormglass_cluster::observation::detail::{AcceptedRebalance, Detail};
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation as O};
 use stormglass_cluster::probes::Site;
 use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
@@ -113,6 +115,52 @@ fn a_leader_steps_down_for_a_reason() {
 }
 
 #[test]
+fn an_election_follows_a_transfer() {
+    let [mut ignored, mut followed] = [running(|_| {}), running(|_| {})];
+    let transfer = O::Raft(RaftPoint::TransferBegan { to: ReplicaId(0) });
+    assert!(ignored.wait(3).observe(LEADER, transfer).wait(3).breaks(Invariant::Available));
+    followed.wait(3).observe(LEADER, transfer);
+    followed.observe(LEADER, O::Raft(RaftPoint::Campaigned { term: Term(2) }));
+    assert!(!followed.wait(3).breaks(Invariant::Available));
+}
+
+const SAVEPOINT: ClientOperation = ClientOperation::Savepoint(CheckpointKind::Savepoint);
+const KILL: ClientOperation = ClientOperation::Command(Command::Kill);
+
+fn requesting(operation: ClientOperation) -> History {
+    let mut history = running(|_| {});
+    history.detail(Detail::OperationRequested(operation));
+    history
+}
+
+#[test]
+fn a_request_is_served_when_the_leader_is_free() {
+    let is_late = |history: &mut History| history.wait(4).breaks(Invariant::Operations);
+    assert!(is_late(&mut requesting(KILL)));
+    assert!(!is_late(requesting(KILL).detail(Detail::OperationAbandoned)));
+    let mut faulty = requesting(KILL);
+    faulty.disturbed.insert(LEADER, Instant::ZERO + Span::secs(2));
+    assert!(!is_late(&mut faulty));
+    let mut savepoint = requesting(SAVEPOINT);
+    assert!(!is_late(savepoint.trigger(1)));
+    assert!(is_late(savepoint.complete(1).trigger(2)));
+}
+
+#[test]
+fn an_answer_to_the_operator_is_true() {
+    let is_false = |history: &mut History, operation, answer| {
+        history.detail(Detail::OperationAnswered { operation, answer });
+        history.wait(1).breaks(Invariant::Operations)
+    };
+    for answer in [Some(1), None] {
+        assert!(is_false(requesting(SAVEPOINT).trigger(1).complete(1), SAVEPOINT, answer));
+        assert!(is_false(&mut requesting(KILL), KILL, answer));
+    }
+    let killed = O::Killed { generation: GENERATION };
+    assert!(!is_false(requesting(KILL).observe(LEADER, killed), KILL, Some(0)));
+}
+
+#[test]
 fn a_new_leader_adopts_tasks_that_run() {
     let is_needless = |details: &[&Detail], seconds| {
         let mut history = running(|_| {});
@@ -150,8 +198,9 @@ fn an_assignment_follows_its_rebalance() {
         let placement = placement(&history);
         let components = history.checkers.dataflow.topology.components().iter();
         let executors = components.map(|component| (component.id, executors)).collect();
-        let request = AcceptedRebalance { goal_version, workers: Some(workers), executors };
-        history.detail(Detail::RebalanceAccepted(request));
+        let operation =
+            ClientOperation::Command(Command::Rebalance { workers: Some(workers), executors });
+        history.detail(Detail::OperationAnswered { operation, answer: Some(goal_version) });
         history.inspect_for(1, |snapshot| snapshot.placement = Some(placement.clone()));
         history.breaks(Invariant::Rebalance)
     };
