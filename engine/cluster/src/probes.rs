@@ -138,6 +138,36 @@ pub enum Probe {
     PartitionsLost,
     /// A consumer group refused offsets, because the membership was outdated.
     OffsetCommitRefused,
+    /// A query of state, or a request to a distributed table, was not answered in time.
+    RequestTimedOut,
+}
+
+impl Probe {
+    /// Situations that only a fault, an overload or a restart explains.
+    pub const FAILURE_SYMPTOMS: &[Probe] = &[
+        Probe::CheckpointDeclined,
+        Probe::CheckpointExpired,
+        Probe::CommitRecovered,
+        Probe::FetchRewound,
+        Probe::FileCopied,
+        Probe::GenerationAdopted,
+        Probe::LocalStoreFailed,
+        Probe::LogRotten,
+        Probe::LogTorn,
+        Probe::PartitionTakenOver,
+        Probe::PartitionsLost,
+        Probe::QueryOvertaken,
+        Probe::ReplicaFlawed,
+        Probe::ReplicaOutOfSync,
+        Probe::RequestTimedOut,
+        Probe::RolledBack,
+        Probe::StepFailed,
+        Probe::TransactionExpired,
+        Probe::TransactionsAborted,
+        Probe::TreeTimedOut,
+        Probe::ZombieExit,
+        Probe::ZombieRefused,
+    ];
 }
 
 /// Places that allocate memory, where a fault can make the allocation fail.

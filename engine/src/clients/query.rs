@@ -162,6 +162,7 @@ impl QueryClient {
         if pending.deadline <= now {
             let operation = pending.operation;
             self.query = None;
+            cx.probe(Probe::RequestTimedOut);
             cx.observe(Observation::QueryRefused { operation });
             return self.schedule_next(cx);
         }

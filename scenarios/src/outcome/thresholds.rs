@@ -1,6 +1,7 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
 use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 use stormglass_verdict::finding::{Finding, Subject, Violation};
 
@@ -28,7 +29,7 @@ impl RunOutcome {
         }
     }
 
-    /// Whether the run has more restarts or aborted checkpoints than a threshold allows.
+    /// Whether the run misses a threshold on the failures that an overload can cause.
     pub(crate) fn exceeds_timeout_limits(&self, thresholds: &[Threshold]) -> bool {
         let limits = thresholds.iter().filter(|limit| limit.limits_failures());
         limits
@@ -62,6 +63,11 @@ impl RunOutcome {
             Metric::AbortedCheckpoints => {
                 let subsumed = self.checkpoints.aborted.get(&AbortReason::Subsumed);
                 Some(MetricValue::Records(self.aborted_checkpoints() - subsumed.unwrap_or(&0)))
+            }
+            Metric::FailureSymptoms => {
+                let symptoms = Probe::FAILURE_SYMPTOMS.iter();
+                let hits = symptoms.filter_map(|probe| self.probes.get(*probe as usize));
+                Some(MetricValue::Records(hits.map(|(_, times)| *times).sum()))
             }
             Metric::Throughput => {
                 Some(MetricValue::Rate(self.flow.records_per_second_milli * scale))

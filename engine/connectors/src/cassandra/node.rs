@@ -26,6 +26,7 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
@@ -320,6 +321,7 @@ impl TableNode {
         };
         let expired: Vec<u32> = self.requests.iter().filter_map(if_expired).collect();
         for pending in expired.into_iter().filter_map(|number| self.requests.remove(&number)) {
+            cx.probe(Probe::RequestTimedOut);
             if pending.read_key.is_some() {
                 continue;
             }

@@ -11,6 +11,7 @@ use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::output;
 use stormglass_cluster::connector::output::OutputId;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::{Instant, Span};
 
 use super::driver::{self, ClockTimestamps};
@@ -58,6 +59,9 @@ impl RowWriter {
             let Some(rows) = write.rows.clone() else { continue };
             let request = TableRequestId { epoch: 0, number: write.number };
             let call = TableCall { request, operation: TableRequest::Write(rows) };
+            if write.attempts > 0 {
+                cx.host().probe(Probe::RequestTimedOut);
+            }
             driver::send(call, write.attempts, cx);
             (write.attempts, write.retry_at) = (write.attempts + 1, now + self.settings.timeout);
         }

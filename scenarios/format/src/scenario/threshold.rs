@@ -45,6 +45,8 @@ pub enum Metric {
     AbortedCheckpoints,
     /// Number of errors that spouts and bolts have returned.
     Errors,
+    /// Number of rare events that show a failure, such as time-outs, takeovers and rollbacks.
+    FailureSymptoms,
 }
 
 /// Comparison of a metric with its limit.
@@ -111,7 +113,8 @@ impl Threshold {
 
     /// Whether it is an upper limit on failures, which also an unfinished run can exceed.
     pub fn limits_failures(&self) -> bool {
-        matches!(self.metric, Metric::Restarts | Metric::AbortedCheckpoints | Metric::Errors)
+        use Metric::{AbortedCheckpoints, Errors, FailureSymptoms, Restarts};
+        matches!(self.metric, Restarts | AbortedCheckpoints | Errors | FailureSymptoms)
             && matches!(self.comparison, Comparison::Less | Comparison::AtMost)
     }
 
@@ -130,9 +133,11 @@ impl Metric {
     /// Parses a limit in the unit of the metric.
     fn parse_limit(self, text: &str) -> Result<MetricValue, UnitError> {
         match self {
-            Metric::LagMax | Metric::Errors | Metric::Restarts | Metric::AbortedCheckpoints => {
-                u64::parse(text).map(MetricValue::Records)
-            }
+            Metric::LagMax
+            | Metric::Errors
+            | Metric::Restarts
+            | Metric::AbortedCheckpoints
+            | Metric::FailureSymptoms => u64::parse(text).map(MetricValue::Records),
             Metric::Throughput => match Rate::parse(text)? {
                 Rate { records, per } if per == Span::secs(1) => {
                     Ok(MetricValue::Rate(records * 1_000))

@@ -317,7 +317,9 @@ fn query_state(draft: &mut Draft<'_>) {
 /// Without faults nothing may time out or restart, which could heal a stall or a leak. An override
 /// can bring faults, so such jobs have no thresholds.
 const THRESHOLDS: &[ClusterOption] = options! {
-    "no failure", 15: [] => forbid_failures,
+    "no failure", 9: [] => forbid_failures,
+    "no failure of a savepoint", 6:
+        ["operation += { at = '20%..70%', savepoint = {} }"] => forbid_failures,
     "no restart strategy", 1: ["restart-strategy.none = {}"] => forbid_failures,
 };
 
@@ -326,6 +328,11 @@ fn forbid_failures(draft: &mut Draft<'_>) {
     // A throttled upload backs off for seconds at a time, so its checkpoint can expire.
     if !draft.has(("storage", "throttled objects")) {
         draft.add("thresholds", "'aborted-checkpoints < 1'");
+    }
+    // Uploads and thin links can outlast a timeout, and an upstream job can have faults.
+    let other_causes = ["store.objects", "network.worker-bandwidth", "input.topic"];
+    if !other_causes.iter().any(|key| draft.sets(key)) {
+        draft.add("thresholds", "'failure-symptoms < 1'");
     }
 }
 

@@ -100,6 +100,7 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
             scenario.sink.rewrite_after < ReceiverSettings::default().rewrite_after
         }
         Probe::QueryOvertaken | Probe::QueryNotOwned => scenario.queries.is_some(),
+        Probe::RequestTimedOut => scenario.queries.is_some() || cluster.table_nodes > 0,
         Probe::TreeTimedOut | Probe::LateTree => scenario.recovery.uses_acking(),
         Probe::StepFailed | Probe::RolledBack => {
             scenario.recovery == RecoveryMechanism::StatefulBolts
