@@ -35,7 +35,7 @@ impl Raft {
             self.assert_all_sent(leading);
             self.assert_all_committed(leading);
             if self.is_ready_leader() {
-                Self::assert_reads_advance(leading);
+                self.assert_reads_advance(leading);
                 self.assert_membership_advances();
             }
         }
@@ -122,8 +122,10 @@ impl Raft {
         );
     }
 
-    fn assert_reads_advance(leading: &LeaderState) {
+    fn assert_reads_advance(&self, leading: &LeaderState) {
         for read in &leading.reads {
+            let is_sole_voter = self.membership.voters == [self.id] && !self.membership.is_joint();
+            assert!(!is_sole_voter, "a sole voter serves reads at once");
             assert!(read.index.is_some(), "a leader that has committed in its term starts reads");
             assert!(read.round > leading.confirmed_round, "a confirmed read is served");
             assert!(read.round <= leading.round + 1, "a read skips no round");

@@ -134,7 +134,7 @@ impl Raft {
     }
 
     /// Serves the reads whose round a quorum has acknowledged.
-    fn confirm_rounds(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+    pub(super) fn confirm_rounds(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(leading) = &self.leader_state else { return };
         let acked_round = |id| match leading.progress.get(&id) {
             Some(progress) => progress.acked_round,

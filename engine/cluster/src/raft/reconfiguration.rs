@@ -115,6 +115,10 @@ impl Raft {
             let mut simple = Membership::clone(&newest);
             simple.outgoing.clear();
             self.append_as_leader([EntryBody::Membership(Arc::new(simple))], now, out);
+            if self.membership.voters == [self.id] {
+                // A sole voter is its own quorum, and may get no further reply to the open round.
+                self.confirm_rounds(now, out);
+            }
         } else if !newest.voters.contains(&self.id) {
             self.step_down(now, out);
         }
