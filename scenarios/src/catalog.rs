@@ -31,17 +31,16 @@ const ENTRIES: &[CatalogEntry] = entries!["":
     "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "general" "growing-files"
     "hot-spot" "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline"
     "queries" "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts"
-    "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-brokers" "swarm-control" "swarm-database"
-    "swarm-files" "swarm-flow" "swarm-input" "swarm-joins" "swarm-lookups" "swarm-objects"
-    "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-shared" "swarm-sql"
-    "swarm-regions"
-    "swarm-state" "swarm-table" "swarm-time" "swarm-wire" "table" "word-count"
+    "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-control" "swarm-input" "swarm-lookups"
+    "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-table" "swarm-wire"
+    "table" "word-count"
 ];
 const BUGS: &[CatalogEntry] = entries!["bugs/":
-    "acks" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover" "increments"
-    "input" "lease" "membership" "operators" "out-of-sync" "overtaken" "owners" "paused-writer"
-    "points" "power" "reads" "restoring" "retries" "savepoints" "sql-operators" "states"
-    "stopping" "thin-links" "topics" "transfer" "trees" "unknown" "unreadable" "votes"
+    "acks" "back-pressure" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover"
+    "increments" "input" "lease" "look-ups" "membership" "operators" "out-of-sync" "overtaken"
+    "owners" "paused-writer" "points" "power" "reads" "restoring" "retries" "savepoints" "sellers"
+    "sql-operators" "states" "stopping" "thin-links" "topics" "transfer" "trees" "unknown"
+    "unreadable" "votes"
 ];
 const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"

@@ -18,9 +18,7 @@ pub fn short(name: &str) -> &'static [&'static str] {
         "flight-delays" => &["input.csv.limit=4000"],
         "word-count" => &["input.words.count=8000"],
         "accounts" | "coordinator-storm" | "elastic" | "interval" | "pipeline" => &[],
-        "auctions" | "database" | "line-count" | "swarm-database" | "swarm-sql" => {
-            &["input.generator.limit=3000"]
-        }
+        "auctions" | "database" | "line-count" => &["input.generator.limit=3000"],
         _ => &["input.words.count=20000"],
     }
 }

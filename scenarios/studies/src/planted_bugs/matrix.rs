@@ -74,15 +74,36 @@ const FOREIGN_STATE: &[&str] = &[
     "network.latency=10ms",
     "fault=[{ at='20%..70%', pause={ who='worker-of:count', for='7s..12s' } }]",
 ];
-/// A topology looks up what it has published to a database.
-const LOOK_UPS: &[&str] =
-    &["draw=[]", "guarantee=at-least-once", "recovery=acking", "topology.settings.look-ups=true"];
-/// A topology publishes to a database in transactions.
-const PREPARED: &[&str] = &[
-    "draw=[]",
-    "input.medium=database",
-    "topology.sinks={ orders = 'transactional', statuses = 'transactional' }",
+/// Several checkpoints are pending at once.
+const CONCURRENT: &[&str] = &[
+    "checkpoint.max-concurrent=4",
+    "checkpoint.interval=100ms",
+    "disk.sync=50ms",
+    "input.words.count=1000",
 ];
+/// Short windows, for which some page views come late.
+const LATE_VIEWS: &[&str] = &[
+    "topology.settings={ disorder='300ms', window='1s', delay='2s', lateness='700ms' }",
+    "input={ rate='250/s', words={ count=2000, vocabulary=30 } }",
+    "checkpoint.interval=700ms",
+];
+/// A bolt sets and deletes a timer for each visitor.
+const VISITORS: &[&str] = &[
+    "topology.name=visitors",
+    "topology.settings={ disorder='300ms', window='400ms', delay='500ms', visitors=60 }",
+    "input={ rate='250/s', words={ count=2000, vocabulary=30 } }",
+    "checkpoint.interval=700ms",
+    "fault.2.crash.who=worker",
+];
+/// Page views are so rare that sources become idle.
+const IDLE_SOURCES: &[&str] = &[
+    "topology.settings={ disorder='300ms', window='2s', delay='500ms', idle='200ms' }",
+    "input.rate=4/s",
+    "input.words.count=80",
+];
+/// A deduplication by event time.
+const FIRST_BIDS: &str = "topology.query='SELECT auction, price FROM (\
+    SELECT *, ROW_NUMBER() OVER (PARTITION BY auction ORDER BY at) n FROM bid) WHERE n = 1'";
 /// A file sink whose files stay open across checkpoints.
 const PART_FILES: &[&str] =
     &["topology.services.publish=out", "services.out={ kind='file-sink', roll-interval='5s' }"];
@@ -195,20 +216,21 @@ pub(super) const ROWS: &[Bug] = &[
         breaks RestoreLatest),
     bug!(barriers::bugs::STOP_FAILURE_IGNORED in "stopping" breaks Progress),
     bug!(coordinator::bugs::SPREAD_IN_VAIN in "owners" breaks NoNeedlessRestart),
-    bug!(coordinator::bugs::SILENT_FROM_START in "swarm-flow" breaks Detection | Progress),
+    bug!(coordinator::bugs::SILENT_FROM_START in "back-pressure" breaks Detection | Progress),
     bug!(coordinator::bugs::RESTORE_TIMES_OUT in "restoring" breaks FairSuspicion),
     bug!(coordinator::bugs::RESTORE_BEFORE_FENCE in "swarm" breaks Fencing),
-    bug!(barriers::bugs::PENDING_BASE_DELETED in "swarm-state" with &["input.csv.limit=1500"],
+    bug!(barriers::bugs::PENDING_BASE_DELETED in "increments" with CONCURRENT,
         breaks DurableFiles | RestoreLatest | Progress),
     bug!(coordinator::bugs::DAMAGED_REPLICA_COUNTS in "replicated" breaks DurableFiles),
-    bug!(task::bugs::CREDITS_HELD_BACK in "swarm-flow" breaks Progress | NoStall,
+    bug!(task::bugs::CREDITS_HELD_BACK in "back-pressure" breaks Progress | NoStall,
         harmless: "credits for half of a channel's window are sent at once, so that no sender runs \
                    out for those that wait"),
     bug!(services::bugs::BACKLOG_OVERTAKEN in "thin-links"
         breaks DurableFiles | LegalOrder | ConsistentCut),
     bug!(worker::bugs::SOURCE_LEFT_THROTTLED in "overtaken" breaks NoStall | Progress),
     bug!(task::bugs::OPEN_BATCH_LEFT_BEHIND in "overtaken" breaks ConsistentCut | LegalOrder),
-    bug!(task::bugs::INCREMENT_AFTER_FAILURE in "swarm-state" breaks StateEqualsOracle),
+    bug!(task::bugs::INCREMENT_AFTER_FAILURE in "increments" with CONCURRENT,
+        breaks StateEqualsOracle),
     bug!(worker::bugs::BROKEN_JOB_ADOPTED in "swarm-control"
         breaks Progress | LegalOrder | NoLoss | NoStall),
     bug!(worker::bugs::DEPOSED_LEADER_FOLLOWED in "elastic" breaks Fencing),
@@ -228,7 +250,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(coordinator::bugs::FAILURES_FORGOTTEN in "failures" breaks RestartStrategy),
     bug!(coordinator::bugs::RESTARTED_AT_ONCE in "failures" breaks RestartStrategy),
     bug!(kafka::bugs::FETCH_AWAITED_FOREVER in "data-storm" breaks NoStall),
-    bug!(worker::bugs::INPUT_UNNOTICED in "swarm-flow" breaks NoStall),
+    bug!(worker::bugs::INPUT_UNNOTICED in "back-pressure" breaks NoStall),
     bug!(checkpoint_store::bugs::ROT_OVERLOOKED in "replicated" breaks DurableFiles),
     bug!(coordinator::bugs::SAVEPOINTS_NOT_MENDED in "replicated" breaks DurableFiles),
     bug!(kafka::bugs::PRE_COMMITS_COMPACTED in "handover"
@@ -241,7 +263,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(supervisor::bugs::SLOT_LEFT_EMPTY in "swarm-control" breaks Progress | NoStall),
     bug!(stateful_bolts::bugs::ROLLBACK_KEEPS_TXID in "trees" breaks NoStall | Progress),
     bug!(clients::bugs::LATE_ANSWER_TAKEN in "queries" breaks CurrentAnswers),
-    bug!(task::bugs::LOCAL_LOAD_IGNORED in "swarm-state"
+    bug!(task::bugs::LOCAL_LOAD_IGNORED in "states"
         with &["topology.cpu.alerts=1ms", "flow.credits=100"],
         breaks Threshold,
         harmless: "it costs throughput, which no invariant demands; a threshold on the latency \
@@ -252,31 +274,32 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(acking::bugs::EMITTED_BEFORE_COMMIT in "trees"
         with &["recovery=acking", "guarantee=at-most-once"], breaks ReadOnce),
     bug!(task::bugs::PENDING_FORGOTTEN in "trees" with &["recovery=acking"], breaks NoLoss),
-    bug!(time::bugs::WATERMARK_OF_FASTEST in "swarm-time"
+    bug!(time::bugs::WATERMARK_OF_FASTEST in "page-views" with LATE_VIEWS,
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(time::bugs::IDLE_HOLDS_BACK in "swarm-time"
+    bug!(time::bugs::IDLE_HOLDS_BACK in "page-views" with IDLE_SOURCES,
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(task::bugs::WATERMARK_FORGOTTEN in "swarm-time"
+    bug!(task::bugs::WATERMARK_FORGOTTEN in "page-views" with VISITORS,
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(task::bugs::WATERMARK_OVERTAKES_RESULTS in "swarm-time"
-        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(task::bugs::TIMER_TOO_LATE in "swarm-time"
-        breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(task::bugs::TIMERS_NOT_RESTORED in "swarm-time"
+    bug!(task::bugs::WATERMARK_OVERTAKES_RESULTS in "page-views" with LATE_VIEWS,
+        breaks StateEqualsOracle | LegalOrder | OutputEqualsOracle | ConsistentCut),
+    bug!(task::bugs::TIMER_TOO_LATE in "operators"
+        breaks OperatorEqualsSpecification | LegalOrder | StateEqualsOracle | OutputEqualsOracle
+            | ConsistentCut),
+    bug!(task::bugs::TIMERS_NOT_RESTORED in "page-views" with LATE_VIEWS,
         breaks OperatorEqualsSpecification | StateEqualsOracle | OutputEqualsOracle | LegalOrder
             | ConsistentCut),
-    bug!(task::bugs::DELETED_TIMER_KEPT in "swarm-time"
+    bug!(task::bugs::DELETED_TIMER_KEPT in "page-views" with VISITORS,
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(task::bugs::CALLED_TIMER_KEPT in "swarm-time"
+    bug!(task::bugs::CALLED_TIMER_KEPT in "page-views" with VISITORS,
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(task::bugs::STALE_WATERMARK_SEEN in "swarm-time"
+    bug!(task::bugs::STALE_WATERMARK_SEEN in "page-views" with LATE_VIEWS,
         breaks OperatorEqualsSpecification | StateEqualsOracle | OutputEqualsOracle | LegalOrder
             | ConsistentCut),
-    bug!(task::bugs::SOURCE_TIME_FORGOTTEN in "swarm-time"
+    bug!(task::bugs::SOURCE_TIME_FORGOTTEN in "page-views" with LATE_VIEWS,
         breaks LegalOrder | StateEqualsOracle | OutputEqualsOracle | ConsistentCut),
-    bug!(time::bugs::DISORDER_IGNORED in "swarm-time"
+    bug!(time::bugs::DISORDER_IGNORED in "page-views" with LATE_VIEWS,
         breaks StateEqualsOracle | OutputEqualsOracle | LegalOrder | ConsistentCut),
-    bug!(task::bugs::END_OF_INPUT_MISSED in "swarm-time"
+    bug!(task::bugs::END_OF_INPUT_MISSED in "page-views" with LATE_VIEWS,
         breaks ConsistentCut | StateEqualsOracle | OutputEqualsOracle | LegalOrder),
     bug!(changelog::bugs::RESTORE_CUT_SHORT in "topics" breaks OutputEqualsOracle),
     bug!(changelog::bugs::PREFETCHED_CONSUMED in "topics"
@@ -320,14 +343,13 @@ pub(super) const ROWS: &[Bug] = &[
             "operation=[{ at = '20%', deactivate = {} }, { at = '60%', activate = {} }]",
         ],
         breaks Inactive),
-    bug!(supervisor::bugs::OTHER_WORKERS_KILLED in "swarm-shared" breaks Progress),
+    bug!(supervisor::bugs::OTHER_WORKERS_KILLED in "shared-cluster" breaks Progress),
     bug!(postgres::bugs::UNDONE_CHANGES_READ in "database" breaks ServiceRules),
     bug!(postgres::bugs::OLD_KEY_MISSING in "database" breaks ServiceRules),
     bug!(postgres::bugs::READ_BEFORE_COMMIT in "database" breaks ServiceRules),
     bug!(postgres::bugs::PREPARED_FORGOTTEN in "database" breaks Progress | NoLoss),
     bug!(postgres::bugs::COMMIT_PREPARED_DISCARDS in "database" breaks OutputEqualsOracle),
-    bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "swarm-database" with PREPARED,
-        breaks VisibleOnlyWhenComplete),
+    bug!(postgres::bugs::PREPARED_COMMITTED_AT_START in "database" breaks VisibleOnlyWhenComplete),
     bug!(part_files::bugs::PART_NOT_TRUNCATED in "word-count" with PART_FILES,
         breaks VisibleOnlyWhenComplete),
     bug!(part_files::bugs::OPEN_PART_FORGOTTEN in "word-count" with PART_FILES,
@@ -337,8 +359,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(table_format::bugs::LOST_RACE_IGNORED in "word-count" with TABLE_FORMAT,
         breaks Progress | NoLoss),
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
-    bug!(postgres::bugs::STANDBY_ANSWERS in "swarm-database" with LOOK_UPS,
-        breaks AcknowledgedRows),
+    bug!(postgres::bugs::STANDBY_ANSWERS in "look-ups" breaks AcknowledgedRows),
     bug!(cassandra::bugs::EMPTY_REPLICA_ANSWERS in "table"
         with &["table.write=all", "table.read=one"], breaks AcknowledgedRows),
     bug!(kafka::bugs::COPY_COUNTS_TOO in "topics"
@@ -376,10 +397,11 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(operators::bugs::PATTERN_BY_ARRIVAL in "operators" breaks OperatorEqualsSpecification),
     bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "operators"
         breaks OperatorEqualsSpecification),
-    bug!(sql::bugs::RETRACTION_IGNORED in "swarm-sql" breaks OperatorEqualsSpecification),
-    bug!(sql::bugs::LONELY_ROW_KEPT in "swarm-sql" breaks OperatorEqualsSpecification),
-    bug!(sql::bugs::RANK_FORGETS_OTHERS in "swarm-sql" breaks OperatorEqualsSpecification),
-    bug!(sql::bugs::FIRST_ROW_BY_ARRIVAL in "swarm-sql" breaks OperatorEqualsSpecification),
+    bug!(sql::bugs::RETRACTION_IGNORED in "sql-operators" breaks OperatorEqualsSpecification),
+    bug!(sql::bugs::LONELY_ROW_KEPT in "sellers" breaks OperatorEqualsSpecification),
+    bug!(sql::bugs::RANK_FORGETS_OTHERS in "sql-operators" breaks OperatorEqualsSpecification),
+    bug!(sql::bugs::FIRST_ROW_BY_ARRIVAL in "sellers" with &[FIRST_BIDS],
+        breaks OperatorEqualsSpecification),
     bug!(sql::bugs::EMPTY_GROUP_KEPT in "sql-operators" breaks OperatorEqualsSpecification),
     bug!(sql::bugs::TTL_NOT_RENEWED in "sql-operators" breaks OperatorEqualsSpecification),
     bug!(sql::bugs::BATCH_KEEPS_LAST_UPDATE in "sql-operators" breaks OperatorEqualsSpecification),

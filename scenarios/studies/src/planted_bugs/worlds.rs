@@ -21,16 +21,8 @@ const AIMED: &str = "aimed";
 
 /// Scenarios with random faults in the core that every job uses: coordinators, workers, checkpoints
 /// and sinks.
-const CORE: [&str; 8] = [
-    "swarm",
-    "swarm-acking",
-    "swarm-control",
-    "swarm-flow",
-    "swarm-input",
-    "swarm-operations",
-    "swarm-recovery",
-    "swarm-state",
-];
+const CORE: [&str; 6] =
+    ["swarm", "swarm-acking", "swarm-control", "swarm-input", "swarm-operations", "swarm-recovery"];
 
 /// Scenarios with scripted faults in the core, at protocol steps that random faults seldom hit.
 const SCRIPTED: [&str; 8] = [
@@ -130,9 +122,8 @@ impl SearchCorpus {
 /// Number of seeds that a scenario gets in a round of about 300.
 fn weight(scenario: &Scenario) -> u32 {
     match scenario.name.as_str() {
+        _ if scenario.generate.is_some() => 91,
         name if CORE.contains(&name) => 20,
-        // A job without code reaches few of the planted bugs.
-        _ if !scenario.topology.vertices.is_empty() => 2,
         _ if !scenario.chaos.is_empty() => 6,
         name if SCRIPTED.contains(&name) => 4,
         _ => 1,

@@ -33,18 +33,7 @@ fn a_copy_with_other_rows_is_found() {
 /// A bolt looks up orders while other orders are written, and the database crashes.
 #[test]
 fn look_ups_find_what_is_visible() {
-    let settings = [
-        "draw=[]",
-        "chaos=[]",
-        "operation=[]",
-        "guarantee=at-least-once",
-        "recovery=acking",
-        "acking.message-timeout=3s",
-        "topology.settings.look-ups=true",
-        "input.generator.limit=1000",
-        "fault=[{ at = '50%', crash = { who = 'receiver', down = '1s' } }]",
-    ];
-    let outcome = setup(&scenario("swarm-database", &settings), 1).run();
+    let outcome = setup(&scenario("look-ups", &["input.generator.limit=1000"]), 1).run();
     assert_holds(&outcome);
     assert!(outcome.published["orders"] >= 1_000 && outcome.published["seen"] >= 1_000);
 }

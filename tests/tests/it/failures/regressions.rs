@@ -233,10 +233,3 @@ fn a_job_goes_back_from_an_unreadable_savepoint() {
     let outcome = setup.run();
     assert!(outcome.violations().is_empty() && outcome.verdict != Verdict::Holds, "{outcome:#?}");
 }
-
-/// A rewritten log had a prepared transaction twice, and the database refused the second copy.
-#[test]
-fn a_database_restores_a_prepared_transaction_once() {
-    use stormglass_tests::runs::{assert_holds, scenario, setup};
-    assert_holds(&setup(&scenario("swarm-database", &[]), 7).run());
-}

@@ -1,7 +1,10 @@
 //! Failover by region: tasks that a failure does not touch continue.
 
+use std::sync::Arc;
+
 use stormglass_cluster::observation::Observation;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_format::scenario::Scenario;
+use stormglass_tests::runs::{assert_holds, setup};
 
 /// One kill in a job whose regions lie on one worker each.
 const ONE_KILL: [&str; 7] = [
@@ -14,6 +17,12 @@ const ONE_KILL: [&str; 7] = [
     "fault=[{ at = '13s', crash = { who = 'worker-3' } }]",
 ];
 
+fn regions(settings: &[&str]) -> Arc<Scenario> {
+    let text = include_str!("../../../cases/regions.toml");
+    let scenario = Scenario::parse_with(text, "regions.toml", settings);
+    Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")))
+}
+
 #[test]
 fn only_the_failed_region_restarts() {
     let [region, full, connected] = [
@@ -22,7 +31,7 @@ fn only_the_failed_region_restarts() {
         "topology.vertices.clean.inputs.lines=hash",
     ]
     .map(|setting| {
-        let scenario = scenario("swarm-regions", &[&ONE_KILL[..], &[setting]].concat());
+        let scenario = regions(&[&ONE_KILL[..], &[setting]].concat());
         setup(&scenario, 1).recording(|record| record.control_events = true).run()
     });
     for (outcome, spared) in [(&region, 18), (&full, 0), (&connected, 3)] {
@@ -40,7 +49,7 @@ fn only_the_failed_region_restarts() {
 
 #[test]
 fn spared_tasks_stay_exactly_once_under_random_faults() {
-    let scenario = scenario("swarm-regions", &[]);
+    let scenario = regions(&[]);
     let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_holds);
     assert!(
         outcomes
@@ -62,6 +71,6 @@ fn forward_works_with_any_widths_and_mechanism() {
         ];
         let all: Vec<&str> =
             ONE_KILL.into_iter().chain(settings.iter().map(String::as_str)).collect();
-        assert_holds(&setup(&scenario("swarm-regions", &all), seed).run());
+        assert_holds(&setup(&regions(&all), seed).run());
     }
 }

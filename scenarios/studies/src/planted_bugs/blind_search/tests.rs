@@ -14,13 +14,11 @@ use crate::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 /// including those in Raft, which has no access to a context.
 #[test]
 fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
-    let corpus = SearchCorpus::load(CorpusKind::Random).unwrap();
     let is_reached = |outcome: &RunOutcome, bug: PlantedBug| {
         outcome.bug_occasions.iter().any(|(name, _)| *name == bug.name())
     };
     for name in ["consensus", "swarm"] {
-        let number = (0..100).find(|number| corpus.scenario(*number).name == name).unwrap();
-        let setup = corpus.setup(number).unwrap();
+        let setup = SearchCorpus::of_scenario(name).unwrap().setup(0).unwrap();
         let watched = setup.clone().recording(|record| record.disabled_bugs = true).run();
         let clean = setup.clone().run();
         assert_eq!(watched.digest, clean.digest, "{name}: who counts occasions changes nothing");
@@ -49,7 +47,9 @@ fn worlds_are_of_the_general_catalog_and_most_of_them_of_generators() {
         assert_eq!(names.contains(&entry.name), is_there, "{}", entry.name);
     }
     assert!(names.len() <= 300, "300 seeds have every scenario: {}", names.len());
-    let generated = (0..names.len() as u64).filter(|n| !corpus.scenario(*n).chaos.is_empty());
+    let generated = (0..names.len() as u64)
+        .map(|seed| corpus.scenario(seed))
+        .filter(|scenario| scenario.generate.is_some() || !scenario.chaos.is_empty());
     assert!(generated.count() * 4 > names.len() * 3);
     for half in names.chunks(names.len().div_ceil(2)) {
         assert_eq!(half.iter().filter(|name| **name == "swarm").count(), 10, "evenly spread");
@@ -119,7 +119,7 @@ fn a_run_that_ends_at_a_violation_has_an_outcome() {
 
 #[test]
 fn a_search_ends_when_all_are_caught_and_canaries_come_out_as_they_must() {
-    let corpus = SearchCorpus::load(CorpusKind::Random).unwrap();
+    let corpus = SearchCorpus::of_scenario("swarm").unwrap();
     let bug = planted_bugs::find("visible-before-complete").unwrap();
     let mut progress = vec![BugProgress::new(bug)];
     let mut rows = Vec::new();
