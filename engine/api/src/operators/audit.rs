@@ -90,6 +90,8 @@ pub struct Call {
     /// Whether the key has state or timers after the call.
     pub has_state: bool,
     pub has_timers: bool,
+    /// Total length of the key's cells that are lists after the call, without its timers.
+    pub state_items: usize,
     pub effects: Effects,
 }
 

@@ -204,6 +204,8 @@ impl Recorder {
             state.component.timing.timer_slot.and_then(|slot| cells?.get(usize::from(slot)));
         call.has_state = cells.is_some();
         call.has_timers = timers.is_some_and(|timers| *timers != Value::Null);
+        let items: usize = cells.unwrap_or_default().iter().map(|cell| cell.items().len()).sum();
+        call.state_items = items - timers.map_or(0, |timers| timers.items().len());
         if call.has_state && !is_unsaved {
             self.unsaved.insert(call.key.clone());
         } else if is_unsaved && !call.has_state {

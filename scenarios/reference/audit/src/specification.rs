@@ -83,6 +83,12 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
         false
     }
 
+    /// The [items](stormglass_api::operators::audit::Call::state_items) that suffice for the inputs
+    /// that can still matter. Old inputs of a busy key may show in no output.
+    fn max_state_items(&self) -> Option<usize> {
+        None
+    }
+
     /// Takes over the inputs of a key from its specification in the job before an upgrade. Returns
     /// false if the operator has changed so that they mean nothing here.
     fn adopt(&mut self, _old: &dyn Any) -> bool {
@@ -99,7 +105,7 @@ pub enum Mismatch {
     Rows { expected: Vec<Vec<Value>>, actual: Vec<Vec<Value>> },
     /// The reports from which a run counts late records, and by which it excuses rows.
     LateReports { expected: Vec<LateKind>, actual: Vec<LateKind> },
-    /// The key has state, but neither an input that can still matter nor a timer.
+    /// The key has more state than its timers and the inputs that can still matter need.
     LeftoverState,
 }
 

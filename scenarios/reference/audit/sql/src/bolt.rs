@@ -131,6 +131,10 @@ impl Specification for BoltSpecification {
         self.definition.operator.ttl.is_none()
     }
 
+    fn max_state_items(&self) -> Option<usize> {
+        self.key.model.max_state_items().filter(|_| self.releases_state())
+    }
+
     /// Continues with the old inputs if only the chained steps have changed.
     fn adopt(&mut self, old: &dyn Any) -> bool {
         let Some(old) = old.downcast_ref::<Self>() else { return false };

@@ -46,6 +46,11 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     }
 
     fn is_empty(&self) -> bool;
+
+    /// See [`stormglass_audit::specification::Specification::max_state_items`].
+    fn max_state_items(&self, _: &Self::Settings) -> Option<usize> {
+        None
+    }
 }
 
 /// A change that arrives at an operator, and the earlier inputs of its key.
@@ -88,6 +93,7 @@ pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome;
     fn due(&self) -> Option<Due>;
     fn is_empty(&self) -> bool;
+    fn max_state_items(&self) -> Option<usize>;
     fn clear(&mut self);
     /// Copies the inputs of a model of the same type. The settings stay: they call this job's
     /// functions.
@@ -131,6 +137,9 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     }
     fn is_empty(&self) -> bool {
         self.model.is_empty()
+    }
+    fn max_state_items(&self) -> Option<usize> {
+        self.model.max_state_items(&self.settings)
     }
     fn clear(&mut self) {
         self.model = M::default();

@@ -10,7 +10,7 @@ use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_operators::bolt::InputChange;
-use stormglass_sql_operators::over::{Frame, OverTime, OverValue};
+use stormglass_sql_operators::over::{Frame, HEADER, OverTime, OverValue};
 
 use crate::aggregates::{Calls, Group};
 use crate::changes::{Row, compare, concat};
@@ -217,6 +217,12 @@ impl Model for ByTime {
 
     fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.last_emitted.is_none()
+    }
+
+    /// An emitted row is stored with its time. Counted only when no row waits.
+    fn max_state_items(&self, over: &OverTime) -> Option<usize> {
+        let rows = self.emitted.frame.len().max(self.emitted.recent.len());
+        self.waiting.is_empty().then_some(HEADER + rows * (1 + over.width))
     }
 }
 

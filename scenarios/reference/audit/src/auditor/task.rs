@@ -25,6 +25,7 @@ struct LiveKey {
     /// Whether the operator has state for the key.
     has_state: bool,
     has_timers: bool,
+    state_items: usize,
     /// The key's entries in [`TaskAudit::due`].
     due: [Option<i64>; 2],
 }
@@ -74,6 +75,7 @@ impl TaskAudit {
                 version: None,
                 has_state: true,
                 has_timers: false,
+                state_items: 0,
                 due: [None; 2],
             }
         };
@@ -81,6 +83,7 @@ impl TaskAudit {
         let live = entry.or_insert_with(new_key).into_mut();
         live.has_state = call.has_state;
         live.has_timers = call.has_timers;
+        live.state_items = call.state_items;
         live.specification.is_some()
     }
 
@@ -113,6 +116,9 @@ impl TaskAudit {
         let (mut due, mut is_empty) = ([None; 2], true);
         if let Some(specification) = &mut live.specification {
             specification.check(step, rules)?;
+            if specification.max_state_items().is_some_and(|max| live.state_items > max) {
+                return Err(Mismatch::LeftoverState);
+            }
             is_empty = specification.is_empty();
             if !is_empty {
                 due = [specification.due_watermark(), specification.due_clock()];

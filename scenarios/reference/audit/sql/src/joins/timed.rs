@@ -10,7 +10,7 @@ use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
-use stormglass_sql_operators::join::interval::IntervalJoin;
+use stormglass_sql_operators::join::interval::{IntervalJoin, PREFIX};
 use stormglass_sql_operators::join::temporal::TemporalJoin;
 use stormglass_sql_operators::join::{JoinSpec, JoinType, WindowJoin};
 
@@ -241,6 +241,11 @@ impl Model for Interval {
     fn is_empty(&self) -> bool {
         self.rows.iter().all(Vec::is_empty)
     }
+
+    fn max_state_items(&self, join: &IntervalJoin) -> Option<usize> {
+        let items = |side: usize| self.rows[side].len() * (PREFIX + join.spec.widths[side]);
+        join.times.map(|_| items(0) + items(1))
+    }
 }
 
 /// A join with the version that was valid at the time of each left row.
@@ -332,5 +337,10 @@ impl Model for Temporal {
 
     fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.versions.is_empty()
+    }
+
+    /// Each change is stored as its time, its kind and its row.
+    fn max_state_items(&self, _: &TemporalJoin) -> Option<usize> {
+        Some(3 * (self.waiting.len() + self.versions.len()))
     }
 }

@@ -2,6 +2,7 @@
 //! without a row, a clock that jumps back, restarts, and a change to summer time.
 #![expect(clippy::disallowed_methods, reason = "reads its options and source files")]
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -10,13 +11,14 @@ use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::SharedAuditor;
 use stormglass_audit::hard_input::HardInput;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Mismatch, Rule, Specification};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql::Script;
 use stormglass_sql_audit::{declared_hard_inputs, specification};
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::JoinSide;
+use stormglass_sql_operators::over::{Frame, OverTime};
 
 const MINUTE: i64 = 60_000;
 /// An hour before the clocks of Berlin skip one.
@@ -163,6 +165,29 @@ fn a_hard_input_counts_only_where_it_arrives() {
         }
         let counts = auditor.get().hard_inputs();
         assert_eq!(counts.get(&null_key).copied(), arrivals, "{filter}");
+    }
+}
+
+fn with_frames_of_one_row(definition: &dyn Any) -> Option<Box<dyn Specification>> {
+    if let Some(bolt) = definition.downcast_ref::<BoltDefinition>()
+        && let SqlOperator::OverTime(over) = &bolt.operator.kind
+    {
+        let frame = Frame { by_rows: true, preceding: Some(0) };
+        let operator = OverTime { frame, calls: over.calls.clone(), ..**over }.into();
+        return specification(&BoltDefinition { operator, ..bolt.clone() });
+    }
+    specification(definition)
+}
+
+#[test]
+fn old_rows_that_change_no_output_are_found() {
+    let topology = plan("SELECT MIN(k) OVER (ORDER BY PROCTIME() ROWS 5 PRECEDING) FROM t");
+    let mut harness = TopologyHarness::new(&topology);
+    let auditor = SharedAuditor::attach(&mut harness, with_frames_of_one_row);
+    for expected in [None, Some(Mismatch::LeftoverState)] {
+        harness.record("t", r#"{"id":1,"k":1,"ms":0}"#).unwrap();
+        let found = auditor.get().violation().map(|violation| violation.mismatch.clone());
+        assert_eq!(found, expected);
     }
 }
 
