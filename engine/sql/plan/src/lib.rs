@@ -40,7 +40,8 @@ pub use crate::create_table::datagen::generator_rows;
 pub use crate::physical::facts::PlannedJob;
 pub use crate::scenario_query::SqlPlan;
 pub use crate::script::{
-    Explanation, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
+    Explanation, HINTS, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase,
+    redact_secrets,
 };
 pub use crate::settings::{
     AppliedOption, FlinkVersion, IgnoredInput, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote,

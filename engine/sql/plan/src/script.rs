@@ -11,6 +11,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::user_function::UserFunction;
 use stormglass_sql_syntax::{Ident, OnConflict, SqlResult, fail_at};
 
+pub use self::reader::HINTS;
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
 use crate::built_in;

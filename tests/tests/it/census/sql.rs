@@ -1,4 +1,4 @@
-//! The census of SQL: syntax, operators and their options, functions, tables and settings.
+//! The census of SQL: syntax, operators and their options, functions, tables, settings and hints.
 //!
 //! A *construct* is a variant such as `Between(`, or a flag or option that is set, such as
 //! `TopN.zone`. The source declares them, and the `Debug` text of a job shows them. Variants of two
@@ -13,7 +13,7 @@ use stormglass_generators::jobs::{GeneratedJob, RecordedScript};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::create_table::{CONNECTORS, FORMATS, connector_options, takes_effect};
-use stormglass_sql::{ChangelogMode, Script, TableDescription};
+use stormglass_sql::{ChangelogMode, HINTS, Script, TableDescription};
 use stormglass_sql_formats::options::known_options;
 use stormglass_sql_functions::scalar;
 use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlOperator};
@@ -39,7 +39,8 @@ pub(super) fn declared() -> Vec<Declared> {
     let plans = types(&["engine/sql/operators/src", "engine/sql/functions/src/aggregate.rs"]);
     all.extend(plans.below("BoltDefinition", PLAN));
     all.extend(types(&["engine/sql/functions/src/types.rs"]).below("SqlType", KEY_TYPE));
-    all.extend(listed_names().into_iter().map(|name| Declared { name, exemption: None }));
+    let listed = listed_names().into_iter().chain(HINTS.map(|name| format!("hint {name}")));
+    all.extend(listed.map(|name| Declared { name, exemption: None }));
     all
 }
 
@@ -152,9 +153,10 @@ pub(super) fn drawn(_: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String> {
     let Some(text) = script.map(|script| script.text()).or(scenario.topology.sql.as_deref()) else {
         return BTreeSet::new();
     };
-    let statements = stormglass_sql_syntax::parse(text, None, &[]).into_iter();
-    let syntax = format!("{:?}", Vec::from_iter(statements.flat_map(|parsed| parsed.statement)));
+    let parsed = stormglass_sql_syntax::parse(text, None, &[]);
+    let syntax = format!("{:?}", Vec::from_iter(parsed.iter().flat_map(|it| &it.statement)));
     let mut names = constructs_in(&syntax, SYNTAX);
+    names.extend(parsed.iter().flat_map(|it| &it.hints).map(|hint| format!("hint {}", hint.name)));
     let calls = syntax.split("FunctionCall { name: Ident { name: \"").skip(1);
     let functions = calls.filter_map(|call| call.split('"').next());
     names.extend(functions.map(|name| format!("function {}", name.to_ascii_uppercase())));

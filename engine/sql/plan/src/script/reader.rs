@@ -31,6 +31,11 @@ use crate::settings::{
 mod inserts;
 mod values;
 
+const STATE_TTL_HINT: &str = "STATE_TTL";
+const OPTIONS_HINT: &str = "OPTIONS";
+/// The hints that take effect. Others get a note.
+pub const HINTS: [&str; 2] = [STATE_TTL_HINT, OPTIONS_HINT];
+
 enum TableUse {
     Read,
     Write,
@@ -255,7 +260,7 @@ impl<'a> ScriptReader<'a> {
         for hint in &parsed.hints {
             let options = hint.options.as_ref().map_err(Clone::clone);
             match hint.name.as_str() {
-                "STATE_TTL" if hint.follows_select && !self.session.settings.is_batch => {
+                STATE_TTL_HINT if hint.follows_select && !self.session.settings.is_batch => {
                     for TableOption { key, value, location } in options? {
                         let ttl = parse_duration(value).ok_or_else(|| {
                             let message = format!("the time to live of `{key}` is '{value}'");
@@ -266,7 +271,7 @@ impl<'a> ScriptReader<'a> {
                         ttls.push((table, ttl));
                     }
                 }
-                "OPTIONS" if table_names(parsed).any(|name| is_options_of(hint, name)) => {
+                OPTIONS_HINT if table_names(parsed).any(|name| is_options_of(hint, name)) => {
                     options?;
                 }
                 name => {
@@ -570,7 +575,7 @@ fn table_names(parsed: &ParsedStatement) -> impl Iterator<Item = &ObjectName> {
 }
 
 fn is_options_of(hint: &Hint, name: &ObjectName) -> bool {
-    hint.name == "OPTIONS" && hint.anchor == name.name.location
+    hint.name == OPTIONS_HINT && hint.anchor == name.name.location
 }
 
 fn mistake(location: &TextRange, text: String) -> ScriptNote {
