@@ -112,9 +112,9 @@ impl GeneratedJob {
                 draft.validate(&[]).map_err(|problem| {
                     let message =
                         format!("the valid job of seed {seed} is refused: {}", problem.message);
-                    Diagnostic { message, ..problem }
-                        .help("this is a defect of Stormglass: please report it")
+                    Diagnostic { message, ..problem }.help(DEFECT_HELP)
                 })?;
+                check_drawn_plan(&draft).map_err(|cause| planner_defect(seed, &cause))?;
             }
             match cluster::draw(&mut draft).and_then(|()| draft.allow_errors_of_replays()) {
                 Ok(()) => return Ok(draft.job),
@@ -122,6 +122,22 @@ impl GeneratedJob {
             }
         }
         Err(last_refusal.expect("there was an attempt"))
+    }
+}
+
+const DEFECT_HELP: &str = "this is a defect of Stormglass: please report it";
+
+fn planner_defect(seed: u64, cause: &str) -> Diagnostic {
+    Diagnostic::new("", format!("the SQL planner is wrong for seed {seed}: {cause}"))
+        .help(DEFECT_HELP)
+}
+
+/// Called before the keys of the cluster override what a script asks for.
+fn check_drawn_plan(draft: &Draft<'_>) -> Result<(), String> {
+    let parsed = draft.scenario.as_ref().and_then(|scenario| scenario.origin.script());
+    match (parsed, &draft.topology) {
+        (Some(parsed), Some(topology)) => script::check_plan(&parsed.script().job, topology),
+        _ => Ok(()),
     }
 }
 
@@ -158,6 +174,7 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
         };
         Diagnostic { source, location, ..problem }
     })?;
+    script::check_statements(&job).map_err(|cause| planner_defect(seed, &cause))?;
     let source = template.origin.source();
     let mut scenario = job.scenario(&overrides)?;
     if draft::changes_job(&overrides) {

@@ -24,6 +24,8 @@ pub(super) enum Property {
     DelaysWatermark,
     /// Its result can be much larger than its input, so no operator follows it.
     Multiplies,
+    /// It makes many rows of each row with a rare value, so it is the only operator.
+    Inflates,
     /// It has `ON CONFLICT` already, or reads a table without watermarks.
     NoConflictClause,
     /// It refuses the constant rows that a view can have in batch mode.

@@ -81,10 +81,11 @@ impl Script {
         // The second input of an operator in event time has only inserts.
         let shapes: &[Shape] = if has_inserts { shapes } else { &[&[UPDATING]] };
         let (shape, mut previous) = (*draft.pick(shapes), Property::None);
-        for kind in shape {
+        for (position, kind) in shape.iter().enumerate() {
             let (is_timed, mut operators) = (*kind != UPDATING, kind.to_vec());
             operators.retain(|operator| match operator.property {
                 Property::TakesUpdates => true,
+                Property::Inflates if position > 0 => false,
                 Property::Pattern if previous == Property::DelaysWatermark => false,
                 _ => !(is_timed && has_updates),
             });
@@ -95,7 +96,7 @@ impl Script {
                 query = query.replace("{y}", &second.name);
             }
             (last, previous) = (self.view(&query), operator.property);
-            if previous == Property::Multiplies {
+            if matches!(previous, Property::Multiplies | Property::Inflates) {
                 break;
             }
         }

@@ -109,6 +109,21 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
     MEASURES C.k AS k,>> {measure} AS v AFTER MATCH SKIP {skip} PATTERN (A
     C<<|*|?|*?|{2,}|{,2}|{1,2}?>> B<<|{2}>>) {within} DEFINE C AS C.v <<< A.v|<> 3 AND COUNT(C.k) <
     4>>, B AS v >= <<A.v|FIRST(A.v)|MAX(A.v)|LAST(v, 1)>>)";
+    "many peers", property: Property::Inflates =>
+        "SELECT k, v FROM (SELECT k, e, SUM(e) OVER (ORDER BY ts<<| RANGE {span} PRECEDING>>) AS v
+    FROM (SELECT * FROM {x} WHERE v = 3), {numbers}) WHERE e = 1";
+    "window after a join" =>
+        "SELECT k, {simple} AS v FROM (<<SELECT x.k, y.v, y.ts FROM {x} x JOIN {y} y ON {keys} AND
+    {bounds}|SELECT k, y.v, ts FROM {x} x JOIN {y} y USING (k, ts)|SELECT k, w AS v, ts FROM {rows}
+    c (m, w) JOIN {x} ON k = m>>) GROUP BY k, TUMBLE(ts, {span2})";
+    "window after a pattern", property: Property::Pattern =>
+        "SELECT k, {simple} AS v FROM (SELECT k, v, ts FROM {x}<<| UNION ALL SELECT 7, v, ts FROM
+    {y}>>) MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.v AS v, MATCH_ROWTIME() AS t ONE
+    ROW PER MATCH PATTERN (A B) DEFINE B AS B.v > A.v) GROUP BY k, TUMBLE(t, {span})";
+    "times without a limit" =>
+        "SELECT <<k, v FROM {x} x WHERE NOT EXISTS (SELECT * FROM {y} y WHERE x.v = y.k AND
+    {bounds})|x.k, y.v FROM {x} x JOIN {y} y ON x.k = y.v AND x.v = y.k + 3 AND x.ts < y.ts|x.k, y.v
+    FROM {tumble} x JOIN {other windows} y ON x.v = y.v AND x.window_end = y.window_end>>";
     "sort by time" => "SELECT k, v FROM (SELECT * FROM {x} ORDER BY ts<<|, v {direction}>>)";
     "ranking of many groups" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v {direction}, k) AS n FROM (SELECT
@@ -141,7 +156,7 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     "expression" => "SELECT k, {value} AS v FROM {x} WHERE {condition}";
     "qualify" =>
         "SELECT k, v, ROW_NUMBER() OVER (PARTITION BY v ORDER BY k {direction}) AS n FROM {x}
-    QUALIFY <<{ranks}|n > {n}|n <> 2 AND n < 4>>";
+    QUALIFY <<{ranks}|n > {n}|n <> 2 AND n < 4|n < 2.5|k < 2 AND 2 >= n AND 0 < v>>";
     "ranking" =>
         "SELECT <<k|CAST(n AS INT) AS k>>, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY k
     ORDER BY v {direction}) AS n FROM {x}) WHERE {ranks}";
@@ -151,6 +166,35 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     "ranking of many rows" =>
         "(SELECT k, v FROM {x} UNION ALL SELECT MIN(k), CAST(COUNT(*) AS INT) FROM {y}
     GROUP BY k, v) ORDER BY v {direction}, k LIMIT <<{n}|{n} OFFSET 1|32|66>>";
+    // The rows of a key exceed a page and get an index. Then they leave, the first ones first.
+    "ranking that empties", weight: 2, property: Property::Inflates =>
+        "SELECT k, <<v|v|CAST(n AS INT) AS v>> FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v
+    <<|{direction}>>, k) AS n FROM (SELECT k, <<e|e / 6|MOD(e * 7, 9)>> AS v FROM {passing rows},
+    {numbers})) WHERE n <= <<1|2>>";
+    "long ranking", property: Property::Inflates =>
+        "SELECT k, <<e|MOD(e * 29, 71)>> AS v FROM <<{passing rows}|(SELECT k FROM {x} WHERE v =
+    3)>>, {numbers} ORDER BY v {direction}, k LIMIT <<32|66>>";
+    "ranking of nulls that fall", property: Property::Inflates =>
+        "SELECT e AS k, MIN(NULLIF(k, 0) + e / 3) AS v FROM (SELECT k FROM {x} WHERE v = 3),
+    {numbers} GROUP BY e ORDER BY v, k LIMIT {n}";
+    "ranking of changed groups" =>
+        "SELECT k, CAST(c AS INT) AS v FROM (SELECT v AS k, COUNT(*) AS c FROM {x} GROUP BY v) g
+    <<JOIN {rows} t (m, w) ON k = m|, UNNEST(ARRAY[1, 2]) e|WHERE c NOT IN (SELECT m FROM {rows} t
+    (m, w))|WHERE k <> 1>> ORDER BY <<c DESC|c DESC|-c>>, k LIMIT {n}";
+    "common type" =>
+        "SELECT k, CAST(v * 2 AS INT) AS v FROM (SELECT k, MOD(v, 10) AS v FROM {x} <<UNION
+    ALL|UNION|EXCEPT {all}|INTERSECT {all}>> SELECT CAST(MOD(k, 9) AS TINYINT), MOD(v, 10) *
+    <<0.5|0.5e0>> FROM {y}<<| INTERSECT SELECT k, 1 FROM {y}| UNION ALL SELECT k, NULL FROM {y}>>)";
+    "hidden names" =>
+        "<<SELECT v AS k, k AS v FROM {x} x ORDER BY k {direction}, x.k LIMIT {n}|SELECT v AS k, k
+    AS v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) = 1|WITH {x} AS (SELECT v AS
+    k, k AS v FROM {x}) SELECT k, v FROM {x}|SELECT r.k, x.r.v FROM (SELECT CAST((v, k) AS ROW<k
+    INT, v INT>) AS r, k FROM {x}) x|SELECT k, v FROM (SELECT k, v FROM {x}) x (v, k) WHERE
+    EXISTS (SELECT * FROM (SELECT v FROM {y}) WHERE v = k + 5)>>";
+    "three tables", property: Property::Multiplies =>
+        "WITH g AS (SELECT v AS k, MAX(k) AS w FROM {y} GROUP BY v) SELECT z.w AS k, v FROM (SELECT
+    DISTINCT k, v FROM {x}) x {outer} JOIN g ON x.v = g.k <<INNER|{outer2} OUTER>> JOIN g z
+    ON z.k = <<x.k|g.k + 1>><<| WHERE g.w > 0| WHERE x.k + g.w <> z.k>>";
     "ranking of groups" =>
         "SELECT k, CAST(<<n|c>> AS INT) AS v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY c
     {direction}, k) AS n FROM (SELECT v AS k, <<COUNT(*)|MAX(k)|MIN(k)|SUM(k)>> AS c FROM {x}
@@ -174,8 +218,8 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     "except" => "SELECT k, v FROM {x} EXCEPT {all} SELECT <<v, k|k, v - 1>> FROM {y}";
     "intersect" => "SELECT k, v FROM {x} INTERSECT {all} SELECT k, <<v|v - 1>> FROM {y}";
     "in" =>
-        "SELECT k, v FROM {x} o WHERE <<v|v NOT|NOT v>> IN (SELECT <<k FROM {y} WHERE v = {n}|MAX(v)
-    FROM {y} GROUP BY k|v + 1 FROM {y} i WHERE i.k = o.k>>)";
+        "SELECT k, v FROM {x} o WHERE <<v|v NOT|NOT v|NOT v NOT|v * 0.5>> IN (SELECT <<k FROM {y}
+    WHERE v = {n}|MAX(v) FROM {y} GROUP BY k|v + 1 FROM {y} i WHERE i.k = o.k>>)";
     "exists" =>
         "SELECT k, v FROM {x} o WHERE <<|NOT >>EXISTS (SELECT * FROM {y} i WHERE <<i.k = o.v|o.v =
     i.v AND i.k > o.k>>)";

@@ -47,7 +47,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
     (
         "over",
         &[
-            "<<COUNT(*)|SUM(DISTINCT v)|AVG(v + 1)>>",
+            "<<COUNT(*)|SUM(DISTINCT v)|AVG(v + 1)|SUM(v) FILTER (WHERE v > 2)>>",
             "LAG(v<<|, {n}>>)",
             "ROW_NUMBER()",
             "<<|DENSE_>>RANK()",
@@ -75,7 +75,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
             "y.ts BETWEEN x.ts - {span} AND x.ts<<| + {span2}>>",
             "x.ts BETWEEN y.ts - {span} * 2 AND y.ts - {span}",
             "x.ts + {span} > y.ts AND x.ts <<<|<=>> y.ts<<| AND y.ts <= x.ts + {span2}>>",
-            "x.ts = y.ts",
+            "x.ts = y.ts<<| AND x.ts < x.ts + {span}>>",
         ],
     ),
     (
@@ -99,8 +99,13 @@ const PARAMETERS: &[(&str, &[&str])] = &[
             "(SELECT m, CAST(RANK() OVER o + DENSE_RANK() OVER o + COUNT(w) OVER o AS INT)
     FROM {rows} t (m, w) WINDOW o AS (ORDER BY m))",
             "(SELECT m, CAST(ROW_NUMBER() OVER o + LAG(m) OVER o + SUM(w) OVER o AS INT)
-    FROM {rows} t (m, w) WINDOW o AS (ORDER BY w ROWS UNBOUNDED PRECEDING))",
+    FROM {rows} t (m, w) WINDOW o AS (ORDER BY w ROWS <<UNBOUNDED|1>> PRECEDING))",
         ],
+    ),
+    ("numbers", &["UNNEST(SPLIT(REPEAT(',', <<35|69>>), ',')) WITH ORDINALITY AS u (blank, e)"]),
+    (
+        "passing rows",
+        &["(SELECT v AS k FROM {x} WHERE v IN (3, 4) GROUP BY v HAVING COUNT(*) = 1)"],
     ),
     ("rows", &["(VALUES (0, 1), (1, NULL), (1, 2 + 3), (2, 2))"]),
     (
@@ -119,7 +124,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
         &[
             "CASE k WHEN 0 THEN -v WHEN 1 THEN ABS(v - 5) END",
             "CASE WHEN v > 4 THEN k ELSE NULLIF(v, 0) END",
-            "GREATEST(k, v / 2)",
+            "<<GREATEST(k, v / 2)|IF(CAST(v AS STRING) < k + 5, v, k)>>",
             "CHAR_LENGTH(CONCAT(CAST(k AS STRING), '-', CAST(v AS STRING)))",
             "CAST(ARRAY[ROW(k, v)] AS ARRAY<ROW<i INT, j INT> >)[1].j",
         ],
@@ -129,7 +134,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
         &[
             "v % 3 <> 0 OR v IS NULL",
             "v NOT IN (1, 2) OR k IS NULL",
-            "k IS DISTINCT FROM v",
+            "<<k IS DISTINCT FROM v|(k, v) <> (0, 1)|(k, v) NOT IN ((0, 1), (1, 2))>>",
             "v NOT BETWEEN k AND 5 AND (k > 4) IS NOT TRUE",
         ],
     ),

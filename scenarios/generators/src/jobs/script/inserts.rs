@@ -11,6 +11,8 @@ pub(super) const PLAIN: &[Fragment] = fragments! {
 pub(super) const UNIQUE: &[Fragment] = fragments! {
     "by key" => "SELECT k, MAX(v), JSON_OBJECT('n' VALUE COUNT(*)) FROM {r} GROUP BY k";
     "hidden key" => "SELECT k + 0, SUM(v), 'x' FROM {r} GROUP BY k";
+    "named columns" =>
+        "(<<v, k) SELECT|note, v, k) SELECT 'x',>> CAST(MAX(v) AS SMALLINT), k FROM {r} GROUP BY k";
     "filtered groups" =>
         "SELECT k, SUM(v), 'x' FROM {r} GROUP BY k HAVING <<k <> 1|COUNT(*) % 2 = 0>>";
     "best row" =>
@@ -46,7 +48,11 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     k";
     "look-up", property: Property::NoConflictClause =>
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM {r}) p <<LEFT |>>JOIN
-    names FOR SYSTEM_TIME AS OF p.pt AS n ON p.k = n.k<<| AND n.k < p.v>>";
+    names FOR SYSTEM_TIME AS OF p.pt AS n ON <<p.k = n.k|p.k = n.k AND n.k < p.v|n.k = 1>>";
+    "type of a stand-in", weight: 2 =>
+        "WITH o AS (SELECT k, own(v) AS w FROM {r}) SELECT k, <<w, 'x' FROM o GROUP BY k, w|w, 'x'
+    FROM (SELECT * FROM o UNION ALL SELECT k, own(k) FROM {r})|w, 'x' FROM o JOIN {rows} c (m, z) ON
+    k = m|SUM(w + 1), 'x' FROM o GROUP BY k>>";
     "table function" => "SELECT k, v, w FROM {r}, LATERAL TABLE(own(k)) AS t (w)";
     "changing look-up", hazard: "non-deterministic", property: Property::NoConflictClause =>
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM {r}) p LEFT JOIN labels
@@ -77,6 +83,9 @@ pub(super) const ARRIVALS: &[Fragment] = fragments! {
     "pattern" =>
         "SELECT k, v, 'x' FROM arrivals MATCH_RECOGNIZE (PARTITION BY k ORDER BY pt MEASURES B.v
     AS v PATTERN (A B) DEFINE B AS B.v > A.v)";
+    "time after a join", property: Property::NoConflictClause =>
+        "SELECT x.k, MAX(y.k), 'x' FROM <<arrivals x JOIN names FOR SYSTEM_TIME AS OF x.pt|orders x
+    JOIN versions FOR SYSTEM_TIME AS OF x.ts>> y ON x.k = y.k GROUP BY x.k, TUMBLE(x.ts, {span})";
     "watermark", hazard: "non-deterministic" =>
         "SELECT k, v, 'x' FROM arrivals WHERE CURRENT_WATERMARK(ts) IS NULL OR ts >
     CURRENT_WATERMARK(ts)";

@@ -1,4 +1,4 @@
-//! Physical plans: the cases in `plans.txt`, and the rows that upsert sinks end with.
+//! Physical plans: the rows that upsert sinks end with.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,6 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::topology::ReadPartition;
-use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{FlinkVersion, Script};
@@ -16,8 +15,6 @@ use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
 
 const TABLES: &str = "
-CREATE TABLE log (id INT, k INT, v INT)
-  WITH ('connector' = 'kafka', 'topic' = 'log', 'format' = 'json');
 CREATE TABLE a (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'unknown');
 CREATE TABLE b (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'unknown');
 CREATE TABLE c (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED)
@@ -32,24 +29,6 @@ fn parse(statements: &str, flink_version: FlinkVersion) -> Result<Script, String
         &FlinkOptions::new(flink_version).for_script(),
     );
     script.map_err(|errors| format!("error: {}\n", errors[0].error.message))
-}
-
-#[test]
-fn plans_are_as_listed() {
-    let (listed, mut actual) = (include_str!("plans.txt"), String::new());
-    let mut statements = String::new();
-    for line in listed.lines().filter(|line| !line.starts_with("> ")) {
-        actual += &format!("{line}\n");
-        statements += &format!("{}\n", line.replace("INSERT", "EXPLAIN INSERT"));
-        if line.ends_with(';') && !line.starts_with("SET") {
-            let script = parse(&std::mem::take(&mut statements), FlinkVersion::V2_3);
-            let text =
-                script.map_or_else(|error| error, |script| explanations(&script).remove(0).1);
-            let cut = |line: &str| format!("> {}\n", format!("{line:.98}").trim_end());
-            actual.extend(text.lines().map(cut));
-        }
-    }
-    assert!(actual == listed, "the plans are now:\n{actual}");
 }
 
 #[test]
