@@ -150,8 +150,11 @@ impl UpsertKeys<'_> {
                 if !self.is_lenient && (*needs_row_number || *from > 1 || *to == 1) {
                     keys.clear();
                 }
-                let row_number = relation.width() - 1;
-                keys.push(&partition | &[row_number].into());
+                // A row number that nobody reads is emitted as null.
+                if *needs_row_number || self.is_lenient {
+                    let row_number = relation.width() - 1;
+                    keys.push(&partition | &[row_number].into());
+                }
                 keys.extend((from == to).then_some(partition));
                 keys
             }
