@@ -174,7 +174,6 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
         };
         Diagnostic { source, location, ..problem }
     })?;
-    script::check_statements(&job).map_err(|cause| planner_defect(seed, &cause))?;
     let source = template.origin.source();
     let mut scenario = job.scenario(&overrides)?;
     if draft::changes_job(&overrides) {

@@ -2,7 +2,7 @@
 //!
 //! A script allows only the hazards that its drawn features have by Flink's design. Its fragments
 //! are in `settings`, `tables` and `inserts`. The results of `recordings` are known beforehand.
-//! `plan_rules` and `statements` check the planner before the run.
+//! `plan_rules` checks the planner before the run.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,6 @@ use self::inserts::{ARRIVALS, CONFLICTS, PLAIN, RESULTS, UNIQUE};
 pub(super) use self::plan_rules::check_plan;
 pub use self::recordings::RecordedScript;
 use self::settings::{DEFINITIONS, SETTINGS};
-pub(super) use self::statements::check_statements;
 use self::tables::{CHANGES, KEYED_SINKS, SINKS, SOURCES, TABLES};
 use super::draft::{Draft, Weighted};
 use super::fragment::{Fragment, Property};
@@ -21,7 +20,6 @@ mod inserts;
 mod plan_rules;
 mod recordings;
 mod settings;
-mod statements;
 mod tables;
 
 /// The alternatives for one `INSERT`.
@@ -45,7 +43,6 @@ const INSERTS: &[InsertKind] = &[
 
 /// Draws a script with two sources, seven queries, and recorded jobs.
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    statements::draw(draft);
     records::draw_times(draft);
     let mut writer = ScriptWriter { draft, script: Script::default(), drawn: Vec::new() };
     let definitions = writer.text("definitions", DEFINITIONS);

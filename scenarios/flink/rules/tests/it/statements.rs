@@ -8,17 +8,13 @@ use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql::{FlinkVersion, Script, ScriptError};
 
-use crate::jobs::draft::{Draft, GeneratedJob};
-
 const TEXT: &str = include_str!("statements.txt");
-const DIMENSION: &str = "known statements";
 const SHOWN: &str = "> ";
 const QUERY_STARTS: [&str; 4] = ["SELECT", "WITH", "INSERT", "("];
 const CLEAN_UP: [&str; 3] = ["RESET", "DROP TABLE IF EXISTS u", "DROP VIEW IF EXISTS u"];
 
 #[derive(Clone, Copy)]
 struct Section {
-    name: &'static str,
     cases: &'static str,
 }
 
@@ -34,20 +30,10 @@ enum Expected {
     Shown(Vec<&'static str>),
 }
 
-pub(super) fn draw(draft: &mut Draft<'_>) {
-    draft.choose(DIMENSION, &Vec::from_iter(Section::all().map(|section| section.name)));
-}
-
-/// Plans the statements that a job has drawn. The error describes the first wrong result.
-pub(in crate::jobs) fn check_statements(job: &GeneratedJob) -> Result<(), String> {
-    let drawn = Section::all().find(|section| job.features.contains(&(DIMENSION, section.name)));
-    drawn.map_or(Ok(()), Section::check)
-}
-
 impl Section {
     fn all() -> impl Iterator<Item = Section> {
         let named = TEXT.split("\n## ").skip(1).filter_map(|section| section.split_once('\n'));
-        named.map(|(name, cases)| Section { name, cases })
+        named.map(|(_heading, cases)| Section { cases })
     }
 
     fn variants(self) -> Vec<Variant> {
@@ -130,20 +116,15 @@ fn expand(case: &str) -> Vec<String> {
     texts
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+#[test]
+fn statements_have_their_results() {
+    let wrong = Vec::from_iter(Section::all().filter_map(|section| section.check().err()));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
 
-    #[test]
-    fn statements_have_their_results() {
-        let wrong = Vec::from_iter(Section::all().filter_map(|section| section.check().err()));
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    }
-
-    #[test]
-    fn each_kind_of_wrong_result_is_found() {
-        for cases in ["SELECT z FROM t", "SELECT <<k|z|v>> FROM t", "SELECT k FROM t\n> Sink"] {
-            assert!(Section { name: "wrong", cases }.check().is_err(), "{cases}");
-        }
+#[test]
+fn each_kind_of_wrong_result_is_found() {
+    for cases in ["SELECT z FROM t", "SELECT <<k|z|v>> FROM t", "SELECT k FROM t\n> Sink"] {
+        assert!(Section { cases }.check().is_err(), "{cases}");
     }
 }
