@@ -19,11 +19,11 @@ use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
 use stormglass_multilang::ChildJournal;
 use stormglass_sim::fault::Fault;
-use stormglass_sim::node::NodeId;
+use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
-use stormglass_sim::watch::{IoStep, Stamp, Watch, Watcher, watch_each};
+use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::checkers::Checkers;

@@ -268,6 +268,32 @@ pub enum DiskReply {
     Names(Vec<FileName>),
 }
 
+/// Input or output of a process, which the kernel reports for it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum IoStep {
+    /// A read or a listing of files has completed.
+    Read,
+    /// A write or an append has completed, and is not durable yet.
+    Written,
+    /// A rename or a removal has completed, and is not durable yet.
+    Renamed,
+    /// A sync of a file or of the directory has completed.
+    Synced,
+    /// The process sends a message.
+    Sent,
+}
+
+impl IoStep {
+    pub(crate) fn of(op: &DiskOp) -> IoStep {
+        match op {
+            DiskOp::Read { .. } | DiskOp::List { .. } => IoStep::Read,
+            DiskOp::Write { .. } | DiskOp::Append { .. } => IoStep::Written,
+            DiskOp::Rename { .. } | DiskOp::Remove { .. } => IoStep::Renamed,
+            DiskOp::Sync { .. } | DiskOp::SyncDir => IoStep::Synced,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskError {
     NotFound,

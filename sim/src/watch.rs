@@ -1,6 +1,6 @@
 //! Watchers, which receive the observations of a world.
 
-use crate::node::{DiskOp, MessageOf, NodeId, ObservationOf, Process};
+use crate::node::{IoStep, MessageOf, NodeId, ObservationOf, Process};
 use crate::time::Instant;
 
 /// Time and origin of an observation.
@@ -14,32 +14,6 @@ pub struct Stamp {
     pub incarnation: u32,
     /// The number of the kernel event that was being handled, counted from 1.
     pub event: u64,
-}
-
-/// Input or output of a process, which the kernel reports for it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum IoStep {
-    /// A read or a listing of files has completed.
-    Read,
-    /// A write or an append has completed, and is not durable yet.
-    Written,
-    /// A rename or a removal has completed, and is not durable yet.
-    Renamed,
-    /// A sync of a file or of the directory has completed.
-    Synced,
-    /// The process sends a message.
-    Sent,
-}
-
-impl IoStep {
-    pub(crate) fn of(op: &DiskOp) -> IoStep {
-        match op {
-            DiskOp::Read { .. } | DiskOp::List { .. } => IoStep::Read,
-            DiskOp::Write { .. } | DiskOp::Append { .. } => IoStep::Written,
-            DiskOp::Rename { .. } | DiskOp::Remove { .. } => IoStep::Renamed,
-            DiskOp::Sync { .. } | DiskOp::SyncDir => IoStep::Synced,
-        }
-    }
 }
 
 /// A watcher's response to an observation.

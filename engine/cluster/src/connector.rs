@@ -20,12 +20,11 @@ use core::fmt;
 use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{ServiceBinding, Topology};
-use stormglass_sim::node::{Event, NodeId};
+use stormglass_sim::node::{Event, IoStep, NodeId};
 use stormglass_sim::settings::{
     JsonSchema, Schema, SchemaGenerator, SettingsError, SettingsValue, TreeNode, read_strictly,
 };
 use stormglass_sim::time::Instant;
-use stormglass_sim::watch::IoStep;
 
 use crate::cluster::Cluster;
 use crate::context::Cx;

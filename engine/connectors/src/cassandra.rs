@@ -11,7 +11,7 @@ use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::lookup::{AsyncLookup, LookupSetup};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use stormglass_sim::watch::IoStep;
+use stormglass_sim::node::IoStep;
 
 #[doc(hidden)]
 pub mod bugs;

@@ -14,9 +14,8 @@ use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use stormglass_sim::node::NodeId;
+use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::settings::settings;
-use stormglass_sim::watch::IoStep;
 
 pub mod broker;
 #[doc(hidden)]

@@ -8,12 +8,12 @@ use crate::disk::{Disk, ProcessId};
 use crate::fault::ArmedId;
 use crate::machine::memory::ReserveResult;
 use crate::node::{
-    BlockingDisk, BugOf, ConnId, Context, DiskOp, DiskTicket, Event, Lane, LentDisk, MessageOf,
-    Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf, SiteOf,
-    TimerId, Work, WriteError,
+    BlockingDisk, BugOf, ConnId, Context, DiskOp, DiskTicket, Event, IoStep, Lane, LentDisk,
+    MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf,
+    SiteOf, TimerId, Work, WriteError,
 };
 use crate::time::{Instant, Span};
-use crate::watch::{IoStep, Stamp, Watch, Watcher};
+use crate::watch::{Stamp, Watch, Watcher};
 use crate::world::kernel::{Envelope, Kernel};
 
 /// The context of one handler.

@@ -17,10 +17,10 @@ use crate::machine::memory::Memory;
 use crate::net::Net;
 use crate::net::conn::{Conns, SegmentBody};
 use crate::node::{
-    BugOf, ConnId, DiskTicket, Event, Exit, Lane, MachineId, MessageOf, NodeId, Process, TimerId,
+    BugOf, ConnId, DiskTicket, Event, Exit, IoStep, Lane, MachineId, MessageOf, NodeId, Process,
+    TimerId,
 };
 use crate::time::{Instant, Span};
-use crate::watch::IoStep;
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
 use crate::world::queue::{Handle, Queue};

@@ -36,11 +36,10 @@ use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
-use stormglass_sim::node::{ConnId, Event, Lane};
+use stormglass_sim::node::{ConnId, Event, IoStep, Lane};
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::watch::IoStep;
 
 use super::bugs;
 use super::checker::{LeaseChecker, LeaseReport};

@@ -4,8 +4,8 @@ use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::raft::RaftPoint;
+use stormglass_sim::node::IoStep;
 use stormglass_sim::units::Names;
-use stormglass_sim::watch::IoStep;
 
 use crate::scenario::Role;
 
