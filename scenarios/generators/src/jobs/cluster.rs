@@ -1,14 +1,19 @@
 //! Cluster dimensions that every generated job is combined with.
 
-use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
+use stormglass_api::topology::{Component, Grouping};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::StateBackend;
 
-use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, changes_job, components, options};
+use super::draft::{
+    AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
+};
 use super::{connectors, faults, keys};
 
 /// A name, the alternatives, and the jobs to which they apply.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
+
+const SERVICE_CASE: &str = "hard case of a service";
+const ENGINE_CASE: &str = "hard case of the engine";
 
 /// Dimensions in the order in which they are drawn. On a conflict, the earlier choice stays. Each
 /// group is first tried as a whole, because checking a job takes longer than drawing it.
@@ -32,7 +37,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("table", connectors::TABLE, |draft| draft.sets("cluster.table-nodes")),
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
-    &[("state of sums", STATE_OF_SUMS, has_aggregating_sink)],
+    &[("state of sums", STATE_OF_SUMS, connectors::has_aggregating_sink)],
     &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
     &[
         ("flow", FLOW, |draft| !draft.sets("checkpoint.alignment")),
@@ -43,12 +48,18 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("queries", QUERIES, |_| true),
     ],
     &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
-    &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, |draft| !is_calm(draft))],
     &[
-        ("restart", RESTART, |draft| !is_calm(draft)),
+        (SERVICE_CASE, faults::SERVICE_CASES, can_have_hard_case),
+        (ENGINE_CASE, faults::ENGINE_CASES, |draft| {
+            can_have_hard_case(draft) && may_restart(draft)
+        }),
+    ],
+    &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, takes_faults)],
+    &[
+        ("restart", RESTART, takes_faults),
         ("limits", LIMITS, may_restart),
         ("consensus", faults::CONSENSUS, |draft| {
-            !is_calm(draft) && !draft.has(("coordinators", "one"))
+            takes_faults(draft) && !draft.has(("coordinators", "one"))
         }),
     ],
     &[
@@ -64,7 +75,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         }),
         ("remote state", REMOTE_STATE, |draft| {
             let is_throttled = draft.has(("storage", "throttled objects"));
-            !is_calm(draft) && has_backend(draft, StateBackend::Remote) && !is_throttled
+            takes_faults(draft) && has_backend(draft, StateBackend::Remote) && !is_throttled
         }),
     ],
 ];
@@ -73,18 +84,25 @@ fn is_calm(draft: &Draft<'_>) -> bool {
     draft.has(("run", "long and calm"))
 }
 
-/// Whether faults and operations may restart the job. A restart heals a client that is stuck.
+/// Whether further faults may be added: the job is not calm, and has no hard case.
+fn takes_faults(draft: &Draft<'_>) -> bool {
+    let is_hard_case = |&(dimension, name): &Feature| {
+        matches!(dimension, SERVICE_CASE | ENGINE_CASE) && name != "none"
+    };
+    !is_calm(draft) && !draft.job.features.iter().any(is_hard_case)
+}
+
+fn can_have_hard_case(draft: &Draft<'_>) -> bool {
+    draft.scenario.is_some() && takes_faults(draft) && !draft.sets("operation")
+}
+
+/// Whether further faults and operations may restart the job. A restart heals a stuck client.
 fn may_restart(draft: &Draft<'_>) -> bool {
-    draft.has(("run", "any faults"))
+    takes_faults(draft) && draft.has(("run", "any faults"))
 }
 
 fn is_untimed(draft: &Draft<'_>) -> bool {
     components(draft, |component| component.timing.source.is_some()).is_empty()
-}
-
-fn has_aggregating_sink(draft: &Draft<'_>) -> bool {
-    let mut sinks = draft.topology.iter().flat_map(|topology| topology.sinks());
-    sinks.any(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)))
 }
 
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
@@ -109,7 +127,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
             }
         }
     }
-    if is_calm(draft) {
+    if !takes_faults(draft) {
         return draw_keys(draft);
     }
     // Some keys are drawn only for a job that has a fault.
@@ -263,14 +281,6 @@ const CONGESTION: &[ClusterOption] = options! {
         ["flow.batch = 1", "flow.credits = <<1|2>>", "network.latency = '5ms..30ms'"],
 };
 
-fn slow_down(draft: &mut Draft<'_>) {
-    let bolts = components(draft, |component| !component.inputs.is_empty());
-    for _ in 0..3 {
-        let slow = draft.pick(&bolts);
-        draft.set(&format!("topology.cpu.{slow}"), "'3ms'");
-    }
-}
-
 fn slow_down_snapshots(draft: &mut Draft<'_>) {
     let all = components(draft, |_| true);
     let slow = draft.pick(&all);
@@ -350,7 +360,7 @@ const RESTART: &[ClusterOption] = options! {
 };
 
 const LIMITS: &[ClusterOption] = options! {
-    "none", 4: [],
+    "none", 2: [],
     "unusual settings", 1: ["unusual-settings = '20%'"],
     "defaults of another engine", 1: ["cluster.profile = '<<storm|flink>>'"],
     "short checkpoints", 2, "failures-not-tolerated": [
@@ -379,7 +389,7 @@ const LIMITS: &[ClusterOption] = options! {
 const SHORT_WAIT: &str = "cluster.worker-start-timeout = '500ms'";
 
 const OPERATION: &[ClusterOption] = options! {
-    "none", 4: [],
+    "none", 2: [],
     "rebalance", 1, "rebalanced": [
         "operation += { at = '20%..40%', rebalance.workers = 1 }",
         "operation += { at = '50%..80%', rebalance.workers = 2 }",
@@ -449,6 +459,7 @@ const OTHER_JOBS: &[ClusterOption] = options! {
     "submitted", 1, "other-workers-killed": [
         "submit += { scenario = 'word-count', at = '5%..40%', settings = [ \
          'recovery=<<checkpoints|micro-batches|changelog>>', 'input.words.count=90', \
-         'input.rate=30/s'], operation = [<<|{ at = '20%..90%', kill = {} }>>] }",
+         'input.rate=30/s', 'cluster.heartbeat-interval=200ms'], \
+         operation = [<<|{ at = '20%..90%', kill = {} }>>] }",
     ],
 };

@@ -2,6 +2,7 @@
 
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{ComponentKind, Delivery};
+use stormglass_format::scenario::RecoveryMechanism;
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, components, options};
 
@@ -121,7 +122,7 @@ pub(super) const SINK: &[ClusterOption] = options! {
     "idempotent", 6, "flush-not-awaited":
         [REWRITES] => |draft| set_delivery(draft, Delivery::Idempotent),
     "plain", 4, "flush-not-awaited": [REWRITES] => |draft| set_delivery(draft, Delivery::Plain),
-    "aggregating", 5 if has_integer_results: [REWRITES] => aggregate_results,
+    "aggregating", 30 if can_aggregate: [REWRITES] => aggregate_results,
 };
 
 const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, partitions = 3>>, nodes = <<1|3>> }";
@@ -224,6 +225,16 @@ fn set_delivery(draft: &mut Draft<'_>, delivery: Delivery) {
 fn aggregate_results(draft: &mut Draft<'_>) {
     set_delivery(draft, Delivery::Aggregating);
     draft.job.settings.remove("topology.sinks.dead-letters");
+}
+
+pub(super) fn has_aggregating_sink(draft: &Draft<'_>) -> bool {
+    let mut sinks = draft.topology.iter().flat_map(|topology| topology.sinks());
+    sinks.any(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)))
+}
+
+fn can_aggregate(draft: &Draft<'_>) -> bool {
+    let recovery = draft.scenario.as_ref().map(|scenario| scenario.recovery);
+    recovery == Some(RecoveryMechanism::MicroBatches) && has_integer_results(draft)
 }
 
 /// Whether the last field of each result is an integer, which an aggregating sink can add.

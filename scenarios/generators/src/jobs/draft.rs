@@ -101,6 +101,12 @@ pub(super) struct ClusterOption {
     pub(super) apply: fn(&mut Draft<'_>),
 }
 
+impl ClusterOption {
+    fn has_faults(&self) -> bool {
+        self.settings.iter().any(|setting| setting.starts_with("fault += "))
+    }
+}
+
 impl Draft<'_> {
     pub(super) fn set(&mut self, key: &str, value: impl ToString) {
         self.job.settings.insert(key.to_string(), value.to_string());
@@ -144,6 +150,11 @@ impl Draft<'_> {
             self.scenario = Some(Arc::new(scenario));
         }
         Ok(())
+    }
+
+    /// Returns the last scenario that was accepted.
+    pub(super) fn accepted(&self) -> &Scenario {
+        self.scenario.as_deref().expect("the job is validated")
     }
 
     /// Whether the job with these overrides is the last scenario that was accepted.
@@ -245,7 +256,8 @@ impl Draft<'_> {
     }
 
     /// Whether an alternative agrees with the overrides. If one of `all` sets a key to the value of
-    /// its override, the alternatives that lack the key do not agree.
+    /// its override, the alternatives that lack the key do not agree. But no override forces an
+    /// alternative with faults.
     fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
         self.overrides.iter().all(|given| {
             let (key, value) = (given.key(), given.written_value());
@@ -255,7 +267,9 @@ impl Draft<'_> {
                     settings.find_map(|setting| setting.strip_prefix(key)?.strip_prefix(" = "));
                 own.map(|own| own.trim_matches('\'') == value.trim_matches('"'))
             };
-            agrees(option).unwrap_or_else(|| !all.iter().any(|option| agrees(option) == Some(true)))
+            let is_forced =
+                |option: &ClusterOption| agrees(option) == Some(true) && !option.has_faults();
+            agrees(option).unwrap_or_else(|| !all.iter().any(is_forced))
         })
     }
 
@@ -336,6 +350,14 @@ pub(super) const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
 pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
     let all = draft.topology.iter().flat_map(|topology| topology.components());
     all.filter(|component| test(component)).map(|component| component.name.to_string()).collect()
+}
+
+pub(super) fn slow_down(draft: &mut Draft<'_>) {
+    let bolts = components(draft, |component| !component.inputs.is_empty());
+    for _ in 0..3 {
+        let slow = draft.pick(&bolts);
+        draft.set(&format!("topology.cpu.{slow}"), "'3ms'");
+    }
 }
 
 /// Whether overrides do more than name a job.

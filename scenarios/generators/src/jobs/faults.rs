@@ -2,13 +2,15 @@
 //!
 //! Most are derived: `systems` from the job, their `steps` from the declarations of connectors and
 //! recovery mechanisms, and `actions` from the table of faults and the budget. `aimed` combines
-//! them. The lists here and in `consensus` add faults at random times, and chaos.
+//! them. The lists here and in `consensus` add faults at random times, and chaos. Some jobs have
+//! one of `hard_cases` instead.
 
 use super::draft::{ClusterOption, options};
 
 mod actions;
 mod aimed;
 mod consensus;
+mod hard_cases;
 mod steps;
 mod systems;
 #[cfg(test)]
@@ -16,6 +18,7 @@ mod tests;
 
 pub(super) use aimed::{add_certain_crash, draw};
 pub(super) use consensus::CONSENSUS;
+pub(super) use hard_cases::{ENGINE_CASES, SERVICE_CASES};
 
 /// Late in the input, there is more state to restore.
 const CRASH: &str = "fault += { at = '40%..80%', crash.who = 'worker' }";
@@ -23,14 +26,14 @@ const CRASH: &str = "fault += { at = '40%..80%', crash.who = 'worker' }";
 pub(super) const WORKERS: &[ClusterOption] = options! {
     "none", 3: [],
     "worker crashes", 4, "restarted-in-place": [CRASH],
-    "workers crash", 2, "commit-recovered": [
+    "workers crash", 2, "restarted-in-place": [
         CRASH,
         "fault += { at = 'storm', <<every = '1s..2s'|poisson = '1s'|chance = '80%'>>, times = 2, \
          crash.who = 'worker' }",
     ],
     "worker is replaced", 2, "zombie-refused":
         ["fault += { at = '20%..70%', <<pause|isolate>> = { who = 'worker', for = '4s..12s' } }"],
-    "worker loses power", 2, "local-state-refused":
+    "worker loses power", 2, "crash-machine":
         ["fault += { at = '20%..80%', crash-machine = { who = 'worker', down = '200ms..2s' } }"],
 };
 
@@ -43,7 +46,7 @@ pub(super) const TAMPERING: &[ClusterOption] = options! {
 };
 
 pub(super) const CHAOS: &[ClusterOption] = options! {
-    "none", 18: [],
+    "none", 14: [],
     "swarm", 2: ["chaos += { swarm = { kinds = '5%..20%', each = '1..2', triggered = '30%' } }"],
     "handover", 3: ["chaos += { handover.times = '1..2' }"],
     "swizzle", 1, "isolate": ["chaos += { swizzle = { window = '1s..4s', share = '60%' } }"],

@@ -71,7 +71,7 @@ const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("editor-views", 1, other_keys(&[WORDS])),
     ("flight-board", 2, other_keys(&[FLIGHTS])),
     ("flight-delays", 1, other_keys(&[FLIGHTS])),
-    ("known-words", 8, ShippedJob { draw_more: draw_table, ..same_keys(&[WORDS]) }),
+    ("known-words", 12, ShippedJob { draw_more: draw_table, ..same_keys(&[WORDS]) }),
     ("line-count", 1, same_keys(&[GENERATOR, &["input.generator.name = 'sentences'"]])),
     ("machine-load", 3, other_keys(&[WORDS, &["topology.settings.window = '1s'"]])),
     ("order-view", 8, ShippedJob { draw_more: draw_changes, ..other_keys(&[GENERATOR, ORDERS]) }),
@@ -80,9 +80,9 @@ const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("strict-words", 1, same_keys(&[WORDS, EXTENSION])),
     ("visitors", 1, other_keys(&[WORDS, SHORT_WINDOW])),
     ("word-count", 1, same_keys(&[SCALED])),
-    ("word-initials", 3, other_keys(&[WORDS])),
+    ("word-initials", 5, other_keys(&[WORDS])),
     ("word-lookup", 3, same_keys(&[WORDS, LOOKUPS])),
-    ("word-totals", 3, same_keys(&[WORDS])),
+    ("word-totals", 4, same_keys(&[WORDS])),
 ];
 
 /// Jobs that need no code of their own.

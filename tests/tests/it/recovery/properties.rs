@@ -106,6 +106,7 @@ fn is_undisturbed(feature: Feature) -> bool {
     match feature {
         ("fault" | "tampering" | "stale members", name)
         | ("local state" | "remote state", name)
+        | ("hard case of a service" | "hard case of the engine", name)
         | ("declared keys" | "new query", name)
         | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
         // Its input has a fixed duration, and a failure restarts only a part of it.

@@ -8,7 +8,7 @@ const SNAPSHOTS: &str = "raft.snapshot-after = <<3|5>>";
 const SLOW_SYNC: &str = "disk.sync = '10ms'";
 
 pub(in crate::jobs) const CONSENSUS: &[ClusterOption] = options! {
-    "none", 4: [],
+    "none", 3: [],
     "snapshots", 1, "isolate": [
         CLIENTS,
         SNAPSHOTS,

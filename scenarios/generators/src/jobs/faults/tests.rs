@@ -1,12 +1,12 @@
 use stormglass_format::budget::check_budget;
 use stormglass_format::plan::Trigger;
-use stormglass_format::scenario::{EventKind, Role, Scenario, Target, TriggerEvent};
+use stormglass_format::scenario::{EventKind, Override, Role, Scenario, Target, TriggerEvent};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::systems::JobSystems;
 use crate::faults::plan;
-use crate::jobs::GeneratedJob;
+use crate::jobs::{Feature, GeneratedJob};
 
 fn systems(settings: &[&str]) -> JobSystems {
     let text =
@@ -41,6 +41,7 @@ fn faults_of_services_spare_workers_and_keep_the_budget() {
         let job = GeneratedJob::draw_among(seed, &|(dimension, name)| match dimension {
             "run" => name == "faults of services only",
             "job" => name == "topology",
+            "hard case of a service" => name == "none",
             _ => true,
         });
         let scenario = job.scenario(&[""; 0]).unwrap();
@@ -57,4 +58,24 @@ fn faults_of_services_spare_workers_and_keep_the_budget() {
             assert_eq!(check_budget(&scenario, &plan, &fault), Ok(()), "{}", job.text());
         }
     }
+}
+
+#[test]
+fn a_hard_case_has_no_other_faults_and_is_not_forced_by_its_settings() {
+    let draw = |case: &str, overrides: &[Override]| {
+        let allowed = |(dimension, name): Feature| match dimension {
+            "run" => name == "any faults",
+            "job" => name == "topology",
+            "hard case of a service" => name == "none",
+            "hard case of the engine" => name == case,
+            _ => true,
+        };
+        GeneratedJob::try_draw(0, &allowed, overrides).unwrap()
+    };
+    let scenario = draw("all supervisors restart", &[]).scenario(&[""; 0]).unwrap();
+    assert_eq!(scenario.faults.len(), 2);
+    assert!(scenario.chaos.is_empty() && scenario.operations.is_empty());
+
+    let other = draw("none", &["cluster.restart-delay=10ms".into()]);
+    assert!(other.features.contains(&("hard case of the engine", "none")));
 }

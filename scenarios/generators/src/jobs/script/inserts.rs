@@ -46,7 +46,7 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     "random", hazard: "non-deterministic" =>
         "SELECT k, SUM(v), <<UUID()|CAST(RAND() + RAND_INTEGER(3) AS STRING)>> FROM {r} GROUP BY
     k";
-    "look-up", property: Property::NoConflictClause =>
+    "look-up", weight: 4, property: Property::NoConflictClause =>
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM {r}) p <<LEFT |>>JOIN
     names FOR SYSTEM_TIME AS OF p.pt AS n ON <<p.k = n.k|p.k = n.k AND n.k < p.v|n.k = 1>>";
     "type of a stand-in", weight: 2 =>
