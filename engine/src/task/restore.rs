@@ -23,12 +23,16 @@ use super::links::Env;
 use super::source::state::SourceState;
 use crate::task::bugs;
 
+/// Number of disk errors for one file after which a download gives up, if it has no other store. A
+/// restore needs all files of all tasks, so a large job cannot afford to give up at the first.
+const MAX_DISK_ERRORS: u32 = 8;
+
 #[derive(Clone, Debug)]
 pub(crate) struct FileDownload {
     task: TaskId,
     started_at: Instant,
     files: Vec<File>,
-    /// Whether a disk error has hit the only store that could supply a file.
+    /// Whether the only store that could supply a file has had too many disk errors.
     has_given_up: bool,
 }
 
@@ -41,6 +45,7 @@ struct File {
     requested_from: Option<u16>,
     /// Stores that have no intact copy.
     bad_replicas: Replicas,
+    disk_errors: u32,
     /// Packets received for the current request.
     packets: Vec<Payload>,
     contents: Option<Payload>,
@@ -62,6 +67,7 @@ impl FileDownload {
             order: env.links.stores.read_order(file),
             requested_from: None,
             bad_replicas: Replicas::default(),
+            disk_errors: 0,
             packets: Vec::new(),
             contents: None,
         };
@@ -142,8 +148,8 @@ impl FileDownload {
         file.packets.clear();
         file.requested_from = None;
         if error == FileReadError::Unknown {
-            // An immediate retry would fail again, so try another store. If there is none, the next
-            // generation retries.
+            file.disk_errors += 1;
+            // The error may last, so the other stores come first.
             file.order.retain(|other| *other != store);
             file.order.push(store);
             let has_other_store = file.order.iter().any(|other| {
@@ -151,7 +157,7 @@ impl FileDownload {
                     && !file.bad_replicas.contains(*other)
                     && env.links.stores.is_reachable(*other)
             });
-            if !has_other_store {
+            if !has_other_store && file.disk_errors >= MAX_DISK_ERRORS {
                 self.has_given_up = true;
                 return DownloadStatus::Unreadable;
             }

@@ -98,6 +98,25 @@ fn every_kind_of_failure_counts() {
 }
 
 #[test]
+fn only_lasting_read_errors_fail_a_restore() {
+    let failures = |errors: u32| {
+        let outcome = run(&format!(
+            "restart-strategy.fixed-delay = {{ attempts = 20, delay = '1s' }}
+             [[fault]]
+             at = '50%'
+             crash.who = 'worker'
+             [[fault]]
+             at = '50%'
+             fail-reads = {{ who = 'store', count = {errors}, within = '4s' }}"
+        ));
+        assert_holds(&outcome);
+        delays(&outcome).len()
+    };
+    assert_eq!(failures(3), 1);
+    assert!(failures(1_000) > 1);
+}
+
+#[test]
 fn operations_and_leader_changes_do_not_count_as_failures() {
     let outcome = run("restart-strategy.none = {}
          [[operation]]
