@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 
 use stormglass_format::scenario::Scenario;
+use stormglass_generators::faults::plan;
 use stormglass_generators::jobs::GeneratedJob;
+use stormglass_sim::time::Span;
 
 use self::declared::Declared;
 
@@ -49,6 +51,13 @@ impl Area {
     }
 }
 
+/// An absolute time of a fault or an operation would make the few jobs with a short input invalid.
+fn assert_fits_a_short_input(scenario: &Scenario, seed: u64) {
+    if let Err(problem) = plan(scenario, seed, Span::millis(100)) {
+        panic!("seed {seed} has an absolute time; use a share or an event:\n{problem}");
+    }
+}
+
 #[test]
 #[ignore = "slow: many seeds"]
 fn all_that_is_declared_is_drawn_or_exempt() {
@@ -60,6 +69,7 @@ fn all_that_is_declared_is_drawn_or_exempt() {
     ];
     for job in (0..JOBS).map(GeneratedJob::draw) {
         let scenario = job.scenario(&[""; 0]).unwrap();
+        assert_fits_a_short_input(&scenario, job.seed);
         for area in &mut areas {
             area.drawn.extend((area.names_in_job)(&job, &scenario));
         }

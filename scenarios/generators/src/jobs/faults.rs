@@ -4,6 +4,9 @@
 //! recovery mechanisms, and `actions` from the table of faults and the budget. `aimed` combines
 //! them. The lists here and in `consensus` add faults at random times, and chaos. Some jobs have
 //! one of `hard_cases` instead.
+//!
+//! The duration of the input is not known yet. So a fault or an operation begins at a share of it
+//! or at an event, and never at an absolute time. The census checks that.
 
 use super::draft::{ClusterOption, options};
 

@@ -30,14 +30,16 @@ pub(in crate::jobs) const ENGINE_CASES: &[ClusterOption] = options! {
     "open transactions expire", 16, "fenced-sink-continues" if has_kafka_transactions: [
         TWO_WORKERS,
         ONE_SLOT,
-        // The pause begins just before a checkpoint, so that no pre-committed transaction is lost.
+        // The pause begins before the barriers, so that no pre-committed transaction is lost.
         "checkpoint.interval = '1500ms'",
         "cluster.init-time = '0s'",
         "sink.transaction-timeout = '6s'",
         "cluster.heartbeat-timeout = '10s'",
         "assume = ['outage-below-transaction-timeout']",
-        "fault += { at = '2900ms', pause = { who = 'worker-1', for = '7s' } }",
-        "fault += { at = '2900ms', pause = { who = 'worker-2', for = '7s' } }",
+        "fault += { on = { event = 'checkpoint-triggered', since = '40%' }, \
+         pause = { who = 'worker-1', for = '7s' } }",
+        "fault += { on = { event = 'checkpoint-triggered', since = '40%' }, \
+         pause = { who = 'worker-2', for = '7s' } }",
     ],
     "savepoints and a stop fail", 4, "stop-failure-ignored" if writes_checkpoint_files: [
         NO_RETRIES,
