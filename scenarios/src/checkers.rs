@@ -38,8 +38,8 @@ use crate::checkers::connectors::{
 };
 use crate::checkers::control_plane::{
     availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
-    membership, missed_failure, operations, raft, rebalance, restart_delay, restart_reason,
-    stable_leader, task_ownership,
+    membership, missed_failure, operations, permanent_failure, raft, rebalance, restart_delay,
+    restart_reason, stable_leader, task_ownership,
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
@@ -162,6 +162,7 @@ checkers! {
     local_recovery: local_recovery::LocalRecoveryChecker,
     restarts: restart_reason::RestartReasonChecker,
     restart_delay: restart_delay::RestartStrategyChecker,
+    permanent_failure: permanent_failure::PermanentFailureChecker,
     missed_failure: missed_failure::DetectionChecker,
     leader_term: leader_term::LeaderTermChecker,
     stall: stall::StallChecker,

@@ -10,6 +10,7 @@ pub(crate) mod linearizability;
 pub(crate) mod membership;
 pub(crate) mod missed_failure;
 pub(crate) mod operations;
+pub(crate) mod permanent_failure;
 pub(crate) mod raft;
 pub(crate) mod rebalance;
 pub(crate) mod restart_delay;

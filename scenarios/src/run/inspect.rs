@@ -111,6 +111,10 @@ impl Inspector {
         }
         let now = cluster.world.now();
         let since = std::mem::replace(&mut self.disturbed_until, now);
+        if cluster.world.watcher().checkers.aborted_at().is_some_and(|at| at >= since) {
+            // The run may end before the next regular inspection.
+            self.next_inspection = now;
+        }
         let turnover = cluster.world.lifecycle_changes();
         let is_unchanged =
             faults.states.is_empty() && self.turnover == turnover && self.down.is_empty();

@@ -202,6 +202,25 @@ fn a_restart_has_a_reason() {
     assert_eq!(start_with(asked).grant(1, 2).wait(2).grant(2, 2).grant(3, 2).violated(), needless);
 }
 
+#[test]
+fn a_job_gives_up_for_a_reason() {
+    let is_in_vain = |history: &mut History, reason| {
+        history.observe(LEADER, O::Suspected { node: WORKER, reason });
+        history.observe(LEADER, O::FailureCounted { generation: Generation(1), delay: None });
+        history.wait(1).violated().contains(&Invariant::NoNeedlessRestart)
+    };
+    let lost = Suspicion::ConnectionLost;
+    assert!(is_in_vain(start().wait(1), lost));
+    assert!(!is_in_vain(start().wait(1), Suspicion::HeartbeatTimeout));
+    let restarted = O::WorkerStarted { node: WORKER, incarnation: 2 };
+    assert!(!is_in_vain(start().observe(WORKER, restarted).wait(40), lost));
+    assert!(is_in_vain(start().observe(WORKER, restarted).wait(50), lost));
+    let mut down = start();
+    down.wait(1);
+    down.disturbed.insert(WORKER, down.now);
+    assert!(!is_in_vain(&mut down, lost));
+}
+
 /// Returns the invariants violated by a job with a restart strategy. Times are in seconds.
 fn restarts(strategy: RestartStrategy, events: &[(u64, O)]) -> Vec<Invariant> {
     let mut history = start_with(|run| {

@@ -80,6 +80,10 @@ findings! {
     RestartedInVain { generation: Generation } = "restarted-in-vain":
         "restarted the job as generation {generation:#}, though nothing had failed, nobody had \
         asked for it, and no tasks could spread to more workers",
+    /// The job exhausted its restart strategy by a failure that nothing explains.
+    FailedInVain { healthy: Span } = "failed-in-vain":
+        "gave up the job after a failure that no fault, timeout or user code explains; the cluster \
+        had been healthy for {healthy}",
 
     [RestartStrategy]
     /// The decision after a failure does not follow the restart strategy.

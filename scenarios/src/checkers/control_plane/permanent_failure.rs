@@ -1,0 +1,107 @@
+//! Verifies that a job exhausts its restart strategy only for a reason (`no-needless-restart`). If
+//! its last failure is a lost connection, then a fault, the end of a process or a failure of
+//! another kind came shortly before.
+//!
+//! Does not verify: the cause of a timeout, or of a failed task, sink or channel. Load, settings
+//! and user code can be one.
+
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::{Observation, Suspicion};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
+
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+};
+
+#[derive(Clone, Debug)]
+pub(crate) struct PermanentFailureChecker {
+    /// Time until a dead connection is noticed, and the slot of its worker is released.
+    settling_time: Span,
+    clocks: ClockRates,
+    had_fault: bool,
+    /// Whether destroyed data, or a lossy or thin network, can fail the job at any time.
+    has_lasting_cause: bool,
+    /// Whether a sink or a channel has failed since the last grant.
+    are_tasks_disconnected: bool,
+    /// Time of the last observation that explains a failure.
+    last_cause: Option<Instant>,
+    /// First suspicion for a lost connection since the last grant.
+    lost_connection: Option<Witness>,
+    /// The decision to give up, until the next snapshot.
+    gave_up: Option<Witness>,
+}
+
+impl Checker for PermanentFailureChecker {
+    const INVARIANTS: &[Invariant] = &[Invariant::NoNeedlessRestart];
+
+    fn new(run: &RunDescription) -> Self {
+        let (network, cluster) = (&run.scenario.network, &run.scenario.cluster);
+        PermanentFailureChecker {
+            settling_time: network.keepalive + network.patience + cluster.heartbeat_timeout,
+            clocks: ClockRates::new(run),
+            had_fault: false,
+            has_lasting_cause: network.loss.0 > 0 || network.worker_bandwidth.is_some(),
+            are_tasks_disconnected: false,
+            last_cause: None,
+            lost_connection: None,
+            gave_up: None,
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+        self.had_fault = true;
+        self.has_lasting_cause |= effects.data_destroyed;
+    }
+
+    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+        self.are_tasks_disconnected |= matches!(detail, Detail::TasksDisconnected { .. });
+    }
+
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Suspected { reason: Suspicion::ConnectionLost, .. }
+                if !self.are_tasks_disconnected =>
+            {
+                self.lost_connection.get_or_insert(**event);
+            }
+            Observation::Suspected { .. }
+            | Observation::TaskFailed { .. }
+            | Observation::JobFailed { .. }
+            | Observation::WorkerStarted { incarnation: 2.., .. } => {
+                self.last_cause = Some(event.at)
+            }
+            Observation::Granted { .. } => {
+                self.are_tasks_disconnected = false;
+                self.lost_connection = None;
+            }
+            Observation::FailureCounted { delay: None, .. } => self.gave_up = Some(**event),
+            _ => {}
+        }
+    }
+
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        if let Some(gave_up) = self.gave_up.take()
+            && let Some(lost) = self.lost_connection
+            && !self.is_explained(lost.at, snapshot.all_healthy_since)
+        {
+            let healthy = lost.at.since(snapshot.all_healthy_since);
+            let finding = ClusterFinding::FailedInVain { healthy }.for_process(gave_up.node);
+            findings.report(Subject::COORDINATOR, finding, [lost, gave_up]);
+        }
+    }
+}
+
+impl PermanentFailureChecker {
+    fn is_explained(&self, failed_at: Instant, healthy_since: Instant) -> bool {
+        let is_recent =
+            |cause: Instant| failed_at.since(cause) <= self.clocks.longest(self.settling_time);
+        self.has_lasting_cause
+            || failed_at <= healthy_since
+            || self.had_fault && is_recent(healthy_since)
+            || self.last_cause.is_some_and(is_recent)
+    }
+}
