@@ -11,8 +11,7 @@
 //! The first seeds follow a covering array, `array.txt`. Later seeds choose by weight alone.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
-//! a clause to `query`. Then run `stormglass update-pairs`. A test fails if the first seeds lack
-//! the alternative, or if no job with it was judged.
+//! a clause to `query`. `CONTRIBUTING.md` has the further steps.
 //!
 //! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
@@ -85,7 +84,7 @@ impl GeneratedJob {
             let mut draft = Draft {
                 job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
                 random: RandomStream::new(seed, &[attempt]),
-                attempt: hash(seed, attempt),
+                attempt_hash: hash(seed, attempt),
                 chooser,
                 allowed,
                 overrides,

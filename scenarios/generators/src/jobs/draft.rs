@@ -69,7 +69,7 @@ pub(super) struct Draft<'a> {
     /// For draws without a name. Each named choice starts a new stream.
     pub(super) random: RandomStream,
     /// Hash of the seed and the number of the attempt.
-    pub(super) attempt: u64,
+    pub(super) attempt_hash: u64,
     /// Returns the index of the candidate to take.
     pub(super) chooser: &'a dyn Fn(&Offer<'_>) -> usize,
     pub(super) allowed: &'a dyn Fn(Feature) -> bool,
@@ -311,7 +311,7 @@ impl Draft<'_> {
     fn next_offer<'o>(&mut self, dimension: &'o str, kind: OfferKind) -> Offer<'o> {
         let (id, position) = (fingerprint(dimension.as_bytes()), self.job.choices);
         let occurrence = self.job.occurrences.entry(id).or_default();
-        let place = hash(self.attempt, hash(id, *occurrence));
+        let place = hash(self.attempt_hash, hash(id, *occurrence));
         *occurrence += 1;
         self.job.choices += 1;
         Offer { dimension, kind, place, position, candidates: Vec::new() }

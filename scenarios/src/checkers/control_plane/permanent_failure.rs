@@ -3,7 +3,7 @@
 //! another kind came shortly before.
 //!
 //! Does not verify: the cause of a timeout, or of a failed task, sink or channel. Load, settings
-//! and user code can be one.
+//! and user code can be one. So can destroyed data, or a network that loses or limits packets.
 
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, Suspicion};

@@ -3,7 +3,8 @@
 //! coordinators leads to an election (`available`).
 //!
 //! Does not verify: clusters whose network or disks can delay heartbeats for an election timeout.
-//! Raft promises them no stable leader.
+//! Raft promises them no stable leader. Nor jobs with the backend `memory`, whose state is in the
+//! log of the coordinators.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{RaftPoint, Term};
