@@ -71,7 +71,10 @@ pub(super) const QUEUE: &[ClusterOption] = options! {
     "refuses", 2: [] => |draft| {
         set_queue(draft, &[ANY_KIND, LENGTH, "overflow = 'reject-publish<<|-dlx>>'"]);
     },
-    "few bytes", 1: [] => |draft| set_queue(draft, &[ANY_KIND, "max-bytes = '60B'"]),
+    "few bytes", 1: [] => |draft| {
+        let overflow = "overflow = '<<drop-head|reject-publish>>'";
+        set_queue(draft, &[ANY_KIND, "max-bytes = '60B'", overflow]);
+    },
     "expires", 1: [] => |draft| set_queue(draft, &[ANY_KIND, "message-ttl = '<<300ms|1s>>'"]),
 };
 
@@ -81,7 +84,7 @@ pub(super) fn queue_table(draft: &Draft<'_>) -> Option<&'static str> {
     default.or(draft.sets("services.queues").then_some("services.queues.queue"))
 }
 
-fn set_queue(draft: &mut Draft<'_>, settings: &[&str]) {
+pub(super) fn set_queue(draft: &mut Draft<'_>, settings: &[&str]) {
     let table = queue_table(draft).expect("the job reads a queue");
     settings.iter().for_each(|setting| draft.set_all(&[&format!("{table}.{setting}")]));
 }

@@ -180,14 +180,17 @@ fn draw_orders(draft: &mut Draft<'_>) {
 
 const WRITER: &str = "topology.services.publish = 'words'";
 const READER: &str = "topology.services.known = 'words'";
+const UPDATER: &str = "topology.services.tally = 'words'";
+const UPDATES: &str = "topology.settings.updates = true";
+const CASSANDRA: &str = "services.words = { kind = 'cassandra', nodes = 3 }";
 
 /// The places in which `known-words` can look its words up.
 const TABLES: &[(&str, u64, &[&str])] = &[
-    ("distributed", 2, &["cluster.table-nodes = 3"]),
-    ("with updates", 3, &["cluster.table-nodes = 3", "topology.settings.updates = true"]),
+    ("distributed", 1, &["cluster.table-nodes = 3"]),
+    ("with updates", 5, &["cluster.table-nodes = 3", UPDATES]),
     ("only writes", 1, &["cluster.table-nodes = 3", "topology.settings.look-ups = false"]),
     ("database", 1, &["sink.database = true"]),
-    ("cassandra", 1, &["services.words = { kind = 'cassandra', nodes = 3 }", WRITER, READER]),
+    ("cassandra", 1, &[CASSANDRA, WRITER, READER, UPDATER, UPDATES]),
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
 ];
 

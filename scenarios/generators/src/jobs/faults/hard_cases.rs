@@ -7,7 +7,7 @@
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_format::scenario::RecoveryMechanism;
 
-use crate::jobs::connectors::has_aggregating_sink;
+use crate::jobs::connectors::{has_aggregating_sink, queue_table, set_queue};
 use crate::jobs::draft::{ClusterOption, Draft, components, options, slow_down};
 
 const TWO_WORKERS: &str = "cluster.workers = 2";
@@ -96,6 +96,12 @@ pub(in crate::jobs) const ENGINE_CASES: &[ClusterOption] = options! {
         "fault += { at = '50%', cut = { from = 'worker-1', to = 'worker-2', for = '4s' } }",
         CERTAIN_FAULT,
     ] => share_executors,
+    "failed records return to a quorum queue", 48, "tree-timed-out" if requeues_failed_records: [
+        ONE_SLOT,
+        TWO_WORKERS,
+        "fault += { at = '50%', cut = { from = 'worker-1', to = 'worker-2', for = '7s' } }",
+        CERTAIN_FAULT,
+    ] => |draft| set_queue(draft, &["kind = 'quorum'"]),
     "a written batch is replayed", 60, "batch-renumbered" if has_aggregating_sink:
         [CRASH_BEFORE_COMPLETION],
     "local state is ahead", 6, "local-state-refused" if has_local_state:
@@ -130,6 +136,11 @@ pub(in crate::jobs) const SERVICE_CASES: &[ClusterOption] = options! {
     "none", 12: [],
     "a writer outlives its lease", 2, "pause" if has_writers: [
         "fault += { at = '20%..30%', pause = { who = 'writer', for = '2500ms..3500ms' } }",
+        CERTAIN_FAULT,
+    ],
+    "fetches are rewound", 1, "fetch-rewound" if reads_single_broker: [
+        "fault += { at = '30%..60%', times = 2, rewind = { who = 'broker', records = '1..5', \
+         for = '200ms' } }",
         CERTAIN_FAULT,
     ],
     "confirmations are lost", 10, "published-again" if publishes_to_queue: [
@@ -215,6 +226,16 @@ fn uses_foreign_state(draft: &Draft<'_>) -> bool {
 
 fn has_writers(draft: &Draft<'_>) -> bool {
     draft.sets("cluster.writers")
+}
+
+fn reads_single_broker(draft: &Draft<'_>) -> bool {
+    draft.has(("medium", "as it is")) || draft.has(("medium", "short retention"))
+}
+
+fn requeues_failed_records(draft: &Draft<'_>) -> bool {
+    (draft.has(("recovery", "acking")) || draft.has(("recovery", "stateful bolts")))
+        && queue_table(draft).is_some()
+        && !draft.has(("queue", "dead letters"))
 }
 
 fn publishes_to_queue(draft: &Draft<'_>) -> bool {
