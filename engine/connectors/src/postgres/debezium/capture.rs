@@ -2,7 +2,8 @@
 //!
 //! Each partition of the input is a table, and its records are the application's statements (see
 //! [`ChangeRecord`]). A transaction is executed when all of its statements have arrived. Some are
-//! rolled back first and then repeated. Tables have `REPLICA IDENTITY FULL`.
+//! rolled back first, as a whole or to a savepoint, and then repeated. Some commit in two phases.
+//! Tables have `REPLICA IDENTITY FULL`.
 //!
 //! The connector stores its events and its offsets in one step, as Kafka Connect does with
 //! exactly-once support (KIP-618), and only after all events of a snapshot or a row change. It
@@ -20,6 +21,7 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::Partition;
 use stormglass_api::log::PartitionLog;
 use stormglass_api::planted::PlantedBug;
+use stormglass_api::value::Value;
 use stormglass_cluster::message::console::CaptureFault;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
@@ -32,10 +34,16 @@ use crate::postgres::model::publication::ChangeKind;
 use crate::postgres::model::record::ChangeRecord;
 use crate::postgres::model::rows::DatabaseTransaction;
 use crate::postgres::model::table::{ColumnSchema, ReplicaIdentity, TableId, TableSchema};
-use crate::postgres::model::transactions::Database;
+use crate::postgres::model::transactions::{Database, DatabaseError};
 
 /// One in this number of transactions is rolled back before it is repeated.
 const ROLLBACK_EVERY: u64 = 8;
+/// One in this number of transactions fails after a savepoint, and is repeated from there.
+const SAVEPOINT_EVERY: u64 = 7;
+/// One in this number of transactions is prepared before it ends.
+const TWO_PHASE_EVERY: u64 = 3;
+const SAVEPOINT: &str = "attempt";
+const PREPARED_NAME: &str = "application";
 
 /// A table with the statements for it.
 #[derive(Clone, Debug)]
@@ -210,8 +218,10 @@ impl ChangeCapture {
         let Transaction { arrival, table, changes } = &transactions[self.executed];
         let mut events = Vec::new();
         self.run_connector(*arrival, &mut events);
-        if changes[0].transaction % ROLLBACK_EVERY == 0 {
-            let undone = self.execute(*table, changes)?;
+        let number = changes[0].transaction;
+        if number.is_multiple_of(ROLLBACK_EVERY) {
+            let undone = self.database.begin();
+            self.execute(undone, *table, changes)?;
             if let Connection::Running(connector) = &self.connection
                 && bug(bugs::UNDONE_CHANGES_READ)
             {
@@ -219,10 +229,15 @@ impl ChangeCapture {
                 assert_eq!(copy.commit(undone), Ok(()));
                 events.extend(connector.clone().poll(&copy).into_iter().map(published));
             }
-            self.database.roll_back(undone);
+            self.roll_back(undone, number).map_err(refused)?;
         }
-        let transaction = self.execute(*table, changes)?;
-        assert_eq!(self.database.commit(transaction), Ok(()), "no statement has failed");
+        let transaction = self.database.begin();
+        if number.is_multiple_of(SAVEPOINT_EVERY) {
+            self.execute_with_retry(transaction, *table, changes)?;
+        } else {
+            self.execute(transaction, *table, changes)?;
+        }
+        self.commit(transaction, number).map_err(refused)?;
         events.extend(changes.iter().map(|change| CaptureEvent::Committed(*table, change.clone())));
         self.executed += 1;
         if self.executed.is_power_of_two() {
@@ -244,13 +259,57 @@ impl ChangeCapture {
         Ok((*arrival, events))
     }
 
-    /// Begins a transaction and executes these statements in it.
-    fn execute(
+    fn commit(&mut self, id: DatabaseTransaction, number: u64) -> Result<(), DatabaseError> {
+        if !number.is_multiple_of(TWO_PHASE_EVERY) {
+            return self.database.commit(id);
+        }
+        self.database.prepare(id, PREPARED_NAME)?;
+        self.database.commit_prepared(PREPARED_NAME)
+    }
+
+    fn roll_back(&mut self, id: DatabaseTransaction, number: u64) -> Result<(), DatabaseError> {
+        if !number.is_multiple_of(TWO_PHASE_EVERY) {
+            self.database.roll_back(id);
+            return Ok(());
+        }
+        self.database.prepare(id, PREPARED_NAME)?;
+        self.database.rollback_prepared(PREPARED_NAME)
+    }
+
+    /// Executes the statements, and inserts the last row again, which must fail. Then repeats them
+    /// from a savepoint after their first half.
+    fn execute_with_retry(
         &mut self,
+        transaction: DatabaseTransaction,
         table: Partition,
         changes: &[ChangeRecord],
-    ) -> Result<DatabaseTransaction, String> {
-        let (id, transaction) = (TableId(table.0.into()), self.database.begin());
+    ) -> Result<(), String> {
+        let (kept, repeated) = changes.split_at(changes.len() / 2);
+        self.execute(transaction, table, kept)?;
+        self.database.savepoint(transaction, SAVEPOINT).map_err(refused)?;
+        self.execute(transaction, table, repeated)?;
+        if let Some(ChangeRecord { row, .. }) = repeated.last()
+            && row.first().is_some_and(|key| *key != Value::Null)
+        {
+            let id = TableId(table.0.into());
+            let inserted =
+                self.database.execute(transaction, |statement| statement.insert(id, row.clone()));
+            assert_eq!(inserted, Err(DatabaseError::Duplicate), "a primary key is unique");
+            let released = self.database.release(transaction, SAVEPOINT);
+            assert_eq!(released, Err(DatabaseError::Failed), "only a rollback follows an error");
+        }
+        self.database.roll_back_to(transaction, SAVEPOINT).map_err(refused)?;
+        self.execute(transaction, table, repeated)?;
+        self.database.release(transaction, SAVEPOINT).map_err(refused)
+    }
+
+    fn execute(
+        &mut self,
+        transaction: DatabaseTransaction,
+        table: Partition,
+        changes: &[ChangeRecord],
+    ) -> Result<(), String> {
+        let id = TableId(table.0.into());
         for change @ ChangeRecord { kind, old_key, row, .. } in changes {
             let has_row = self.database.execute(transaction, |statement| {
                 if *kind == ChangeKind::Insert {
@@ -270,11 +329,14 @@ impl ChangeCapture {
                 Err(why) => return Err(format!("`{change}` is refused: {why}")),
             }
         }
-        Ok(transaction)
+        Ok(())
     }
 
-    /// Restarts the connector from its saved offsets, unless a fault is in progress.
-    pub(super) fn restart_connector(&mut self) {
+    /// Recovers the database from its log. Restarts the connector from its saved offsets, unless a
+    /// fault is in progress.
+    pub(super) fn restart(&mut self) {
+        self.database.restart();
+        self.database.assert_consistent(0);
         if matches!(self.connection, Connection::Running(_)) {
             self.connection = Connection::Down(Instant::ZERO);
         }
@@ -355,6 +417,10 @@ impl ChangeCapture {
             slot.confirm(last.offset.transaction);
         }
     }
+}
+
+fn refused(error: DatabaseError) -> String {
+    format!("the database refuses a step of a transaction: {error}")
 }
 
 fn published(event: DebeziumEvent) -> CaptureEvent {

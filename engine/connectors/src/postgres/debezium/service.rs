@@ -202,7 +202,7 @@ impl CaptureProcess {
         if !core::mem::replace(&mut self.has_recovered, true) {
             cx.detail(&CaptureReport::Recovered { transactions: durable });
             self.publish(durable, cx);
-            self.capture.restart_connector();
+            self.capture.restart();
         }
         let is_early = arrived > durable && cx.bug(bugs::READ_BEFORE_COMMIT);
         self.publish(if is_early { arrived } else { durable }, cx);

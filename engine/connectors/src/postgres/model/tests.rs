@@ -146,6 +146,18 @@ fn the_log_is_enough_to_recover_what_was_committed_or_prepared() {
 }
 
 #[test]
+fn a_restart_keeps_a_table_that_the_log_does_not_mention() {
+    let mut database = database();
+    let lost = database.begin();
+    insert(&mut database, lost, 1).unwrap();
+    database.restart();
+    let repeated = database.begin();
+    insert(&mut database, repeated, 1).unwrap();
+    database.commit(repeated).unwrap();
+    assert_eq!(read(&mut reader(), &database), "b +1 c");
+}
+
+#[test]
 fn a_reader_skips_what_lies_before_a_later_position_and_never_goes_back() {
     let mut database = database();
     for id in 0..4 {

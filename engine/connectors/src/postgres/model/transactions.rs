@@ -114,6 +114,13 @@ impl Database {
         database
     }
 
+    /// Recovers from the log after a crash. The schema and the slot are durable by themselves.
+    pub(crate) fn restart(&mut self) {
+        let Database { bugs, schema, log, slot, .. } = core::mem::take(self);
+        *self = Database { bugs, slot, ..Database::recover(log) };
+        self.set_schema(&schema);
+    }
+
     /// Reapplies a logged change.
     fn redo(&mut self, transaction: DatabaseTransaction, write: &LoggedWrite) {
         match write {
