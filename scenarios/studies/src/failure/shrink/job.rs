@@ -1,5 +1,6 @@
 //! Shrink pass that removes the components or the statements of a generated job.
 
+use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_verdict::finding::Finding;
@@ -81,7 +82,8 @@ impl Shrinker<'_> {
 
     /// Returns a key that is refused because it names a removed part.
     fn refused_key(&self, candidate: &Candidate) -> Option<String> {
-        let scenario = self.search.failure.scenario(candidate);
+        // Only the errors of a parsed text have a line.
+        let scenario = Scenario::parse(&candidate.text.to_toml(), self.search.failure.source);
         let problem =
             scenario.and_then(|scenario| scenario.topology(self.search.failure.registry)).err()?;
         let line = problem.location.filter(|_| problem.source == self.search.failure.source)?.line;
