@@ -15,8 +15,8 @@ pub struct Mutant {
     pub line: usize,
     pub bytes: Range<usize>,
     pub replacement: String,
-    /// Code for `bytes` that is changed if [`SWITCH`] is true. A condition evaluates the switch only
-    /// if that changes its value, so that runs without this case need not be repeated.
+    /// Code for `bytes` that is changed if [`SWITCH`] is true. A condition evaluates the switch
+    /// only if that changes its value, so that runs without this case need not be repeated.
     schema: String,
 }
 

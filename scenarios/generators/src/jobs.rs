@@ -27,7 +27,7 @@ use self::choice::{ArrayRow, Offer, hash};
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 pub use self::pairs::paired_dimensions;
-pub use self::script::RecordedScript;
+pub use self::script::{GENERATED_SCRIPT, RecordedScript};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};
@@ -190,5 +190,3 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
 
 /// Separates the alternatives of one dimension in [`Scenario::drew`].
 pub const SEPARATOR: &str = " + ";
-
-pub const GENERATED_SCRIPT: &str = "generated-job";

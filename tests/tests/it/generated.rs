@@ -14,6 +14,8 @@ use stormglass_tests::generated::{self, JobCounts, SEEDS};
 use stormglass_tests::runs::range_from_env;
 use stormglass_topologies::Registry;
 
+mod census;
+
 /// Default seeds. Later ones run for the few alternatives that they do not judge, and the hard
 /// cases that they miss.
 const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS;

@@ -1,7 +1,6 @@
 //! Tests of whole clusters and of the source tree, in one binary so that the crates are linked only
 //! once.
 
-mod census;
 mod cluster;
 mod connectors;
 mod determinism;

@@ -14,13 +14,15 @@ use self::tables::{CHANGES, KEYED_SINKS, SINKS, SOURCES, TABLES};
 use super::draft::{Draft, Weighted};
 use super::fragment::{Fragment, Property};
 use super::query::{QuerySource, Script, fill};
-use super::{GENERATED_SCRIPT, records};
+use super::records;
 
 mod inserts;
 mod plan_rules;
 mod recordings;
 mod settings;
 mod tables;
+
+pub const GENERATED_SCRIPT: &str = "generated-job";
 
 /// The alternatives for one `INSERT`.
 struct InsertKind {
