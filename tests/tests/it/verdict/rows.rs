@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_api::topology::Delivery;
-use stormglass_format::scenario::{Guarantee, InputSource, Scenario};
-use stormglass_generators::jobs::GeneratedJob;
+use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_tests::generated::setup_of;
@@ -155,26 +154,35 @@ fn submitted_topologies_have_rows_of_their_own() {
     assert_eq!(outcome.rows_of("publish").unwrap().changes.len(), FIRST_ROWS);
 }
 
-/// Faults do not change the final tables of jobs whose results are independent of record order.
+/// Whether a feature fits a job with faults that publishes each result of its whole input once,
+/// whatever the order of the records.
+fn has_one_result((dimension, name): Feature) -> bool {
+    match dimension {
+        "run" => name == "any faults",
+        "job" => name == "topology",
+        "operators" => name == "order-free",
+        "recovery" => ["aligned", "unaligned", "micro-batches", "changelog"].contains(&name),
+        "sink" => name == "transactional",
+        // No record is late.
+        "order" => name != "late",
+        "watermarks" => name == "bounded",
+        "delay of watermarks" => name == "as the disorder",
+        // A queue or a retention can remove records.
+        "medium" => ["as it is", "three brokers", "stored files"].contains(&name),
+        "medium of the second topic" => name == "as the first",
+        "operation" | "other jobs" | "limits" | "declared keys" => name == "none",
+        _ => true,
+    }
+}
+
 #[test]
 fn generated_jobs_have_the_same_tables_without_faults() {
+    let seeds = range_from_env("ROWS_JOBS", 0..8);
     let (mut compared, mut different) = (0, Vec::new());
-    for seed in range_from_env("ROWS_JOBS", 0..300) {
-        let job = GeneratedJob::draw(seed);
+    for seed in seeds.clone() {
+        let job = GeneratedJob::draw_among(seed, &has_one_result);
         let setup = setup_of(&job, &[]).unwrap();
-        let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;
-        // Faults also strike a job that publishes the input, whose outputs may depend on them.
-        let is_joined = matches!(setup.scenario.input.source, InputSource::Topic { .. });
-        // Generated rows share their keys, so the last write of each depends on the order.
-        let choice = &setup.scenario.topology;
-        let overwrites = choice.name == "generated"
-            && choice.sinks.values().any(|delivery| *delivery == Delivery::Idempotent);
-        if !is_exact || is_joined || overwrites || !setup.topology.has_commutative_outputs() {
-            continue;
-        }
-        // An operation can end a submitted job in the middle of its input.
-        let is_operated = setup.submitted.iter().any(|job| !job.setup.plan.operations.is_empty());
-        let is_whole = |rows: &&SinkRows| !(is_operated && rows.sink.contains('/'));
+        assert!(setup.topology.has_commutative_outputs(), "seed {seed}");
         let mut calm = setup.clone();
         calm.plan.faults.clear();
         let both = [setup, calm]
@@ -185,16 +193,12 @@ fn generated_jobs_have_the_same_tables_without_faults() {
                 && outcome.plan.operations.is_empty()
         };
         if both.iter().all(is_comparable) {
-            let [faulty, calm] = both.map(|outcome| {
-                Vec::from_iter(outcome.rows.iter().filter(is_whole).map(SinkRows::counts))
-            });
+            let [faulty, calm] =
+                both.map(|outcome| Vec::from_iter(outcome.rows.iter().map(SinkRows::counts)));
             compared += usize::from(calm.iter().any(|table| !table.is_empty()));
             different.extend((faulty != calm).then(|| format!("seed {seed}:\n{}", job.text())));
         }
     }
-    assert!(
-        different.is_empty() && compared > 0,
-        "of {compared} jobs these differ: {}",
-        different.join("\n")
-    );
+    assert!(different.is_empty(), "of {compared} jobs these differ: {}", different.join("\n"));
+    assert!(compared * 2 >= seeds.count(), "only {compared} jobs were compared");
 }
