@@ -93,7 +93,11 @@ fn takes_faults(draft: &Draft<'_>) -> bool {
 }
 
 fn can_have_hard_case(draft: &Draft<'_>) -> bool {
-    draft.scenario.is_some() && takes_faults(draft) && !draft.sets("operation")
+    draft.scenario.is_some() && takes_faults(draft) && has_no_operation(draft)
+}
+
+fn has_no_operation(draft: &Draft<'_>) -> bool {
+    !draft.sets("operation")
 }
 
 /// Whether further faults and operations may restart the job. A restart heals a stuck client.
@@ -410,7 +414,7 @@ const OPERATION: &[ClusterOption] = options! {
         "operation += { at = '20%..40%', deactivate = {} }",
         "operation += { at = '70%..90%', activate = {} }",
     ],
-    "upgrade", 2: [] => upgrade,
+    "upgrade", 2 if has_no_operation: [] => upgrade,
     "rescale", 2: [] => rescale,
 };
 

@@ -150,6 +150,10 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     for table in &script.unread {
         query += &format!("\nUNION ALL SELECT k, MAX(v) FROM {table} GROUP BY k");
     }
+    // Few other results have a key, by which an idempotent sink updates its rows.
+    if draft.between(0, 3) == 0 {
+        query = format!("SELECT k, v, COUNT(*) AS n FROM ({query}) GROUP BY k, v");
+    }
     draft.set("topology.name", "'query'");
     draft.set("topology.sql", format!("\"\"\"\n{}\n{query}\n\"\"\"", script.statements.join("\n")));
 }

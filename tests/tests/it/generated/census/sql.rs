@@ -158,11 +158,19 @@ pub(super) fn drawn(_: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String> {
     let mut names = constructs_in(&syntax, SYNTAX);
     names.extend(parsed.iter().flat_map(|it| &it.hints).map(|hint| format!("hint {}", hint.name)));
     let calls = syntax.split("FunctionCall { name: Ident { name: \"").skip(1);
-    let functions = calls.filter_map(|call| call.split('"').next());
+    let functions = calls.filter_map(|call| function_names(call, text)).flatten();
     names.extend(functions.map(|name| format!("function {}", name.to_ascii_uppercase())));
     names.extend(planned_constructs(scenario));
     names.extend(script.into_iter().flat_map(|parsed| options_of(parsed.script())));
     names
+}
+
+/// Returns the parsed and the written name of a call: the parser turns `TRIM` into `BTRIM`.
+fn function_names<'a>(debug_text: &'a str, sql: &'a str) -> Option<[&'a str; 2]> {
+    let (parsed, rest) = debug_text.split_once("\", location: ")?;
+    let start: usize = rest.split_once("..")?.0.parse().ok()?;
+    let written = sql.get(start..)?.split('(').next()?;
+    Some([parsed, written])
 }
 
 fn planned_constructs(scenario: &Scenario) -> BTreeSet<String> {
