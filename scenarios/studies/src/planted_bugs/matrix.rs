@@ -324,7 +324,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(cassandra::bugs::FIRST_ANSWER_COUNTS in "table" breaks AcknowledgedRows),
     bug!(cassandra::bugs::READ_REPAIR_SKIPPED in "swarm-table" with READ_ONLY,
         breaks AcknowledgedRows),
-    bug!(cassandra::bugs::LAST_TO_ARRIVE_WINS in "table" breaks AcknowledgedRows | ReplicasAgree),
+    bug!(cassandra::bugs::LAST_TO_ARRIVE_WINS in "table" breaks ReplicasAgree | AcknowledgedRows),
     bug!(store_client::bugs::UPLOAD_NOT_COMPLETED in "objects" breaks DurableFiles),
     bug!(store_client::bugs::REFUSED_REQUEST_FORGOTTEN in "objects" breaks Progress | NoStall),
     bug!(object_store::bugs::ABANDONED_UPLOAD_KEPT in "objects" breaks MemoryReleased),
