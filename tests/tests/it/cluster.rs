@@ -3,6 +3,7 @@
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;
 pub(crate) mod jobs;
+pub(crate) mod memory;
 pub(crate) mod production;
 pub(crate) mod scale;
 pub(crate) mod two_clusters;

@@ -8,7 +8,6 @@ mod exactly_once;
 mod failures;
 mod faults;
 mod generated;
-mod memory;
 mod operators;
 mod recovery;
 mod sql;

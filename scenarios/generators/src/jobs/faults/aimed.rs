@@ -14,7 +14,7 @@ use super::systems::{JobSystems, System};
 use crate::jobs::draft::{Draft, Weighted};
 
 /// Makes sure that a validated job has a fault that takes effect. A system may never take a step.
-pub(in crate::jobs) fn add_certain_crash(draft: &mut Draft<'_>) {
+pub(in super::super) fn add_certain_crash(draft: &mut Draft<'_>) {
     let (scenario, systems) = inspect(draft);
     if !scenario.faults.iter().any(is_certain_crash) {
         let job = &mut FaultDraft::new(draft, &scenario);
@@ -24,7 +24,7 @@ pub(in crate::jobs) fn add_certain_crash(draft: &mut Draft<'_>) {
 }
 
 /// Adds the faults. The budget depends on the other settings, which must be final and validated.
-pub(in crate::jobs) fn draw(draft: &mut Draft<'_>) {
+pub(in super::super) fn draw(draft: &mut Draft<'_>) {
     let (scenario, systems) = inspect(draft);
     let job = &mut FaultDraft::new(draft, &scenario);
     let services = if job.may_restart { 2 } else { 3 };

@@ -7,7 +7,7 @@ const MANY_CLIENTS: &str = "cluster.clients = 6";
 const SNAPSHOTS: &str = "raft.snapshot-after = <<3|5>>";
 const SLOW_SYNC: &str = "disk.sync = '10ms'";
 
-pub(in crate::jobs) const CONSENSUS: &[ClusterOption] = options! {
+pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
     "none", 3: [],
     "snapshots", 1, "isolate": [
         CLIENTS,

@@ -25,7 +25,7 @@ const CRASH_BEFORE_COMPLETION: &str = "fault += { on = { event = 'checkpoint-ack
     since = 'storm' }, times = 3, crash.who = 'worker' }";
 
 /// Cases that may restart the job.
-pub(in crate::jobs) const ENGINE_CASES: &[ClusterOption] = options! {
+pub(in super::super) const ENGINE_CASES: &[ClusterOption] = options! {
     "none", 48: [],
     "open transactions expire", 16, "fenced-sink-continues" if has_kafka_transactions: [
         TWO_WORKERS,
@@ -132,7 +132,7 @@ pub(in crate::jobs) const ENGINE_CASES: &[ClusterOption] = options! {
     ],
 };
 
-pub(in crate::jobs) const SERVICE_CASES: &[ClusterOption] = options! {
+pub(in super::super) const SERVICE_CASES: &[ClusterOption] = options! {
     "none", 12: [],
     "a writer outlives its lease", 2, "pause" if has_writers: [
         "fault += { at = '20%..30%', pause = { who = 'writer', for = '2500ms..3500ms' } }",

@@ -153,7 +153,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
 
 /// Makes the choices of a text, and draws its parameters. `{NAME}` has one value in the whole text,
 /// and `{NAME2}` a second one.
-pub(in crate::jobs) fn fill(draft: &mut Draft<'_>, template: &str) -> String {
+pub(in super::super) fn fill(draft: &mut Draft<'_>, template: &str) -> String {
     let mut text = draft.expand(template);
     for (name, values) in PARAMETERS {
         if !text.contains('{') {

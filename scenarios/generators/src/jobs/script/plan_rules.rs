@@ -23,7 +23,7 @@ use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
 type Agreement = Result<(), &'static str>;
 
 /// The error describes the first component that does not follow the script.
-pub(in crate::jobs) fn check_plan(job: &Job, topology: &Topology) -> Result<(), String> {
+pub(in super::super) fn check_plan(job: &Job, topology: &Topology) -> Result<(), String> {
     for insert in &job.inserts {
         let rules = InsertRules { job, insert, topology };
         let mut unvisited = Vec::from_iter(topology.find(&insert.sink));
