@@ -170,7 +170,9 @@ fn has_one_result((dimension, name): Feature) -> bool {
         // A queue or a retention can remove records.
         "medium" => ["as it is", "three brokers", "stored files"].contains(&name),
         "medium of the second topic" => name == "as the first",
-        "operation" | "other jobs" | "limits" | "declared keys" => name == "none",
+        // These have operations, which can end the job.
+        "operation" | "consensus" | "hard case of the engine" => name == "none",
+        "other jobs" | "limits" | "declared keys" => name == "none",
         _ => true,
     }
 }
