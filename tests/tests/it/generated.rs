@@ -72,8 +72,10 @@ fn wrong_rows_of_generated_scripts_have_causes() {
         let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };
-        let sinks =
-            search_hazards(parsed.script(), parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
+        // Statements with expected rows are fixed texts, which other tests judge.
+        let mut script = parsed.script().clone();
+        script.job.inserts.retain(|insert| !scenario.expected_rows.contains_key(&insert.sink));
+        let sinks = search_hazards(&script, parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
         if sinks.iter().flat_map(|sink| &sink.findings).any(|finding| finding.cause.is_none()) {
             unexplained.push(format!("-- job {seed}\n{}", parsed.text()));
         }
@@ -107,7 +109,8 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
     run_saved("timers-after-the-last-checkpoint", 276, None);
     run_saved("held-by-alignment", 296, Some("held-by-alignment"));
     run_saved("slow-object-store", 843, Some("overloaded"));
-    run_saved("timeouts-too-short", 103_512, Some("timeouts-too-short"));
+    run_saved("slow-uploads", 103_512, None);
+    run_saved("timeouts-too-short", 9_100_056, Some("timeouts-too-short"));
 }
 
 #[test]
