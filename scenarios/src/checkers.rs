@@ -421,6 +421,10 @@ impl Checkers {
             .databases
             .compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
         self.recovery.finish(&mut self.findings);
+        if self.killed_at().is_some() && !self.recovery.has_finished() {
+            self.recovery.check_uncommitted_reads(&mut self.findings);
+            self.findings.record_check(CheckKind::AfterLastCommit, Err(Skipped::Unfinished));
+        }
         self.audit.finish(&mut self.findings);
         let undecided = self.common.undecided().map(|_| Skipped::Undecided);
         self.findings.record_check(CheckKind::Cluster, undecided.map_or(Ok(()), Err));

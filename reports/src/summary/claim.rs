@@ -21,22 +21,31 @@ impl Report<'_> {
     /// Returns the strongest statement that the checks support, for a run that holds.
     pub(super) fn claim(&self) -> String {
         let guarantee = self.scenario.guarantee;
-        let mut claim =
-            format!("{guarantee}, {}, {}", self.checked_records(), self.delivery_claim());
+        let (records, delivery) = (self.checked_records(), self.delivery_claim());
+        let mut claim = format!("{guarantee}, {records}, {delivery}");
+        if self.has_unchecked_end() {
+            claim += " up to the last commit; later steps of the killed job are not fully checked";
+        }
         let limit = if self.outcome.input.removed > 0 { ", given the removal" } else { "" };
         claim.extend(self.result_claim().map(|result| format!(", and {result}{limit}")));
         [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
     }
 
+    fn has_unchecked_end(&self) -> bool {
+        let mut own = self.outcome.checks.iter().filter(|facts| facts.subject.is_none());
+        own.any(|facts| facts.check == CheckKind::AfterLastCommit)
+    }
+
     fn checked_records(&self) -> String {
+        let verb = if self.has_unchecked_end() { "read" } else { "checked" };
         let RunOutcome { flow, input, upgrade, .. } = self.outcome;
         let reached = flow.records + upgrade.as_ref().map_or(0, |old| old.records);
         match removed_records(self.outcome) {
             Some(removal) => {
                 let others = reached.min(input.records.saturating_sub(input.removed));
-                format!("but {removal}; {} checked", plural(others, "other record"))
+                format!("but {removal}; {} {verb}", plural(others, "other record"))
             }
-            None => format!("{} records checked", count(reached)),
+            None => format!("{} records {verb}", count(reached)),
         }
     }
 

@@ -52,6 +52,7 @@ mod collector;
 mod epoch;
 mod in_flight;
 mod repeatability;
+mod uncommitted;
 mod upgrade;
 mod violations;
 

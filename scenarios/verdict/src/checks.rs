@@ -18,6 +18,8 @@ pub enum CheckKind {
     State,
     /// Published outputs equal those of the oracle.
     Outputs,
+    /// Listed as skipped for a killed job: the four checks above end at its last commit.
+    AfterLastCommit,
     /// The built-in operators before a sink emit what their specifications compute.
     Audit,
     /// As `audit`, for the keys that the seed has drawn, because the input is long.

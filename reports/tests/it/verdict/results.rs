@@ -368,6 +368,17 @@ fn crashing_job(test: &str, sink: &str, query: &str) -> Folder {
     folder
 }
 
+#[test]
+fn a_killed_job_skips_no_record_and_claims_only_what_it_has_committed() {
+    let folder = insert("killed", "", &format!("(k INT) {JDBC}"), "SELECT k FROM t");
+    let more = "checkpoint.interval = '5s'\nfault = [{ at = '9s', crash.who = 'worker-of:t' }]\n\
+                operation = [{ at = '14s', kill = {} }]";
+    add_records(&folder, (0..20).map(|k| json!({ "k": k })), more);
+    let page = expect(&folder, "job.toml -v", 0, "records read, none lost up to the last commit");
+    assert!(page.contains("after-last-commit"), "{page}");
+    expect(&folder, "job.toml --bug restore-one-too-far", 1, "was next");
+}
+
 const SHORT_QUEUE: &str = "job.toml --set input.medium=queue --set queue.max-length=1";
 
 #[test]

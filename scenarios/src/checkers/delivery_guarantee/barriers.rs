@@ -518,6 +518,13 @@ impl RecoveryChecker for BarrierChecker {
         findings.record_order_check(&self.dataflow.topology, order_check);
     }
 
+    fn check_uncommitted_reads(&self, findings: &mut Findings) {
+        // After a fallback, a task may still run from the offsets of the lost checkpoint.
+        if !self.restores.has_fallen_back() {
+            self.oracle.check_uncommitted_reads(&self.history, findings);
+        }
+    }
+
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.retained.data_destroyed = effects.data_destroyed;
     }

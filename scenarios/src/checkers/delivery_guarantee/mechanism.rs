@@ -85,6 +85,8 @@ pub(crate) trait RecoveryChecker {
     fn on_fault(&mut self, _effects: &FaultEffects) {}
     /// Runs the checks that need the complete run, and records which checks ran or were skipped.
     fn finish(&mut self, findings: &mut Findings);
+    /// Checks that the spouts of a killed job have skipped no record since its last checkpoint.
+    fn check_uncommitted_reads(&self, _findings: &mut Findings) {}
 
     /// Returns the work that remains until the whole input has taken effect.
     fn pending(&self) -> Option<Pending>;

@@ -94,6 +94,9 @@ impl RestoreChecker {
     pub(crate) fn is_unreadable(&self, checkpoint: CheckpointId) -> bool {
         self.unreadable.contains(&checkpoint)
     }
+    pub(crate) fn has_fallen_back(&self) -> bool {
+        !self.unreadable.is_empty()
+    }
     #[cfg(test)]
     pub(crate) fn completed_count(&self) -> usize {
         self.completed.len()
