@@ -197,7 +197,7 @@ const RECOVERY: &[ClusterOption] = options! {
 
 const STATE_OF_SUMS: &[ClusterOption] = options! {
     "opaque", 2: [],
-    "transactional", 2:
+    "transactional", 6 if connectors::repeats_batches:
         ["micro-batches.spout = 'transactional'", "micro-batches.state = 'transactional'"],
     "plain", 1: ["micro-batches.state = 'plain'", AT_LEAST_ONCE],
 };

@@ -1,7 +1,7 @@
 //! The systems that a generated job reads from and writes to.
 
 use stormglass_api::topology::stream::TableAccess;
-use stormglass_api::topology::{ComponentKind, Delivery};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_format::scenario::RecoveryMechanism;
 
 use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, components, options};
@@ -233,6 +233,19 @@ fn aggregate_results(draft: &mut Draft<'_>) {
 pub(super) fn has_aggregating_sink(draft: &Draft<'_>) -> bool {
     let mut sinks = draft.topology.iter().flat_map(|topology| topology.sinks());
     sinks.any(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)))
+}
+
+/// Whether a replayed batch gives the sinks the same tuples, whatever the order of its records.
+/// Otherwise a transactional state, which keeps the first attempt, has no guarantee at all.
+pub(super) fn repeats_batches(draft: &Draft<'_>) -> bool {
+    let remembers = |component: &Component| {
+        component.has_state()
+            || component.timing.timer_slot.is_some()
+            || component.table != TableAccess::None
+    };
+    let components = draft.topology.iter().flat_map(|topology| topology.components());
+    let mut consumers = components.filter(|component| !component.inputs.is_empty());
+    draft.repeats_keys && !consumers.any(remembers)
 }
 
 fn can_aggregate(draft: &Draft<'_>) -> bool {

@@ -46,6 +46,16 @@ fn every_case_holds() {
 }
 
 #[test]
+fn a_transactional_state_is_wrong_if_a_replay_has_other_results() {
+    let settings = ["micro-batches.state=transactional"];
+    let broken = run_and_check(case("running-totals-in-a-replayed-batch.toml", &settings));
+    assert!(
+        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" has the sum ")),
+        "{broken:?}"
+    );
+}
+
+#[test]
 fn a_partition_is_named_with_its_table() {
     let settings = [
         "input={ rate = '20/s', partitions = 2, words.count = 1 }",
