@@ -59,6 +59,8 @@ pub struct Trace {
 
 #[derive(Clone, Debug)]
 pub struct ServiceAnswer {
+    /// Number of the kernel event that delivered it.
+    pub event: u64,
     pub at: Instant,
     pub task: TaskId,
     /// Starts with the `Debug` output of the message, whose type only its connector knows.

@@ -455,7 +455,7 @@ impl<'a> LifeWriter<'a> {
     /// Returns the answers of a service that bear on a violation.
     pub(crate) fn answers(&self, violation: &Violation, lives: &Lives) -> Vec<LifeLine> {
         let lines =
-            answers::around(self.trace, violation, lives).into_iter().map(|answer| LifeLine {
+            answers::around(&self.finder, violation, lives).into_iter().map(|answer| LifeLine {
                 at_ns: answer.at.nanos(),
                 place: self.names.task(answer.task),
                 text: format!("receives {}", shortened(&answers::in_words(answer))),
@@ -469,7 +469,7 @@ impl<'a> LifeWriter<'a> {
         let number = lives.records.len() as u64;
         let caveat = match (lives.is_guess, self.trace.is_resumed) {
             _ if number == 0 => "",
-            (true, _) => ", by a guess: the finding names no record",
+            (true, _) => ", by a guess",
             (_, true) => ", since the savepoint",
             _ => "",
         };

@@ -293,3 +293,61 @@ fn only_earlier_operations_are_shown_beside_a_causal_chain() {
     let text = explain_words("deactivation-forgotten", settings);
     assert!(text.contains("at request 0.500 s deactivate Causal chain"), "{text}");
 }
+
+const TWO_SINKS: &str = "
+    CREATE TABLE o (id INT, k INT, v INT) WITH ('connector'='kafka', 'format'='json');
+    CREATE TABLE t (k INT, n BIGINT, s INT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector'='jdbc');
+    CREATE TABLE f (id INT, v INT)
+    WITH ('connector'='kafka', 'format'='json', 'sink.delivery-guarantee'='exactly-once');
+    CREATE VIEW known AS SELECT * FROM o WHERE k IS NOT NULL;
+    CREATE VIEW g AS SELECT * FROM known;
+    INSERT INTO t SELECT k, COUNT(*), SUM(v) FROM g GROUP BY k;
+    INSERT INTO f SELECT id, v FROM o;";
+
+/// Explains a job with two sinks and a planted bug, and returns the text on one line.
+fn explain_two_sinks(bug: &str, settings: &str) -> String {
+    let scenario = "name = 'job'
+        topology = { name = 'job', script = 'job.sql', parallelism = { o = 1, group = 1 } }
+        input = { partitions = 1, rate = '10/s', rows = { count = 200, limit = 20 } }
+        cluster.workers = 1";
+    let folder = Folder::new(&format!("two-sinks-{bug}"));
+    folder.write("job.sql", TWO_SINKS);
+    folder.write("job.toml", &format!("{scenario}\n{settings}"));
+    let output = folder.run(&["explain", "job.toml", "--bug", bug]);
+    assert_eq!(output.code, Some(1), "{output:?}");
+    Vec::from_iter(output.out.split_whitespace()).join(" ")
+}
+
+#[test]
+fn an_early_output_is_not_lost_and_concerns_only_its_sink() {
+    let text = explain_two_sinks("visible-before-complete", "");
+    for wrong in ["never published", "has not published", "t[0] receives"] {
+        assert!(!text.contains(wrong), "{wrong}: {text}");
+    }
+}
+
+#[test]
+fn a_causal_chain_ends_at_the_failure() {
+    let text = explain_two_sinks(
+        "store-memory-leak",
+        "fault = [{ on.phase = 'pre-committed', crash.who = 'worker-1' }]",
+    );
+    assert!(text.contains("checkpoint 1 triggered") && !text.contains("generation 2"), "{text}");
+}
+
+#[test]
+fn a_wrong_row_in_a_service_is_shown_with_its_query_and_each_answer_once() {
+    let text = explain_two_sinks("conflict-ignored", "");
+    assert!(text.contains("VIEW known") && text.contains("Plan Sink `t`"), "{text}");
+    assert_eq!(text.matches("receives flushed chk1").count(), 1, "{text}");
+}
+
+#[test]
+fn named_records_are_no_guess_and_unused_views_are_left_out() {
+    let text = explain_two_sinks(
+        "restore-one-too-far",
+        "operation = [{ at = '1s', rebalance.workers = 1 }]",
+    );
+    assert!(text.contains("INSERT INTO f") && !text.contains("CREATE VIEW"), "{text}");
+    assert!(text.contains("Lives of 2 records") && !text.contains("by a guess"), "{text}");
+}

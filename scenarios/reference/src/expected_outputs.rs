@@ -41,19 +41,44 @@ impl Transaction {
     }
 }
 
+/// Outputs that became visible before their checkpoint completed.
+#[derive(Clone, Debug)]
+struct EarlyCommit {
+    key: TransactionKey,
+    sorted_outputs: Vec<SinkOutput>,
+}
+
+impl EarlyCommit {
+    fn is_covered_by(&self, (task, generation, checkpoint): TransactionKey) -> bool {
+        let (own_task, own_generation, own_checkpoint) = self.key;
+        own_task == task && own_generation == generation && own_checkpoint <= checkpoint
+    }
+}
+
 /// The outputs that are yet to become visible.
 #[derive(Clone, Debug, Default)]
 pub struct ExpectedOutputs {
     open: Vec<Transaction>,
+    early: Vec<EarlyCommit>,
 }
 
 impl ExpectedOutputs {
     /// Registers the outputs of a transaction whose checkpoint has completed.
-    pub fn expect(&mut self, key: TransactionKey, expected: Vec<SinkOutput>) {
+    pub fn expect(&mut self, key: TransactionKey, mut expected: Vec<SinkOutput>) {
+        for early in self.early.extract_if(.., |early| early.is_covered_by(key)) {
+            expected.retain(|output| early.sorted_outputs.binary_search(output).is_err());
+        }
         if !expected.is_empty() {
             let (expected, matched, unmatched) = (Arc::new(expected), 0, Vec::new());
             self.open.push(Transaction { key, expected, matched, unmatched });
         }
+    }
+
+    /// Records outputs that are visible before their checkpoint completes, and so are not lost.
+    pub fn on_published_early(&mut self, key: TransactionKey, outputs: &[SinkOutput]) {
+        let mut sorted_outputs = outputs.to_vec();
+        sorted_outputs.sort_unstable();
+        self.early.push(EarlyCommit { key, sorted_outputs });
     }
 
     #[inline]

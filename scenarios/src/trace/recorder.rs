@@ -234,7 +234,8 @@ impl TraceRecorder {
         let is_sink = matches!(self.trace.topology.component_of(task).kind, ComponentKind::Sink(_));
         if is_sink && self.trace.answers.len() < MAX_ANSWERS {
             let debug_text = format!("{reply:?}");
-            self.trace.answers.push(ServiceAnswer { at: at.time, task, debug_text });
+            let answer = ServiceAnswer { event: at.event, at: at.time, task, debug_text };
+            self.trace.answers.push(answer);
         }
     }
 

@@ -1,13 +1,15 @@
 //! The query and the plan behind wrong rows.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use stormglass_api::topology::Component;
 use stormglass_format::scenario::Scenario;
-use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::job::{Insert, Job, WrittenSource};
 use stormglass_sql::{physical, redact_secrets};
 use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_studies::failure::explain::lives::wrong_tables;
-use stormglass_verdict::finding::Finding;
+use stormglass_studies::failure::explain::lives::{blamed_component, wrong_tables};
+use stormglass_verdict::finding::{Finding, Invariant};
 
 use crate::page::{Terminal, printable, wrap};
 use crate::summary::Report;
@@ -38,7 +40,7 @@ impl WrongQuery {
     }
 }
 
-/// Returns the first sink with a wrong table, or else one that a wrong operator feeds.
+/// Returns the first sink with a wrong table, or else one that gets wrong output.
 fn wrong_sink<'a>(report: &Report<'a>) -> Option<&'a Component> {
     let (topology, outcome) = (report.topology, report.outcome);
     if let Some(table) = wrong_tables(outcome.trace.as_deref()?, outcome).first() {
@@ -47,6 +49,9 @@ fn wrong_sink<'a>(report: &Report<'a>) -> Option<&'a Component> {
     let mut component =
         outcome.violations().iter().find_map(|violation| match violation.finding {
             Finding::OperatorDiffers { task, .. } => Some(topology.component_of(task)),
+            _ if violation.invariant() == Invariant::OutputEqualsOracle => {
+                blamed_component(topology, violation)
+            }
             _ => None,
         })?;
     while let Some((subscriber, _)) = topology.subscribers(component.id).next() {
@@ -55,13 +60,17 @@ fn wrong_sink<'a>(report: &Report<'a>) -> Option<&'a Component> {
     Some(component)
 }
 
-/// Returns the text of the inserts, and then that of the views before them, latest first.
+/// Returns the text of the inserts, and then that of the views that they use, latest first.
 fn statements(scenario: &Scenario, inserts: &[&Insert]) -> Option<String> {
-    let end = inserts.last()?.location.end;
+    if inserts.is_empty() {
+        return None;
+    }
     let mut locations = Vec::from_iter(inserts.iter().map(|insert| &insert.location));
     let text = match (scenario.origin.script(), &scenario.topology.query) {
         (Some(parsed), _) => {
-            let views = parsed.script().view_locations().filter(|view| view.start < end);
+            let used = used_views(inserts);
+            let views = parsed.script().view_locations();
+            let views = views.filter(|view| used.iter().any(|position| view.contains(position)));
             locations.extend(Vec::from_iter(views).into_iter().rev());
             parsed.text()
         }
@@ -70,6 +79,22 @@ fn statements(scenario: &Scenario, inserts: &[&Insert]) -> Option<String> {
     };
     let texts = locations.into_iter().filter_map(|location| text.get(location.clone()));
     Some(Vec::from_iter(texts).join(";\n"))
+}
+
+/// Returns the position of the query of each view that the inserts read, also through other views.
+fn used_views(inserts: &[&Insert]) -> BTreeSet<usize> {
+    let mut positions = BTreeSet::new();
+    let mut readers = Vec::from_iter(inserts.iter().map(|insert| &insert.written.query));
+    while let Some(reader) = readers.pop() {
+        for source in reader.sources.values() {
+            if let WrittenSource::View(view, _) = source
+                && positions.insert(view.query.location.start)
+            {
+                readers.push(view);
+            }
+        }
+    }
+    positions
 }
 
 /// Returns the operator trees of a sink. They are cut from the plan of the whole job, which

@@ -273,7 +273,7 @@ impl BarrierChecker {
                 let finding =
                     Finding::PublishedEarly { task, root, generation, checkpoint, savepoint };
                 event.report(subject(), finding, self.restores.last_completion);
-                None
+                savepoint
             }
         };
         if covering.is_some_and(|covering| self.restores.is_unreadable(covering)) {
@@ -282,7 +282,9 @@ impl BarrierChecker {
             return;
         }
         self.count_outputs(transaction, &outputs, event);
-        let Some(covering) = covering else { return };
+        let Some(covering) = covering else {
+            return self.oracle.outputs.on_published_early(transaction, &outputs);
+        };
         let transaction = (task, generation, covering);
         self.snapshots.on_published(transaction, &outputs);
         if self.oracle.outputs.close_if_equal(transaction, &outputs) {

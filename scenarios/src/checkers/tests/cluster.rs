@@ -207,7 +207,10 @@ fn a_job_gives_up_for_a_reason() {
     let is_in_vain = |history: &mut History, reason| {
         history.observe(LEADER, O::Suspected { node: WORKER, reason });
         history.observe(LEADER, O::FailureCounted { generation: Generation(1), delay: None });
-        history.wait(1).violated().contains(&Invariant::NoNeedlessRestart)
+        history.wait(1).checkers.violations().iter().any(|violation| {
+            let Finding::Cluster { what, .. } = &violation.finding else { return false };
+            matches!(what, ClusterFinding::FailedInVain { .. })
+        })
     };
     let lost = Suspicion::ConnectionLost;
     assert!(is_in_vain(start().wait(1), lost));

@@ -127,6 +127,14 @@ impl CausalGraph<'_> {
             .last()
     }
 
+    /// Returns the last kernel event of each process at or before `until`.
+    fn last_events(&self, until: Instant) -> Vec<u64> {
+        let earlier = self.past.all().filter(|(_, event)| event.time <= until);
+        let mut last = BTreeMap::<NodeId, u64>::new();
+        last.extend(earlier.filter_map(|(number, event)| Some((event.node?, number))));
+        last.into_values().collect()
+    }
+
     /// Returns the last witness events of the violation as rows. Empty if the violation has no
     /// witnesses, for example because an output is missing.
     fn witnesses(&self, violation: &Violation) -> Vec<Row> {
@@ -147,7 +155,7 @@ impl CausalGraph<'_> {
         let mut targets: Vec<u64> = rows.iter().filter_map(|row| row.event).collect();
         targets.extend(self.event_at(violation.at, None));
         if targets.is_empty() {
-            targets.extend(self.past.all().map(|(event, _)| event).last());
+            targets = self.last_events(violation.at);
         }
         let is_before = self.causal_past(&targets);
         let mut shown: Vec<usize> = Vec::new();

@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use crate::lineage::{DropReason, Lineage};
 use stormglass_api::grouping::java;
 use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::fact::{Fact, IsFact};
@@ -72,7 +73,7 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
     let mut focus = setup.focus.clone();
     focus.records.extend(outcome.late.iter().map(|late| late.root));
     for named in outcome.violations().iter().map(Named::of) {
-        focus.records.extend(named.records.iter().chain(named.tuples.iter().map(|(root, _)| root)));
+        focus.records.extend(named.roots());
         focus.values.extend(named.fingerprints);
     }
     let first = outcome.rows.iter().flat_map(|rows| rows.changes.iter().take(TRACED_ROWS));
@@ -208,6 +209,10 @@ impl Named {
         named
     }
 
+    fn roots(&self) -> BTreeSet<Root> {
+        self.records.iter().copied().chain(self.tuples.iter().map(|(root, _)| *root)).collect()
+    }
+
     fn add(&mut self, fact: &Fact) {
         match fact {
             Fact::Record(root) => _ = self.records.insert(*root),
@@ -265,7 +270,7 @@ struct Clues {
 #[derive(Debug)]
 pub struct LifeFinder<'a> {
     pub lineage: Lineage<'a>,
-    outcome: &'a RunOutcome,
+    pub(super) outcome: &'a RunOutcome,
     layout: ClusterLayout,
     /// The steps that emitted each value.
     by_value: OnceCell<BTreeMap<Value, Vec<usize>>>,
@@ -430,7 +435,8 @@ impl<'a> LifeFinder<'a> {
         let (mut steps, has_more) = self.around(&results);
         steps.extend(lineage.descendants(records.iter().copied()).into_iter().chain(context));
         let mut lives = self.lives(records, steps, has_more || is_partial, Some(violation.at));
-        lives.is_guess = (is_guess || has_no_clue) && !is_input_short;
+        let are_all_named = !lives.records.is_empty() && lives.records.is_subset(&named.roots());
+        lives.is_guess = (is_guess || has_no_clue) && !is_input_short && !are_all_named;
         let diverged = trace.divergence.as_ref().and_then(|divergence| divergence.found);
         let end = diverged.map_or(violation.at, |index| trace.entries[index].at.max(violation.at));
         lives.events.retain(|(at, event)| *at <= end || matches!(event, LifeEvent::Arrived(_)));
@@ -664,6 +670,14 @@ fn steps_before<'a>(
 ) -> impl Iterator<Item = usize> + 'a {
     let earlier = trace.steps().rev().filter(|(index, _)| trace.entries[*index].at <= violation.at);
     earlier.filter(move |(_, step)| is_wanted(step)).map(|(index, _)| index)
+}
+
+pub fn blamed_component<'a>(
+    topology: &'a Topology,
+    violation: &Violation,
+) -> Option<&'a Component> {
+    let Subject::Component(name) = &violation.subject else { return None };
+    topology.find(&name.0)
 }
 
 /// Whether a step belongs to the component that a violation blames, if it blames one.
