@@ -6,6 +6,7 @@
 
 use std::any::Any;
 use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -168,6 +169,8 @@ struct OperatorAudit {
     /// The first key whose restored state no known inputs explain.
     unknown_key: Option<Vec<Value>>,
     has_fired_timers: bool,
+    /// By watermark: the earliest time, not after it, for which a tuple has left work waiting.
+    overdue: BTreeMap<i64, i64>,
 }
 
 #[derive(Clone, Debug)]
@@ -189,6 +192,7 @@ impl Auditor {
                 rules: RuleLog::default(),
                 unknown_key: None,
                 has_fired_timers: false,
+                overdue: BTreeMap::new(),
             })
         };
         let operators = topology.components().iter().map(operator).collect();
@@ -296,6 +300,12 @@ impl Auditor {
         })
     }
 
+    /// Returns the earliest time for which a bolt can still hold work, though it has `reached` a
+    /// watermark. As in Flink, a timer that is set behind the watermark fires with the next one.
+    pub fn earliest_overdue(&self, bolt: ComponentId, reached: i64) -> Option<i64> {
+        self.operator(bolt)?.overdue.range(reached..).map(|(_, due)| *due).min()
+    }
+
     pub fn is_sampled(&self) -> bool {
         self.sample != KeySample::All
     }
@@ -348,6 +358,11 @@ impl OperatorAudit {
                     &call.effects,
                     &mut self.rules,
                 )?;
+                if let Some(due) = task.first_due_watermark().filter(|due| *due <= event.watermark)
+                {
+                    let earliest = self.overdue.entry(event.watermark).or_insert(due);
+                    *earliest = due.min(*earliest);
+                }
             }
             AuditEventKind::Read { root, effects } => {
                 task.admit(&Call::default(), &*self.initial, &self.versions);

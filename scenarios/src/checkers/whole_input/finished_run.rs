@@ -164,8 +164,16 @@ impl FinishedRun<'_> {
         }
         let reached = self.recovery.watermark_before(sink);
         let reached = reached.unwrap_or_else(|| self.watermark_without_oracle(sink));
-        let delay = self.dataflow.upstream(sink).filter_map(watermark_delay).max().unwrap_or(0);
-        InputGaps { watermark: (reached < END).then(|| reached.saturating_sub(delay)), ..gaps }
+        InputGaps { watermark: (reached < END).then(|| self.completed_time(sink, reached)), ..gaps }
+    }
+
+    /// Returns the event time up to which no bolt before a sink holds rows back at a watermark.
+    fn completed_time(&self, sink: &Component, watermark: i64) -> i64 {
+        let upstream = || self.dataflow.upstream(sink);
+        let delay = upstream().filter_map(watermark_delay).max().unwrap_or(0);
+        let reached = watermark.saturating_sub(delay);
+        let overdue = upstream().filter_map(|bolt| self.auditor.earliest_overdue(bolt.id, reached));
+        overdue.map(|due| due.saturating_sub(delay).saturating_sub(1)).fold(reached, i64::min)
     }
 
     /// Returns the reason to skip a check that cannot account for these gaps, if there are any.

@@ -55,6 +55,11 @@ impl TaskAudit {
         !by_clock.is_empty()
     }
 
+    pub(super) fn first_due_watermark(&self) -> Option<i64> {
+        let [by_watermark, _] = &self.due;
+        by_watermark.first().map(|(time, _)| *time)
+    }
+
     /// Makes the key of a call live. Returns whether its inputs so far are known.
     pub(super) fn admit(
         &mut self,
