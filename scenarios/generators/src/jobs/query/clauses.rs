@@ -24,8 +24,8 @@ pub(super) const TIMED: &[Fragment] = fragments! {
         "SELECT k, {aggregates} AS v, window_time AS ts FROM {tumble}
     GROUP BY k, window_start, window_end, window_time";
     "sliding window", property: Property::TakesUpdates =>
-        "SELECT k, {aggregates} AS v, window_time AS ts FROM {hop}
-    GROUP BY k, window_start, window_end, window_time";
+        "SELECT k, {aggregates} AS v, window_time AS ts FROM <<{hop}|(SELECT window_end, v / 2 AS v,
+    window_time, k, window_start FROM {hop})>> GROUP BY k, window_start, window_end, window_time";
     "cumulating window", property: Property::TakesUpdates =>
         "SELECT k, {aggregates} AS v, window_time AS ts FROM {cumulate}
     GROUP BY k, window_start, window_end, window_time";
@@ -71,7 +71,16 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY <<k|v>> ORDER BY ts DESC) AS n
     FROM {x}) WHERE n <<= 1|= 1|<= 2>>";
     "outer interval join" =>
-        "SELECT x.k, y.v FROM {x} x {outer} JOIN {y} y ON {keys} AND {bounds}<<| AND x.v < y.v>>";
+        "SELECT x.k, y.v FROM {x} x {outer} JOIN {y} y ON {keys} AND {bounds}<<| AND x.v < y.v| AND
+    (x.v < y.v OR x.k = 0) AND x.ts <> y.ts>>";
+    "missing times" =>
+        "WITH p AS {padded times} SELECT <<x.k, y.v FROM p x {outer} JOIN {y} y ON x.k = y.k AND
+    {bounds}|k, {simple} AS v FROM p GROUP BY k, TUMBLE(ts, {span})|k, {simple} AS v FROM p GROUP BY
+    k, SESSION(ts, {span})|k, {simple} OVER (PARTITION BY k ORDER BY ts) AS v FROM p|k, v FROM p
+    QUALIFY ROW_NUMBER() OVER (PARTITION BY k, v ORDER BY ts) = 1>>";
+    "temporal join of missing times" =>
+        "WITH latest AS {versions} SELECT x.k, y.v FROM {padded times} x <<LEFT |>>JOIN latest
+    FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k";
     "bounds in a filter", property: Property::TakesUpdates =>
         "SELECT x.k, y.v FROM {x} x<<, {y} y WHERE {keys} AND {bounds}| JOIN {y} y ON {keys}
     WHERE {bounds}>>";
@@ -81,7 +90,7 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
     <<|AND x.v <> y.v>>";
     "window semi join" =>
         "SELECT k, v FROM {tumble} x WHERE <<|NOT >>EXISTS (SELECT * FROM {other windows} y WHERE
-    x.k = y.<<v|k AND x.v < y.v>> AND x.window_start = y.window_start AND x.window_end =
+    x.k = y.<<v|k|k AND x.v < y.v>> AND x.window_start = y.window_start AND x.window_end =
     y.window_end)";
     "window ranking", property: Property::TakesUpdates =>
         "SELECT <<k|CAST(n AS INT) AS k>>, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY
@@ -95,11 +104,11 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
         "SELECT k, CAST(EXTRACT(MILLISECOND FROM window_<<start|end|time>>) AS INT) AS v
     FROM <<{sessions}|{windows}>> WHERE {condition}";
     "one bound of a window" =>
-        "SELECT k, {simple} AS v FROM {tumble} GROUP BY k, window_<<start|end>>";
+        "SELECT k, <<{simple} AS v FROM {tumble} GROUP BY k, window_{bound}|CAST(EXTRACT(MILLISECOND
+    FROM TUMBLE_{bound}(ts, {span})) AS INT) AS v FROM {x} GROUP BY k, TUMBLE(ts, {span})>>";
     "temporal join", property: Property::TakesUpdates =>
-        "WITH latest AS (SELECT k, v, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY
-    ts DESC) AS n FROM {y}) WHERE n = 1) SELECT x.k, y.v FROM {x} x <<LEFT |>>JOIN latest
-    FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k<<| AND x.v < y.v| AND x.v % 2 = y.v % 2>>";
+        "WITH latest AS {versions} SELECT x.k, y.v FROM {x} x <<LEFT |>>JOIN latest FOR SYSTEM_TIME
+    AS OF x.ts y ON <<x.k|CAST(x.k AS BIGINT)>> = y.k<<| AND x.v < y.v| AND x.v % 2 = y.v % 2>>";
     "pattern", weight: 2, property: Property::Pattern =>
         "SELECT k, v FROM {x} MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES {measure} AS v,
     MATCH_ROWTIME() AS t AFTER MATCH SKIP {skip} PATTERN (A<<|+|{2}|{1,3}|+?>> B<<||+?>>) {within}
@@ -152,7 +161,7 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
         "SELECT MOD(k, 3) + 1 AS k, {aggregates} - {simple} AS v FROM {x} GROUP BY MOD(k, 3)";
     "global aggregate" =>
         "SELECT 0 AS k, {aggregates} AS v FROM {x}<<| WHERE v = 3| WHERE v = 11>>";
-    "distinct" => "SELECT DISTINCT k, v FROM {x}";
+    "distinct" => "SELECT DISTINCT k, v FROM {x}<<| ORDER BY v {direction}, k LIMIT 9>>";
     "expression" => "SELECT k, {value} AS v FROM {x} WHERE {condition}";
     "qualify" =>
         "SELECT k, v, ROW_NUMBER() OVER (PARTITION BY v ORDER BY k {direction}) AS n FROM {x}
@@ -190,7 +199,8 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     AS v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) = 1|WITH {x} AS (SELECT v AS
     k, k AS v FROM {x}) SELECT k, v FROM {x}|SELECT r.k, x.r.v FROM (SELECT CAST((v, k) AS ROW<k
     INT, v INT>) AS r, k FROM {x}) x|SELECT k, v FROM (SELECT k, v FROM {x}) x (v, k) WHERE
-    EXISTS (SELECT * FROM (SELECT v FROM {y}) WHERE v = k + 5)>>";
+    EXISTS (SELECT * FROM (SELECT v FROM {y}) WHERE v = k + 5)|SELECT r.k, r['v'] AS v FROM (SELECT
+    k, v, {swapped} AS r FROM {x}) r|SELECT k, v FROM (SELECT {swapped} AS r FROM {x})>>";
     "three tables", property: Property::Multiplies =>
         "WITH g AS (SELECT v AS k, MAX(k) AS w FROM {y} GROUP BY v) SELECT z.w AS k, v FROM (SELECT
     DISTINCT k, v FROM {x}) x {outer} JOIN g ON x.v = g.k <<INNER|{outer2} OUTER>> JOIN g z
@@ -222,7 +232,7 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     WHERE v = {n}|MAX(v) FROM {y} GROUP BY k|v + 1 FROM {y} i WHERE i.k = o.k>>)";
     "exists" =>
         "SELECT k, v FROM {x} o WHERE <<|NOT >>EXISTS (SELECT * FROM {y} i WHERE <<i.k = o.v|o.v =
-    i.v AND i.k > o.k>>)";
+    i.v AND i.k > o.k|i.k = o.v AND (i.v = o.k OR i.v = 3)>>)";
     "join", property: Property::Multiplies =>
         "SELECT x.k, y.v FROM {x} x JOIN {y} y ON {keys} AND <<x.v = y.v + 5|x.v * 1.5 = y.v>>";
     "outer join", property: Property::Multiplies =>
@@ -255,8 +265,8 @@ pub(super) const UPDATING: &[Fragment] = fragments! {
     (SELECT k FROM {x} WHERE v = {n}) o";
     "lateral" =>
         "SELECT o.k, l.v FROM (SELECT k FROM {x} WHERE v = {n}) o <<LEFT |>>JOIN LATERAL (SELECT
-    <<MAX(v) AS v FROM {y} i WHERE i.k = o.k|v FROM {y} i WHERE i.k = o.k ORDER BY v LIMIT 2>>) l
-    ON TRUE";
+    <<MAX(v) AS v FROM {y} i WHERE i.k = o.k|v FROM {y} i WHERE i.k = o.k ORDER BY v LIMIT 2|CAST(
+    COUNT(*) AS INT) AS v FROM {y} i WHERE i.v = o.k - 1 {after a count}>>) l ON TRUE";
     "subquery in a condition" =>
         "SELECT o.* FROM (SELECT k, v FROM {x}) o WHERE k < (SELECT <<COUNT(DISTINCT k)|MAX(k)>>
     FROM {y} i WHERE i.v = o.v + 1)";

@@ -4,13 +4,27 @@ use crate::jobs::draft::Draft;
 
 /// The texts that can stand for `{NAME}`. A text can name later parameters.
 const PARAMETERS: &[(&str, &[&str])] = &[
+    // The event time of a row without a partner is null.
+    (
+        "padded times",
+        &["(SELECT x.k, x.v, y.ts FROM {x} x LEFT JOIN {y} y ON x.v = y.v AND y.ts BETWEEN x.ts -
+    {span} AND x.ts + {span2})"],
+    ),
+    (
+        "versions",
+        &["(SELECT k, v, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n
+    FROM {y}) WHERE n = 1)"],
+    ),
+    ("swapped", &["CAST((v, k) AS ROW(k INT 'a comment', v INT))"]),
+    ("after a count", &["<<GROUP BY i.k|HAVING COUNT(*) > 2|LIMIT 1>>"]),
     ("windows", &["{tumble}", "{hop}", "{cumulate}"]),
     ("tumble", &["TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), {span}{offset}))"]),
-    ("other windows", &["TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), {span}{offset}))"]),
+    ("other windows", &["TUMBLE(TABLE {y}, DESCRIPTOR(ts), {span}{offset})"]),
     ("hop", &["TABLE(HOP(TABLE {x}, DESCRIPTOR(ts), {span}, {span} * <<2|3|4>>{offset}))"]),
     ("cumulate", &["TABLE(CUMULATE(TABLE {x}, DESCRIPTOR(ts), {span}, {span} * <<2|4>>{offset}))"]),
     ("sessions", &["TABLE(SESSION(TABLE {x}<< PARTITION BY k|>>, DESCRIPTOR(ts), {span}))"]),
-    ("offset", &["", ", INTERVAL '<<0.1|-0.1|0.7>>' SECOND"]),
+    ("bound", &["<<start|end>>"]),
+    ("offset", &["", ", INTERVAL '<<0.1|-0.1|0.7>>' SECOND<<|(1, 3)>>"]),
     // The audit sees the result of each call. Windows share slices only if all calls can merge.
     (
         "aggregates",
@@ -36,7 +50,7 @@ const PARAMETERS: &[(&str, &[&str])] = &[
         "collecting",
         &[
             "<<CARDINALITY(COLLECT(v))|COLLECT(v)[3]>>",
-            "CARDINALITY(ARRAY_AGG(<<v|DISTINCT v|v IGNORE NULLS>>))",
+            "CARDINALITY(ARRAY_AGG(<<v|DISTINCT v|v IGNORE NULLS>>)<<| FILTER (WHERE k < 2)>>)",
             "CHAR_LENGTH(LISTAGG(CAST(v AS STRING)<<|, '--'>>))",
             "<<VAR_POP|VAR_SAMP|STDDEV_POP|STDDEV_SAMP>>(MOD(v, 100))",
             "<<FIRST|LAST>>_VALUE(v)",
@@ -93,9 +107,10 @@ const PARAMETERS: &[(&str, &[&str])] = &[
         "constants",
         &[
             "{rows}",
-            "(SELECT m, SUM(w) FROM {rows} t (m, w) GROUP BY m UNION ALL SELECT 3, 4)",
+            "(SELECT m, SUM(w) FROM {rows} t (m, w) GROUP BY m UNION ALL <<SELECT 3, 4|VALUES
+    ROW(3, 4)>>)",
             "(SELECT * FROM {rows} t (m, w) ORDER BY w DESC LIMIT 2 OFFSET 1)",
-            "(SELECT j, w FROM {rows} t (m, w) {outer} JOIN (VALUES (1), (3)) u (j) ON m = j)",
+            "(SELECT j, w FROM {rows} t (m, w) {outer} JOIN (VALUES (1), 3) u (j) ON m = j)",
             "(SELECT m, CAST(RANK() OVER o + DENSE_RANK() OVER o + COUNT(w) OVER o AS INT)
     FROM {rows} t (m, w) WINDOW o AS (ORDER BY m))",
             "(SELECT m, CAST(ROW_NUMBER() OVER o + LAG(m) OVER o + SUM(w) OVER o AS INT)
@@ -113,18 +128,19 @@ const PARAMETERS: &[(&str, &[&str])] = &[
         &[
             "B.v",
             "FIRST(A.v<<|, 1>>) - <<LAST(A.v, 1)|v>>",
-            "<<SUM|MIN|AVG>>(A.v)",
+            "<<SUM|MIN|AVG>>(<<A.v|ABS(A.v - A.k)>>)",
             "CAST(COUNT(*) AS INT)",
         ],
     ),
-    ("skip", &["PAST LAST ROW", "TO NEXT ROW", "TO <<FIRST|LAST>> B"]),
+    ("skip", &["PAST LAST ROW", "TO NEXT ROW", "TO <<FIRST |LAST |>>B"]),
     ("within", &["", "WITHIN {span} * 2"]),
     (
         "value",
         &[
             "CASE k WHEN 0 THEN -v WHEN 1 THEN ABS(v - 5) END",
             "CASE WHEN v > 4 THEN k ELSE NULLIF(v, 0) END",
-            "<<GREATEST(k, v / 2)|IF(CAST(v AS STRING) < k + 5, v, k)>>",
+            "<<GREATEST(k, v / 2)|IF(CAST(v AS STRING) < k + 5, v, k)|COALESCE(v + NULL,
+    IF(v > 3, MAP[1, k], MAP[1, CAST(v AS SMALLINT)])[1])>>",
             "CHAR_LENGTH(CONCAT(CAST(k AS STRING), '-', CAST(v AS STRING)))",
             "CAST(ARRAY[ROW(k, v)] AS ARRAY<ROW<i INT, j INT> >)[1].j",
         ],

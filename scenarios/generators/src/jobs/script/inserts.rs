@@ -27,7 +27,7 @@ pub(super) const UNIQUE: &[Fragment] = fragments! {
     y.k AND x.v > y.v|x.v % 3 = y.k>>";
     "groups with names", property: Property::NoConflictClause =>
         "SELECT p.k, v, name FROM (SELECT k, {simple} AS v, PROCTIME() AS pt FROM {r} GROUP BY k) p
-    <<LEFT |>>JOIN names FOR SYSTEM_TIME AS OF p.pt AS n ON p.<<k|v>> = n.k";
+    <<LEFT |>>JOIN names FOR SYSTEM_TIME AS OF p.pt AS n ON p.<<k|v>> = n.k<<| WHERE name > 'b'>>";
     "no conflict", property: Property::NoConflictClause =>
         "SELECT k, MAX(v), 'x' FROM a WHERE k IS NOT NULL GROUP BY k ON CONFLICT DO ERROR";
 };
@@ -42,7 +42,8 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     ON x.k = y.v AND x.v = y.k";
     "stand-in" => "SELECT k, <<v|own(v)>>, own(k, v) FROM {r}";
     "clock", hazard: "non-deterministic" =>
-        "SELECT k, v, CAST(<<NOW()|CURRENT_DATE|LOCALTIME|UNIX_TIMESTAMP()>> AS STRING) FROM {r}";
+        "SELECT k, v, CAST(<<NOW()|CURRENT_DATE|LOCALTIME|UNIX_TIMESTAMP()|LOCALTIMESTAMP|
+    CURRENT_TIMESTAMP>> AS STRING) FROM {r}";
     "random", hazard: "non-deterministic" =>
         "SELECT k, SUM(v), <<UUID()|CAST(RAND() + RAND_INTEGER(3) AS STRING)>> FROM {r} GROUP BY
     k";
@@ -67,7 +68,7 @@ const TRY_RESOLVE: &str =
 pub(super) const ARRIVALS: &[Fragment] = fragments! {
     "latest", weight: 2 =>
         "SELECT k, v, 'y' FROM arrivals QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY <<|v / 4,
-    >>pt <<ASC|DESC>>) <<= 1|<= {n}>>";
+    >><<pt|PROCTIME()>> <<ASC|DESC>>) <<= 1|<= {n}>>";
     "over", hazard: "non-deterministic" =>
         "SELECT k, {frame functions}, 'y' FROM arrivals WINDOW w AS (PARTITION BY k ORDER BY pt
     <<|ROWS {n} PRECEDING|RANGE {span} PRECEDING>>)";
