@@ -25,18 +25,19 @@ pub(super) struct LocalTraffic {
 
 pub(super) fn local(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
     let even = even::even(request, vec![None; request.executors.len()]);
-    let grouped = place_greedily(request, &even);
-    let better = local_traffic(request, &grouped) > local_traffic(request, &even);
+    let traffic = TrafficMatrix::new(request);
+    let grouped = place_greedily(&traffic, &even);
+    let better = local_traffic(&traffic, &grouped) > local_traffic(&traffic, &even);
     if better { grouped } else { even }
 }
 
 /// Returns the traffic that a placement of executors keeps local.
-pub(super) fn local_traffic(request: &ScheduleRequest<'_>, placed: &[NodeId]) -> LocalTraffic {
+pub(super) fn local_traffic(matrix: &TrafficMatrix, placed: &[NodeId]) -> LocalTraffic {
     let (mut worker, mut machine) = (0, 0);
     for (first, first_slot) in placed.iter().enumerate() {
         for (second, second_slot) in placed.iter().enumerate().skip(first + 1) {
             if first_slot.machine == second_slot.machine {
-                let traffic = traffic_between(request, first, second);
+                let traffic = matrix.between(first, second);
                 machine += traffic;
                 worker += if first_slot == second_slot { traffic } else { 0 };
             }
@@ -46,12 +47,12 @@ pub(super) fn local_traffic(request: &ScheduleRequest<'_>, placed: &[NodeId]) ->
 }
 
 /// Places executors greedily, with the same number per slot as in `even`.
-fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId> {
+fn place_greedily(matrix: &TrafficMatrix, even: &[NodeId]) -> Vec<NodeId> {
     let mut placed = vec![None; even.len()];
     for (worker, capacity) in by_machine(even) {
         // Traffic of each executor with the executors on this worker, and on this machine.
         let mut affinity: Vec<LocalTraffic> = (0..even.len())
-            .map(|executor| machine_affinity(request, executor, &placed, worker.machine))
+            .map(|executor| machine_affinity(matrix, executor, &placed, worker.machine))
             .map(|machine| LocalTraffic { worker: 0, machine })
             .collect();
         for _ in 0..capacity {
@@ -60,7 +61,7 @@ fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId>
             let next = next.expect("as much room as executors");
             placed[next] = Some(worker);
             for (executor, affinity) in affinity.iter_mut().enumerate() {
-                let traffic = traffic_between(request, executor, next);
+                let traffic = matrix.between(executor, next);
                 affinity.worker += traffic;
                 affinity.machine += traffic;
             }
@@ -71,14 +72,14 @@ fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId>
 
 /// Returns the traffic between an executor and the executors already placed on `machine`.
 fn machine_affinity(
-    request: &ScheduleRequest<'_>,
+    matrix: &TrafficMatrix,
     executor: usize,
     placed: &[Option<NodeId>],
     machine: MachineId,
 ) -> u64 {
     let there = placed.iter().enumerate();
     let there = there.filter(|(_, at)| at.is_some_and(|at| at.machine == machine));
-    there.map(|(other, _)| traffic_between(request, executor, other)).sum()
+    there.map(|(other, _)| matrix.between(executor, other)).sum()
 }
 
 /// Returns the workers in use with their executor counts, grouped by machine. Machines, and workers
@@ -98,25 +99,35 @@ fn by_machine(even: &[NodeId]) -> Vec<(NodeId, usize)> {
     workers
 }
 
-/// Returns the traffic between two executors in both directions, in units of 2^-16. Each edge
-/// contributes its weight times the executors' share of its task pairs. Returns 0 for an executor
-/// and itself.
-fn traffic_between(request: &ScheduleRequest<'_>, one: usize, other: usize) -> u64 {
-    if one == other {
-        return 0;
+/// The traffic from each executor to each other, in units of 2^-16. An edge contributes its weight
+/// times the executors' share of its task pairs.
+pub(super) struct TrafficMatrix(Vec<Vec<u64>>);
+
+impl TrafficMatrix {
+    pub(super) fn new(request: &ScheduleRequest<'_>) -> Self {
+        let count = request.executors.len();
+        let mut sent = vec![vec![0; count]; count];
+        let executors_with = |tasks: (TaskId, TaskId)| {
+            let overlaps = request.executors.iter().map(move |executor| overlap(*executor, tasks));
+            overlaps.enumerate().filter(|(_, shared)| *shared > 0)
+        };
+        for edge in request.edges.iter() {
+            let all_pairs = u128::from(task_count(edge.from) * task_count(edge.to));
+            for (from, senders) in executors_with(edge.from) {
+                for (to, receivers) in executors_with(edge.to) {
+                    let pairs = u128::from(senders * receivers);
+                    // At most the weight, in 2^-16: 48 bits.
+                    sent[from][to] += ((u128::from(edge.weight) << 16) * pairs / all_pairs) as u64;
+                }
+            }
+        }
+        TrafficMatrix(sent)
     }
-    let (one, other) = (request.executors[one], request.executors[other]);
-    let one_way = |from: Executor, to: Executor| {
-        let shares = request.edges.iter().map(move |edge| {
-            let pairs = overlap(from, edge.from) * overlap(to, edge.to);
-            let all_pairs = task_count(edge.from) * task_count(edge.to);
-            let share = (u128::from(edge.weight) << 16) * u128::from(pairs) / u128::from(all_pairs);
-            // At most the weight, in 2^-16: 48 bits.
-            share as u64
-        });
-        shares.sum::<u64>()
-    };
-    one_way(one, other) + one_way(other, one)
+
+    /// Returns the traffic in both directions; 0 for an executor and itself.
+    fn between(&self, one: usize, other: usize) -> u64 {
+        if one == other { 0 } else { self.0[one][other] + self.0[other][one] }
+    }
 }
 
 fn task_count((first, last): (TaskId, TaskId)) -> u64 {

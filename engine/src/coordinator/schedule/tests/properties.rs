@@ -180,7 +180,10 @@ proptest! {
         let [even, local] = [Scheduler::Even, Scheduler::Local].map(|s| asked.schedule(s));
         prop_assert_eq!(asked.counts(&even), asked.counts(&local));
         let kept = |tasks: &[NodeId]|
-            local::local_traffic(&asked.request(), &asked.by_executor(tasks));
+            local::local_traffic(
+                &local::TrafficMatrix::new(&asked.request()),
+                &asked.by_executor(tasks),
+            );
         prop_assert!(kept(&local) >= kept(&even));
     }
 
