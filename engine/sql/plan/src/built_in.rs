@@ -24,8 +24,8 @@ pub fn is_aggregate(name: &str) -> bool {
 
 /// Whether a name is neither that of a built-in function nor a misspelling of one.
 pub(crate) fn is_user_function(name: &str) -> bool {
-    !is_built_in(name)
-        && !is_scalar(name)
+    !is_scalar(name)
         && !is_aggregate(name)
+        && !is_built_in(name)
         && nearest(name, scalar::names().chain(names())).is_none()
 }

@@ -11,15 +11,16 @@ const MARK: &str = concat!(
     r#"(?:['"`]?\s*:?=[=>]?|(?P<typo>'\s*:|'\s))\s*"#,
 );
 const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
-const SECRET_KEY: &str = concat!(
-    r"(?i)passw|pwd|secret|credential|jaas|user[.-]info|token|authorization|connection-?string|",
-    r"(access|api|account|private|sas|keystore)[._-]?key",
-);
+/// Parts of the names of secrets, in lower case. A space stands for an optional `.`, `_` or `-`.
+const SECRET_NAMES: &str = "passw|pwd|secret|credential|jaas|user info|token|authorization|\
+    connection string|access key|api key|account key|private key|sas key|keystore key";
 /// A password within an address.
 const IN_ADDRESS: &str = concat!(
     r"(?i)://[^/:\s]*:(\S+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
     r"(?:password|pwd|secret|token|signature|credential|\bsig)=([^&;\s]+)",
 );
+/// Each match of `IN_ADDRESS` has one of these, or one of `SECRET_NAMES`.
+const ADDRESS_MARKS: [&str; 3] = ["@", "signature=", "sig="];
 /// A quoted text, a hint, or a comment, whose text is captured.
 const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
 /// The rest of a secret's name in a comment, and its value up to the end of the line.
@@ -30,12 +31,24 @@ fn first_group(captures: Captures<'_>) -> Option<Match<'_>> {
     captures.iter().skip(1).flatten().next()
 }
 
+/// Spares most scripts the regular expressions, which take as long as parsing and binding.
+fn may_have_secret(text: &str) -> bool {
+    let joined = text.to_ascii_lowercase().replace(['.', '_', '-'], "");
+    let names = SECRET_NAMES.replace(' ', "");
+    names.split('|').chain(ADDRESS_MARKS).any(|mark| joined.contains(mark))
+}
+
 /// Replaces the values of secret options and settings by stars, also in comments. Byte offsets stay
 /// the same, and so does the job.
 pub fn redact_secrets(text: &str) -> String {
-    let in_prose = format!("(?i)(?:{SECRET_KEY}){IN_PROSE}");
+    if may_have_secret(text) { hide_secrets(text) } else { text.to_string() }
+}
+
+fn hide_secrets(text: &str) -> String {
+    let secret_key = format!("(?i)(?:{})", SECRET_NAMES.replace(' ', "[._-]?"));
+    let in_prose = format!("{secret_key}{IN_PROSE}");
     let [mark, value, secret_key, in_address, comment, in_prose] =
-        [MARK, VALUE, SECRET_KEY, IN_ADDRESS, COMMENT, &in_prose]
+        [MARK, VALUE, &secret_key, IN_ADDRESS, COMMENT, &in_prose]
             .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
     let mut bytes = text.as_bytes().to_vec();
     let mut hide = |start: usize, length: usize| {

@@ -102,6 +102,8 @@ fn secrets_are_removed_and_nothing_else() {
         "WITH ('password' 'hunter2')",
         "WITH ('a' = 'b' 'password': 'hunter2')",
         "SET 'password' == 'hunter2'",
+        "SET 's3.Access_Key' = 'hunter2'",
+        "WITH ('path' = 'x://host/file?sig=hunter2')",
     ] {
         assert!(!redact_secrets(text).contains("hunter2"), "{text}");
     }
