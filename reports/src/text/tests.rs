@@ -474,6 +474,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (worker, C::SuspectedWhileRestoring { silence: waited, timeout: Span::secs(10) }),
         (worker, C::NotSuspected { silence: Span::secs(13), generation: G1 }),
         (leader, C::RestartedInVain { generation: G2 }),
+        (worker, C::ExitedInVain { generation: G2 }),
         (leader, C::FailedInVain { healthy: waited }),
         (leader, C::StrategyIgnored { generation: G2, found: Some(waited), expected: None }),
         (leader, C::RestartedEarly { generation: G2, waited, delay: Span::secs(10) }),

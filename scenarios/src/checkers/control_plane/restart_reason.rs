@@ -2,14 +2,16 @@
 //! previous generation, a worker with tasks was suspected, the job failed, a checkpoint was
 //! unreadable, a new leader could not adopt the tasks, or an operator requested a rebalance. A
 //! restart is also allowed if it spreads tasks over more workers, or if the scheduler is
-//! load-based.
+//! load-based. A worker exits as a zombie only after a newer generation than its own.
 //!
 //! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps (see
 //! `progress`), or why workers register late with a new leader, for which no time is promised.
 
+use stormglass_api::ids::Generation;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
+use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::{Instant, Span};
@@ -39,6 +41,7 @@ pub(crate) struct RestartReasonChecker {
     assigned: Option<SortedSet<NodeId>>,
     /// Number of workers with tasks.
     workers: u16,
+    newest: Generation,
 }
 
 impl Checker for RestartReasonChecker {
@@ -60,6 +63,7 @@ impl Checker for RestartReasonChecker {
             has_reason: true,
             assigned,
             workers: 0,
+            newest: Generation(0),
             takeover: Takeover::default(),
             min_silence: cluster.heartbeat_interval.min(cluster.heartbeat_timeout),
             clocks: ClockRates::new(run),
@@ -85,7 +89,12 @@ impl Checker for RestartReasonChecker {
             Observation::Assigned { node, .. } => {
                 self.assigned.iter_mut().for_each(|nodes| _ = nodes.insert(node))
             }
+            Observation::ZombieExit { node, generation } if generation == self.newest => {
+                let finding = ClusterFinding::ExitedInVain { generation }.for_process(node);
+                event.report(Subject::Role(Role::Worker), finding, []);
+            }
             Observation::Granted { generation, workers, .. } => {
+                self.newest = self.newest.max(generation);
                 let spreads = self.may_spread && workers > self.workers;
                 let patience = self.clocks.shortest(self.min_silence);
                 let is_needed = self.has_reason

@@ -203,6 +203,14 @@ fn a_restart_has_a_reason() {
 }
 
 #[test]
+fn a_zombie_has_a_successor() {
+    let exit = O::ZombieExit { node: WORKER, generation: Generation(1) };
+    let needless = [Invariant::NoNeedlessRestart];
+    assert_eq!(start().grant(1, 2).observe(WORKER, exit).violated(), needless);
+    assert_eq!(start().grant(1, 2).grant(2, 3).observe(WORKER, exit).violated(), []);
+}
+
+#[test]
 fn a_job_gives_up_for_a_reason() {
     let is_in_vain = |history: &mut History, reason| {
         history.observe(LEADER, O::Suspected { node: WORKER, reason });

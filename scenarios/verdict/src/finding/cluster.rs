@@ -80,6 +80,9 @@ findings! {
     RestartedInVain { generation: Generation } = "restarted-in-vain":
         "restarted the job as generation {generation:#}, though nothing had failed, nobody had \
         asked for it, and no tasks could spread to more workers",
+    /// A worker took the newest generation for obsolete.
+    ExitedInVain { generation: Generation } = "exited-in-vain":
+        "gave up its tasks of generation {generation:#}, though no newer generation was granted",
     /// The job exhausted its restart strategy by a failure that nothing explains.
     FailedInVain { healthy: Span } = "failed-in-vain":
         "gave up the job after a failure that no fault, timeout or user code explains; the cluster \
