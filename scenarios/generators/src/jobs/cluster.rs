@@ -335,7 +335,31 @@ const THRESHOLDS: &[ClusterOption] = options! {
     "no failure of a savepoint", 6:
         ["operation += { at = '20%..70%', savepoint = {} }"] => forbid_failures,
     "no restart strategy", 1: ["restart-strategy.none = {}"] => forbid_failures,
+    // Only a long job outlasts the cool-down of this scheduler, which then restarts it.
+    "uneven load", 4, "load-moved" if may_move_by_load:
+        ["cluster.scheduler = 'load'"] => load_first_components,
 };
+
+fn may_move_by_load(draft: &Draft<'_>) -> bool {
+    draft.has(("job", "topology"))
+        && draft.accepted().recovery.takes_checkpoints()
+        && !draft.has(("medium", "expiring segments"))
+}
+
+/// Lets spouts and their subscribers, at most four, use about a tenth of a core each.
+fn load_first_components(draft: &mut Draft<'_>) {
+    let topology = draft.topology.clone().expect("the job is validated");
+    let all = topology.components();
+    let spouts = Vec::from_iter(all.iter().filter(|component| component.inputs.is_empty()));
+    let subscribers = all.iter().filter(|component| {
+        component.inputs.len() == 1
+            && spouts.iter().any(|spout| spout.id == component.inputs[0].from)
+    });
+    let micros = 100_000.0 / draft.accepted().input.rate.as_per_second();
+    for component in spouts.iter().copied().chain(subscribers).take(4) {
+        draft.set(&format!("topology.cpu.{}", component.name), format!("'{micros:.0}us'"));
+    }
+}
 
 fn forbid_failures(draft: &mut Draft<'_>) {
     draft.add("thresholds", "'restarts < 1'");
@@ -375,7 +399,7 @@ const LIMITS: &[ClusterOption] = options! {
     "adaptive interval", 1: [
         "checkpoint.adaptive = { min = '200ms', max = '2s' }",
         "fault += { at = 'storm', times = 4, crash.who = 'worker' }",
-    ],
+    ] => slow_down_snapshots,
     "quick detection", 2, "zombie-refused": [
         "cluster.heartbeat-interval = '250ms'",
         "cluster.<<heartbeat-timeout = '1500ms'|detector = 'phi'>>",

@@ -15,6 +15,8 @@ pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
         "raft.chunk = '200B'",
         "fault += { at = 'storm', times = 2, isolate = { who = 'coordinator', for = \
          '500ms..2s' } }",
+        "fault += { on = { event = 'raft-compacted', since = 'storm' }, times = 2, \
+         fail-<<writes|syncs>> = { who = 'it', count = '1..3', within = '1s' } }",
     ],
     "lost packets", 2, "raft-snapshot-drops-tail": [
         MANY_CLIENTS,

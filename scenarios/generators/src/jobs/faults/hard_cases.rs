@@ -106,6 +106,12 @@ pub(in super::super) const ENGINE_CASES: &[ClusterOption] = options! {
         [CRASH_BEFORE_COMPLETION],
     "local state is ahead", 6, "local-state-refused" if has_local_state:
         [TWO_WORKERS, CRASH_BEFORE_COMPLETION],
+    "a savepoint has idle channels", 16, "savepoint-restored" if saves_idleness: [
+        "input.generator.limit = 24",
+        "input.rate = '4/s'",
+        "operation += { at = '30%..60%', upgrade = {} }",
+        "fault += { at = '80%', crash.who = 'worker' }",
+    ],
     "a survivor has a backlog", 16, "prefetched-consumed" if has_changelog: [
         "cluster.workers = 3",
         "flow.batch = 1",
@@ -206,6 +212,10 @@ fn has_frames(draft: &Draft<'_>) -> bool {
 fn has_local_state(draft: &Draft<'_>) -> bool {
     draft.accepted().recovery.takes_checkpoints()
         && ["log", "log with a cache", "embedded"].iter().any(|name| draft.has(("backend", name)))
+}
+
+fn saves_idleness(draft: &Draft<'_>) -> bool {
+    draft.accepted().recovery.takes_checkpoints() && draft.has(("watermarks", "idle"))
 }
 
 fn has_changelog(draft: &Draft<'_>) -> bool {
