@@ -108,6 +108,8 @@ pub(crate) struct AckingChecker {
     required: RequiredTuples,
     /// By component: see [`required_tuples::deterministic_components`].
     is_deterministic: Vec<bool>,
+    /// By component: see [`required_tuples::id_shifts`].
+    id_shifts: Vec<BTreeSet<u32>>,
     /// By partition: the number of records.
     ends: Vec<u64>,
 }
@@ -225,6 +227,7 @@ impl AckingChecker {
             max_pending: run.scenario.acking.max_pending,
             required: RequiredTuples::default(),
             is_deterministic: required_tuples::deterministic_components(&dataflow.topology),
+            id_shifts: required_tuples::id_shifts(&dataflow.topology),
             ends,
             dataflow,
         }
@@ -554,8 +557,14 @@ impl AckingChecker {
         let has_any = effects.applied.iter().any(|applied| applied.children(root).next().is_some());
         let is_exempt =
             || effects.exempt.0[usize::from(root.partition().0)].contains(root.offset());
-        let is_missing =
-            |child| !effects.applied.iter().any(|applied| applied.contains(root, child));
+        let is_applied =
+            |child| effects.applied.iter().any(|applied| applied.contains(root, child));
+        let shifts = &self.id_shifts[usize::from(component.0)];
+        let is_applied_by_replay = |child: Child| {
+            self.required.has_failed(root)
+                && shifts.iter().any(|shift| is_applied(Child(child.0.wrapping_add(*shift))))
+        };
+        let is_missing = |child| !is_applied(child) && !is_applied_by_replay(child);
         !has_any && !is_exempt() || self.required.at_component(component, root).any(is_missing)
     }
 

@@ -60,6 +60,10 @@ impl RequiredTuples {
         }
     }
 
+    pub(super) fn has_failed(&self, root: Root) -> bool {
+        self.0.get(&root).is_some_and(|delivery| delivery.has_failed)
+    }
+
     /// Handles a record that the broker has dropped, so that lost tuples of it cannot recur.
     pub(super) fn on_dead_letter(&mut self, root: Root) {
         self.0.entry(root).or_default().close();
@@ -120,6 +124,26 @@ pub(super) fn deterministic_components(topology: &Topology) -> Vec<bool> {
             inputs && !component.has_state() && !has_side_inputs;
     }
     is_deterministic
+}
+
+/// Returns, by component, the amounts by which the id of a tuple that it receives can differ
+/// between deliveries. An idle source emits `Active` before the tuples of its next record, which
+/// raises their ids by one.
+pub(super) fn id_shifts(topology: &Topology) -> Vec<BTreeSet<u32>> {
+    let after_bolt = |shift: &u32| Child(*shift).step(0).0.wrapping_sub(Child::ROOT.step(0).0);
+    let mut shifts = vec![BTreeSet::<u32>::new(); topology.components().len()];
+    for component in topology.in_order() {
+        let mut received = BTreeSet::new();
+        for input in &component.inputs {
+            let watermarks = topology.component(input.from).timing.source.as_ref();
+            if watermarks.is_some_and(|source| source.strategy.idle.is_some()) {
+                received.extend([1, 1_u32.wrapping_neg()]);
+            }
+            received.extend(shifts[usize::from(input.from.0)].iter().map(after_bolt));
+        }
+        shifts[usize::from(component.id.0)] = received;
+    }
+    shifts
 }
 
 impl LastDelivery {
