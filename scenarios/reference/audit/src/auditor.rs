@@ -226,6 +226,7 @@ impl Auditor {
             new.versions.adopt(&old.versions, &*new.initial);
             new.rules.clone_from(&old.rules);
             new.unknown_key.clone_from(&old.unknown_key);
+            new.overdue.clone_from(&old.overdue);
         }
     }
 
