@@ -97,9 +97,15 @@ impl JobCounts {
             }
             let job = GeneratedJob::draw(seed);
             if missing.iter().any(|feature| job.features.contains(feature)) {
-                self.add(seed, Some(&job), run_one(seed).1);
+                self.run_further(seed);
             }
         }
+    }
+
+    /// Runs the job of one more seed.
+    pub fn run_further(&mut self, seed: u64) {
+        let (job, run) = run_one(seed);
+        self.add(seed, job.as_ref(), run);
     }
 
     /// Returns the offered alternatives that appeared in no job.

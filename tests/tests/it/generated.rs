@@ -19,6 +19,9 @@ mod census;
 /// Default seeds. Later ones run for the few alternatives that they do not judge, and the hard
 /// cases that they miss.
 const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS;
+/// The first seeds of the array with a hard input that the default seeds lack. After a change of
+/// the array, look for that input in the `rows.jsonl` of `campaign general --seeds 300..1000`.
+const SEEDS_OF_RARE_INPUTS: &[u64] = &[429];
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
@@ -29,6 +32,7 @@ fn generated_jobs_hold() {
     let mut counts = generated::run(seeds.clone());
     if seeds == DEFAULT_SEEDS {
         assert_the_array_is_current(&counts);
+        SEEDS_OF_RARE_INPUTS.iter().for_each(|seed| counts.run_further(*seed));
         counts.complete(seeds.end..FULL_COVERAGE_JOBS);
     }
     let [broken, not_judged, internal] = counts.verdicts();
