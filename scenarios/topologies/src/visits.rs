@@ -36,7 +36,7 @@ pub struct PageViews {
     #[setting(default = 50, draw = "5|20")]
     pub stragglers: u32,
     /// Out-of-orderness of visits that the watermark allows for.
-    #[setting(default = Span::secs(5))]
+    #[setting(default = Span::secs(5), draw = "'100ms'|'500ms'")]
     pub disorder: Span,
     /// Allowed lateness: windows are kept for this time to accept late visits.
     #[setting(default = Span::ZERO, draw = "'300ms'|'2s'")]

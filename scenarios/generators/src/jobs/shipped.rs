@@ -34,8 +34,14 @@ const SHORT_WINDOW: &[&str] =
 const LOOKUPS: &[&str] =
     &["topology.settings.failing = 10", "topology.settings.ticks = <<false|true>>"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
-/// With the default, the watermark closes hardly any window before a short input ends.
-const SHORT_DISORDER: &[&str] = &["topology.settings.disorder = '500ms'"];
+/// Too few jobs have these keys to leave them to chance, and their defaults suit only long inputs.
+const VISITS: &[&str] = &[
+    "topology.settings.stragglers = <<5|20>>",
+    "topology.settings.disorder = '<<100ms|500ms>>'",
+    "topology.settings.lateness = '<<300ms|2s>>'",
+    "topology.settings.idle = '<<200ms|1s>>'",
+    "topology.settings.visitors = <<3|20>>",
+];
 const POISON: &[&str] = &["<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>"];
 const SCALED: &[&str] = &[
     "scale = 2",
@@ -78,7 +84,7 @@ const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("machine-load", 3, other_keys(&[WORDS, &["topology.settings.window = '1s'"]])),
     ("order-view", 8, ShippedJob { draw_more: draw_changes, ..other_keys(&[GENERATOR, ORDERS]) }),
     ("page-totals", 3, other_keys(&[VIEWS])),
-    ("page-views", 2, other_keys(&[WORDS, SHORT_WINDOW, SHORT_DISORDER])),
+    ("page-views", 2, other_keys(&[WORDS, SHORT_WINDOW, VISITS])),
     ("strict-words", 1, same_keys(&[WORDS, EXTENSION])),
     ("visitors", 1, other_keys(&[WORDS, SHORT_WINDOW])),
     ("word-count", 1, same_keys(&[SCALED])),
