@@ -1,10 +1,14 @@
 //! A job as the user names it, and its graph as the JVM finds it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-/// A jar, and the way to call its `main`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+/// A jar and the way to call its `main`, or a script.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct JobSpec {
+    /// Runs in place of a `main`. The class path then has only its functions and formats.
+    pub script: Option<ScriptSpec>,
     /// Absolute paths: the job's jar, then further jars or folders of classes.
     pub class_path: Vec<String>,
     /// If absent, the class that the manifest names.
@@ -15,7 +19,7 @@ pub struct JobSpec {
     /// Absolute path of the folder against which the job's relative paths are read.
     pub folder: String,
     /// Options of Flink, as in `config.yaml`.
-    pub options: std::collections::BTreeMap<String, String>,
+    pub options: BTreeMap<String, String>,
     /// Maximum number of records that are taken from a source that is read once.
     pub max_records: u64,
     /// Names of sources and sinks that are not started. Such a source reads lines that the user
@@ -25,7 +29,17 @@ pub struct JobSpec {
     pub allowed: Vec<String>,
 }
 
-/// The graph of a job. All names are unique, and consist of lower-case letters, digits and `-`.
+/// A script of Flink SQL. Its inserts and queries run as one job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct ScriptSpec {
+    pub text: String,
+    /// A [`ScriptTable::name`]. If present, the job has only the inserts into this table, and other
+    /// statements that Flink refuses are skipped.
+    pub sink: Option<String>,
+}
+
+/// The graph of a job. The names of its chains and sinks are unique, and consist of lower-case
+/// letters, digits and `-`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct JobGraph {
     pub name: String,
@@ -41,6 +55,48 @@ pub struct JobGraph {
     /// Conditions of the guarantee that are true here but not set by the job, each as a clause.
     #[serde(default)]
     pub assumptions: Vec<String>,
+    /// The tables that a script reads or writes.
+    #[serde(default)]
+    pub tables: Vec<ScriptTable>,
+}
+
+/// A table as Flink has resolved it. Its records have the form that the SQL engine reads.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct ScriptTable {
+    /// Unique, and the topic of its records. As in the SQL engine, it is the declared name with `_`
+    /// for special characters, and `-2` for a second table. The result of a query is `publish`.
+    pub name: String,
+    /// Without catalog and database.
+    pub declared_name: String,
+    pub columns: Vec<ScriptColumn>,
+    /// Indexes of the columns of the primary key.
+    pub key: Vec<usize>,
+    /// Index of the event-time column, and the watermark's expression.
+    pub watermark: Option<(usize, String)>,
+    /// The option `connector`, or the type of the table's catalog. Empty if it has neither.
+    pub connector: String,
+    /// The format of the values, or the one that stands in for it.
+    pub format: String,
+    /// The options after `WITH`, without secrets.
+    pub options: BTreeMap<String, String>,
+    /// Whether a source has it among its [`JobSource::topics`]. Several sources can.
+    pub is_streamed: bool,
+    pub is_looked_up: bool,
+    /// Whether a sink has it as its [`JobSink::table`]. Several sinks can.
+    pub is_written: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct ScriptColumn {
+    pub name: String,
+    /// As in SQL: `DECIMAL(10, 2) NOT NULL`.
+    pub data_type: String,
+    /// The key of a metadata column.
+    pub metadata: Option<String>,
+    /// The expression of a computed column.
+    pub expression: Option<String>,
+    /// Whether an `INSERT` gives it a value.
+    pub is_written: bool,
 }
 
 /// Operators that run in one task (Flink's `JobVertex`).
@@ -73,8 +129,8 @@ pub struct ChainedOperator {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct JobSource {
     pub name: String,
-    /// Topics whose records the user gives: those of a `KafkaSource`, or the name of a replaced
-    /// source. Empty if the source was read once.
+    /// Topics whose records the user gives: those of a `KafkaSource`, the name of a replaced
+    /// source, or a [`ScriptTable::name`]. Empty if the source was read once, as `VALUES` is.
     pub topics: Vec<String>,
     /// The elements of a source that was read once, as text. The JVM finds an element by its offset
     /// in a single partition.
@@ -89,7 +145,10 @@ pub struct JobSink {
     pub chain: usize,
     /// Index of the operator that receives the rows.
     pub operator: usize,
+    /// The sink of a script is one of Kafka, or else captured.
     pub kind: JobSinkKind,
+    /// In a script, the index in [`JobGraph::tables`].
+    pub table: Option<usize>,
     /// Present for an exactly-once sink of Kafka.
     pub transactions: Option<KafkaSinkTransactions>,
 }

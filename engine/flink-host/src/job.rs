@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_types, reason = "the runs of a campaign share their job")]
 
 use std::fmt;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use stormglass_sim::time::Span;
@@ -13,6 +14,7 @@ use crate::jvm;
 use crate::protocol::HostFailure;
 
 static LOADED: Mutex<Vec<Arc<LoadedJob>>> = Mutex::new(Vec::new());
+static NUMBERS: AtomicU32 = AtomicU32::new(0);
 
 pub struct LoadedJob {
     /// Names the job in requests. It depends on the jobs that this process has loaded before.
@@ -25,21 +27,26 @@ pub struct LoadedJob {
 }
 
 impl LoadedJob {
-    /// Runs the job's `main` in a JVM, unless this process has its graph.
+    /// Runs the job's `main` or plans its script in a JVM, unless this process has its graph.
     pub fn load(
         flink: Arc<FlinkInstallation>,
         spec: JobSpec,
         timeout: Span,
     ) -> Result<Arc<LoadedJob>, HostFailure> {
-        let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || LOADED.lock().unwrap_or_else(PoisonError::into_inner);
         let is_same = |job: &&Arc<LoadedJob>| {
             job.flink.home == flink.home && job.spec == spec && job.timeout == timeout
         };
+        if let Some(job) = lock().iter().find(is_same) {
+            return Ok(Arc::clone(job));
+        }
+        let number = NUMBERS.fetch_add(1, Ordering::Relaxed);
+        let graph = jvm::load_graph(&flink, timeout, number, &spec)?;
+        let mut loaded = lock();
+        // Another thread may have been faster.
         if let Some(job) = loaded.iter().find(is_same) {
             return Ok(Arc::clone(job));
         }
-        let number = loaded.len() as u32;
-        let graph = jvm::load_graph(&flink, timeout, number, &spec)?;
         let job = Arc::new(LoadedJob { number, spec, graph, flink, timeout });
         loaded.push(Arc::clone(&job));
         Ok(job)

@@ -31,6 +31,8 @@ const WATCHDOG_TIME: Span = Span::secs(60);
 const LOAD_FACTOR: u64 = 4;
 /// Number of lines of the JVM's own output that an error quotes.
 const QUOTED_LINES: usize = 12;
+/// Maximum number of jobs in a JVM. One that was dropped is loaded again when it is needed.
+const LOADED_JOBS: usize = 16;
 
 static IDLE: Mutex<Vec<Jvm>> = Mutex::new(Vec::new());
 
@@ -75,9 +77,12 @@ pub(crate) fn load_graph(
     spec: &JobSpec,
 ) -> Result<JobGraph, HostFailure> {
     let mut jvm = acquire(flink, timeout)?;
-    let graph = jvm.load(job, spec)?;
-    idle_jvms().push(jvm);
-    Ok(graph)
+    let graph = jvm.load(job, spec);
+    // A `main` that has failed may have left anything behind.
+    if graph.is_ok() || spec.script.is_some() && !jvm.has_failed {
+        idle_jvms().push(jvm);
+    }
+    graph
 }
 
 /// Calls `action` with the JVM of this thread, in which `jobs` are loaded. The JVM is killed after
@@ -102,7 +107,9 @@ pub fn with_jvm<T>(
 }
 
 fn is_fatal<T>(result: &Result<T, HostFailure>) -> bool {
-    result.as_ref().is_err_and(|failure| failure.kind != HostFailureKind::Exception)
+    result.as_ref().is_err_and(|failure| {
+        !matches!(failure.kind, HostFailureKind::Exception | HostFailureKind::Refused(_))
+    })
 }
 
 fn lost(message: String) -> HostFailure {
@@ -116,7 +123,7 @@ pub struct Jvm {
     _folder: TempDir,
     flink: Arc<FlinkInstallation>,
     timeout: Span,
-    /// Numbers of the loaded jobs.
+    /// Numbers of the loaded jobs, the least recently used first.
     jobs: Vec<u32>,
     has_failed: bool,
     /// Id of the turn of a session that it has answered last; `None` after a job was loaded.
@@ -141,13 +148,18 @@ impl Jvm {
 
     fn load(&mut self, job: u32, spec: &JobSpec) -> Result<JobGraph, HostFailure> {
         self.last_turn = None;
+        if self.jobs.len() == LOADED_JOBS {
+            let oldest = self.jobs.remove(0);
+            self.ask::<()>(&HostRequest::Unload { job: oldest })?;
+        }
         let graph = self.ask(&HostRequest::Load { job, spec })?;
         self.jobs.push(job);
         Ok(graph)
     }
 
     fn ensure_loaded(&mut self, job: &LoadedJob) -> Result<(), HostFailure> {
-        if self.jobs.contains(&job.number) {
+        if let Some(at) = self.jobs.iter().position(|number| *number == job.number) {
+            self.jobs[at..].rotate_left(1);
             return Ok(());
         }
         if job.flink.home != self.flink.home {

@@ -3,7 +3,9 @@
 //! An answer is `{"Ok": ..}`, or `{"Err": ..}` with a [`HostFailure`]. The answers of a session are
 //! a function of its requests, whatever the JVM has done before.
 
-use serde::{Deserialize, Serialize};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde::{Deserialize, Deserializer, Serialize};
+use stormglass_api::value::Value;
 
 use crate::graph::JobSpec;
 
@@ -13,6 +15,8 @@ pub enum HostRequest<'a> {
     /// Runs `main` and reads the sources. Answered by a [`JobGraph`](crate::graph::JobGraph). The
     /// job stays loaded under the number `job`.
     Load { job: u32, spec: &'a JobSpec },
+    /// Ends the session, and drops a job. Answered by null.
+    Unload { job: u32 },
     /// Starts a session: drops all tasks, class loaders of workers, snapshots and files. Answered
     /// by null.
     Reset(SessionMode),
@@ -37,6 +41,10 @@ pub struct SessionMode {
     pub is_traced: bool,
     /// Whether an attempt runs no more code once a later one of its subtask has started.
     pub fences_zombies: bool,
+    /// Whether periodic watermarks move only at [`TaskAction::Watermark`], and no table becomes
+    /// idle. A source then takes records in any order, and ends only at [`TaskAction::End`].
+    /// Without splits, it has one watermark for all partitions.
+    pub is_stepped: bool,
 }
 
 /// A call of a task. Except at its start, the task first fires the processing-time timers that are
@@ -65,6 +73,15 @@ pub enum TaskAction {
     Resume(TaskDeployment),
     /// Gives a record to a source. The source ends with the last record of its splits.
     Read(SourceRecord),
+    /// Applies a record to the looked-up table that its topic names, unless its offset has been
+    /// applied. Any task takes it. All tasks of the session see the change, also after a restore.
+    Store(SourceRecord),
+    /// Emits the periodic watermarks of a stepped session. Any chain can have a generator.
+    Watermark,
+    /// Makes a source emit the watermark that passes all rows. It can still read records.
+    LastWatermark,
+    /// Ends the input of a source in a stepped session, so that its operators finish.
+    End,
     /// Delivers [`SentElement::bytes`], from this subtask of the gate's chain.
     Receive {
         gate: usize,
@@ -175,6 +192,48 @@ pub struct HostedRow {
     pub value: String,
     /// Whether the row is a deletion or the old side of an update.
     pub retracts: bool,
+    /// Of a script: the kind, such as `+I`, and the written columns, in the form in which the SQL
+    /// engine publishes them. `key` and `value` are these columns as JSON.
+    #[serde(deserialize_with = "read_fields")]
+    pub change: Vec<Value>,
+    /// Of a script: the row in the formats of its table, or the line of `print`.
+    pub record: Option<Box<WrittenRecord>>,
+}
+
+/// A record that the sink of a script writes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(default)]
+pub struct WrittenRecord {
+    /// In Base64, as the other bytes are.
+    pub key: Option<String>,
+    pub value: Option<String>,
+    /// Present if a metadata column sets it.
+    pub timestamp: Option<i64>,
+    pub headers: Vec<(String, String)>,
+}
+
+fn read_fields<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Value>, D::Error> {
+    let fields = Vec::<serde_json::Value>::deserialize(from)?;
+    let values: Option<_> = fields.iter().map(read_field).collect();
+    values.ok_or_else(|| serde::de::Error::custom("a field of a row is invalid"))
+}
+
+/// Bytes are `{"bytes": ".."}`. A float is `{"float": "1.5"}`, which is read without rounding.
+fn read_field(json: &serde_json::Value) -> Option<Value> {
+    use serde_json::Value as Json;
+    Some(match json {
+        Json::Null => Value::Null,
+        Json::Bool(flag) => Value::Bool(*flag),
+        Json::Number(number) => Value::Int(number.as_i64()?),
+        Json::String(text) => text.as_str().into(),
+        Json::Array(items) => {
+            Value::List(items.iter().map(read_field).collect::<Option<Vec<_>>>()?.into())
+        }
+        Json::Object(_) => match json["float"].as_str() {
+            Some(text) => Value::Float(text.parse().ok()?),
+            None => Value::Bytes(BASE64_STANDARD.decode(json["bytes"].as_str()?).ok()?.into()),
+        },
+    })
 }
 
 /// The details of a call, by operator. An operator is given by its index in the chain.
@@ -287,6 +346,8 @@ pub struct HostFailure {
 pub enum HostFailureKind {
     /// An exception, which fails the task as in Flink. All other kinds end the session.
     Exception,
+    /// Flink refuses a script. The message is the root cause, after the name of its class.
+    Refused(ScriptRefusal),
     /// A connection, a write outside of the run's folder, a process or a thread.
     Forbidden,
     /// A feature of Flink that the host does not cover.
@@ -295,6 +356,26 @@ pub enum HostFailureKind {
     Lost,
     /// The same requests have had other answers.
     NotRepeatable,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub struct ScriptRefusal {
+    /// Number of the statement, from 1. It is 0 if the script has neither an insert nor a query.
+    pub statement: usize,
+    /// The line on which the statement begins, from 1.
+    pub line: usize,
+    pub phase: RefusalPhase,
+    /// Whether the planner has failed, as with a `ClassCastException` or with code that does not
+    /// compile. Otherwise the statement breaks a rule that Flink states.
+    pub is_internal: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RefusalPhase {
+    Parse,
+    /// Validation, optimization or code generation.
+    Plan,
 }
 
 impl std::fmt::Display for HostFailure {

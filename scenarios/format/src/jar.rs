@@ -117,6 +117,7 @@ impl JarSettings {
         };
         let jars = [file].into_iter().chain(self.class_path.iter().map(String::as_str));
         JobSpec {
+            script: None,
             class_path: jars.map(absolute).collect(),
             class: self.class.clone(),
             arguments: self.arguments.clone(),

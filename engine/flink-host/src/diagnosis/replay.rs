@@ -19,6 +19,7 @@ pub(super) const IDEAL: SessionMode = SessionMode {
     shares_statics_of_main: true,
     fences_zombies: false,
     is_traced: true,
+    is_stepped: false,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
