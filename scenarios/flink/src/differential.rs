@@ -1,0 +1,3 @@
+//! Differential tests of our SQL engine against Flink.
+
+pub mod case;
