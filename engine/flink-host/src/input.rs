@@ -62,13 +62,22 @@ pub(crate) fn arrival(record: &Record) -> i64 {
 impl InputPartition {
     pub(crate) fn source_record(&self, offset: u64) -> SourceRecord {
         let record = self.log.record(offset).expect("a reader has read it");
+        SourceRecord {
+            timestamp: record.producer_timestamp().unwrap_or_else(|| arrival(&record)),
+            ..SourceRecord::new(&self.split.topic, self.split.partition, offset, &record)
+        }
+    }
+}
+
+impl SourceRecord {
+    pub fn new(topic: &str, partition: u16, offset: u64, record: &Record) -> SourceRecord {
         let encode = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
         let headers = record.headers().iter().map(|(name, bytes)| (name.clone(), encode(bytes)));
         SourceRecord {
-            topic: self.split.topic.clone(),
-            partition: self.split.partition,
+            topic: topic.to_string(),
+            partition,
             offset,
-            timestamp: record.producer_timestamp().unwrap_or_else(|| arrival(&record)),
+            timestamp: record.timestamp(),
             key: record.key().map(encode),
             value: record.value().map(encode),
             headers: headers.collect(),

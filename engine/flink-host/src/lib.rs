@@ -10,6 +10,7 @@
 //! * [`jvm`] has the child processes, and [`job`] the jobs that they load.
 //! * [`chain`] makes a topology of a job. [`cluster`] answers its tasks, with the records of
 //!   `input`, and a [`session`] keeps their calls.
+//! * [`local_run`] runs a job without a cluster.
 //! * [`diagnosis`] judges the results.
 
 #![allow(clippy::disallowed_macros, reason = "each thread has a JVM")]
@@ -24,6 +25,7 @@ pub mod installation;
 mod jdk;
 pub mod job;
 pub mod jvm;
+pub mod local_run;
 pub mod protocol;
 pub mod session;
 mod tools;

@@ -144,7 +144,7 @@ pub struct SourceSplit {
     pub end: u64,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct SourceRecord {
     pub topic: String,
     pub partition: u16,

@@ -3,7 +3,6 @@
 
 #![allow(clippy::disallowed_types, reason = "the cache changes no result")]
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use stormglass_api::component::Record;
@@ -13,9 +12,8 @@ use super::results::Results;
 use crate::chain::reader_of;
 use crate::input::{self, EPOCH, InputPartition};
 use crate::job::LoadedJob;
-use crate::protocol::{
-    HostFailure, RestoreFrom, SessionMode, TaskAction, TaskCall, TaskDeployment,
-};
+use crate::local_run::LocalRun;
+use crate::protocol::{HostFailure, SessionMode, TaskAction};
 use crate::session::Session;
 
 /// Number of checkpoints after the input. An operator behind a committer needs the second.
@@ -46,7 +44,7 @@ impl Reference {
         if let Some(known) = last().clone().filter(fits) {
             return Ok(known);
         }
-        let session = CalmRun::start(job, partitions)?.finish(partitions)?;
+        let session = run_calmly(job, partitions)?;
         session.verify()?;
         let results = Results::new(&session, &Vec::from_iter(0..session.turns.len()))?;
         let reference = Arc::new(Reference { records, session, results, traced: OnceLock::new() });
@@ -61,112 +59,25 @@ impl Reference {
     }
 }
 
-struct CalmRun {
-    session: Session,
-    /// By chain and subtask.
-    tasks: Vec<Vec<u32>>,
-    now: i64,
-    /// The next timer by task.
-    timers: BTreeMap<u32, Option<i64>>,
-    /// The chain, the subtask and the element of each delivery to come.
-    in_flight: VecDeque<(usize, u16, TaskAction)>,
-}
-
-impl CalmRun {
-    fn start(job: &Arc<LoadedJob>, partitions: &[InputPartition]) -> Result<CalmRun, HostFailure> {
-        let parallelism = Vec::from_iter(job.graph.chains.iter().map(|chain| chain.parallelism));
-        let mut run = CalmRun {
-            session: Session::new(job, SessionMode { is_traced: false, ..IDEAL }),
-            tasks: vec![Vec::new(); parallelism.len()],
-            now: EPOCH,
-            timers: BTreeMap::new(),
-            in_flight: VecDeque::new(),
-        };
-        for (chain, &tasks) in parallelism.iter().enumerate() {
-            for subtask in 0..tasks {
-                let deployment = TaskDeployment {
-                    job: job.number,
-                    chain,
-                    subtask,
-                    parallelism: parallelism.clone(),
-                    attempt: 0,
-                    is_superseded: false,
-                    worker: 0,
-                    restore: RestoreFrom::Nothing,
-                    splits: input::splits(partitions, chain, subtask, tasks),
-                };
-                let task = run.session.turns.len() as u32;
-                run.tasks[chain].push(task);
-                run.call(task, TaskAction::Start(deployment))?;
-            }
-        }
-        run.deliver()?;
-        Ok(run)
+fn run_calmly(job: &Arc<LoadedJob>, partitions: &[InputPartition]) -> Result<Session, HostFailure> {
+    let mut run = LocalRun::new(job, SessionMode { is_traced: false, ..IDEAL }, EPOCH);
+    run.start_with(partitions)?;
+    let mut arrivals = Vec::new();
+    for (index, partition) in partitions.iter().enumerate() {
+        let records = (0..).zip(partition.log.records());
+        arrivals.extend(records.map(|(offset, record)| (input::arrival(&record), offset, index)));
     }
-
-    fn finish(mut self, partitions: &[InputPartition]) -> Result<Session, HostFailure> {
-        let mut arrivals = Vec::new();
-        for (index, partition) in partitions.iter().enumerate() {
-            let records = (0..).zip(partition.log.records());
-            arrivals
-                .extend(records.map(|(offset, record)| (input::arrival(&record), offset, index)));
-        }
-        arrivals.sort_unstable();
-        for (at, offset, index) in arrivals {
-            self.advance_to(at)?;
-            let partition = &partitions[index];
-            let tasks = &self.tasks[partition.chain];
-            let task = tasks[usize::from(reader_of(partition.split.partition, tasks.len() as u16))];
-            self.call(task, TaskAction::Read(partition.source_record(offset)))?;
-            self.deliver()?;
-        }
-        (1..=FINAL_CHECKPOINTS).try_for_each(|checkpoint| self.checkpoint(checkpoint))?;
-        Ok(self.session)
+    arrivals.sort_unstable();
+    for (at, offset, index) in arrivals {
+        run.advance_to(at)?;
+        let partition = &partitions[index];
+        let tasks = run.tasks(partition.chain);
+        let task = tasks[usize::from(reader_of(partition.split.partition, tasks.len() as u16))];
+        run.call(vec![(task, TaskAction::Read(partition.source_record(offset)))])?;
     }
-
-    fn checkpoint(&mut self, checkpoint: u64) -> Result<(), HostFailure> {
-        for task in self.tasks.concat() {
-            let snapshot = self.session.turns.len() as u64;
-            self.call(task, TaskAction::Snapshot { checkpoint, snapshot })?;
-            self.deliver()?;
-        }
-        for task in self.tasks.concat() {
-            self.call(task, TaskAction::Completed { checkpoint })?;
-        }
-        self.advance_to(self.now + 1)
+    for _ in 0..FINAL_CHECKPOINTS {
+        run.checkpoint()?;
+        run.advance_to(run.now + 1)?;
     }
-
-    fn advance_to(&mut self, until: i64) -> Result<(), HostFailure> {
-        while let Some((at, task)) =
-            self.timers.iter().filter_map(|(task, at)| at.zip(Some(*task))).min()
-            && at <= until
-        {
-            self.now = self.now.max(at);
-            self.call(task, TaskAction::Timer)?;
-            self.deliver()?;
-        }
-        self.now = until;
-        Ok(())
-    }
-
-    fn deliver(&mut self) -> Result<(), HostFailure> {
-        while let Some((chain, subtask, action)) = self.in_flight.pop_front() {
-            self.call(self.tasks[chain][usize::from(subtask)], action)?;
-        }
-        Ok(())
-    }
-
-    fn call(&mut self, task: u32, action: TaskAction) -> Result<(), HostFailure> {
-        let seed = self.session.turns.len() as u32;
-        let turn = self.session.call(TaskCall { task, now: self.now, seed, action })?;
-        let answer = turn.answer.as_ref().map_err(Clone::clone)?;
-        let subtask = self.session.deployment(task).subtask;
-        self.timers.insert(task, answer.timer.map(|at| at.max(self.now + 1)));
-        self.in_flight.extend(answer.sent.iter().map(|sent| {
-            let action =
-                TaskAction::Receive { gate: sent.gate, subtask, bytes: sent.bytes.clone() };
-            (sent.chain, sent.subtask, action)
-        }));
-        Ok(())
-    }
+    Ok(run.session)
 }

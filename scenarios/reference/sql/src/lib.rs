@@ -5,13 +5,14 @@
 //! * [`naive`] evaluates the syntax tree of a query over a [`table_input`]. Its result is a
 //!   [`meaning`], in which a `cell` or a `line` is open where the query does not determine it.
 //! * [`run_oracle`] compares the sinks of a run with their meanings.
-//! * [`schedule`] runs a job without a cluster.
+//! * [`schedule`] runs a job without a cluster, and [`hosted`] does so on the user's Flink.
 //! * [`select`](fn@select) runs a query over static tables.
 
 pub use crate::run_oracle::with_reference;
 pub use crate::select::{StaticTable, select};
 
 mod cell;
+pub mod hosted;
 mod line;
 pub mod meaning;
 pub mod naive;

@@ -8,7 +8,7 @@ use std::fmt;
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql_functions::cast::format_value;
+use stormglass_sql_functions::cast::{entries, format_value, list};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::TextRange;
 
@@ -87,6 +87,21 @@ fn formatted(value: &Value, ty: SqlType) -> Value {
     value
 }
 
+/// Returns a value in which the entries of all maps are sorted. Each engine has its own order.
+pub fn sorted_maps(value: &Value, ty: SqlType) -> Value {
+    match (value, ty) {
+        (Value::List(_), SqlType::Map(&(key_type, item_type))) => {
+            let entry =
+                |(key, item)| list([sorted_maps(key, key_type), sorted_maps(item, item_type)]);
+            list(BTreeSet::from_iter(entries(value).map(entry)))
+        }
+        (Value::List(items), SqlType::Array(_) | SqlType::Row(_)) => {
+            list(items.iter().enumerate().map(|(at, item)| sorted_maps(item, ty.item_type(at))))
+        }
+        _ => value.clone(),
+    }
+}
+
 fn format_cell(cell: &Cell, ty: SqlType) -> Cell {
     let mut cell = cell.map(&|value| Ok(formatted(value, ty))).unwrap_or_else(|| cell.clone());
     if let Cell::Open(open) = &mut cell
@@ -133,6 +148,16 @@ impl Meaning {
             format_column(&mut lines, at, *ty);
         }
         Ok(Meaning { lines, types, key })
+    }
+
+    /// Prepares the comparison with rows that have [`sorted_maps`].
+    pub fn sort_maps(&mut self) {
+        let cells = self.lines.iter_mut().flat_map(|line| line.cells.iter_mut().zip(&self.types));
+        for (cell, ty) in cells.filter(|(_, ty)| ty.is_nested()) {
+            if let Some(sorted) = cell.map(&|value| Ok(sorted_maps(value, *ty))) {
+                *cell = sorted;
+            }
+        }
     }
 
     /// Returns the rows that a sink has too often (above 0) or lacks (below 0). A sink with a key

@@ -118,6 +118,11 @@ pub fn visible_table<'a>(
     rows.map(|(row, times)| (row.to_vec(), times)).collect()
 }
 
+/// Whether a crash hides the rows that an insert has written since the last checkpoint.
+pub(crate) fn has_transactions(job: &Job, insert: &Insert) -> bool {
+    insert.target.is_none_or(|at| job.tables[at].description.is_transactional())
+}
+
 impl Schedule {
     /// Runs all steps. `topology` is that of the job's plan.
     ///
@@ -170,7 +175,7 @@ impl<'a> ScheduleDriver<'a> {
         let mut changes = SinkChanges::new();
         for insert in &self.job.inserts {
             let written = self.harness.take_published_by(&insert.sink);
-            if !step.end.is_crash() || !self.has_transactions(insert) {
+            if !step.end.is_crash() || !has_transactions(self.job, insert) {
                 changes.entry(insert.sink.clone()).or_insert(written);
             }
         }
@@ -182,10 +187,6 @@ impl<'a> ScheduleDriver<'a> {
             self.replayed.extend_from_slice(&step.records);
         }
         Ok(changes)
-    }
-
-    fn has_transactions(&self, insert: &Insert) -> bool {
-        insert.target.is_none_or(|at| self.job.tables[at].description.is_transactional())
     }
 
     fn read(&mut self, records: &[StepRecord]) -> Outcome {

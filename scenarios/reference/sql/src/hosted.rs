@@ -1,0 +1,152 @@
+//! Runs a script on the user's Flink by a [`Schedule`].
+
+use std::sync::Arc;
+
+use stormglass_flink_host::graph::{JobGraph, JobSource};
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_host::local_run::LocalRun;
+use stormglass_flink_host::protocol::{
+    HostFailure, HostedRow, SessionMode, SourceRecord, TaskAction,
+};
+use stormglass_sql::job::{Insert, Job};
+
+use crate::schedule::{
+    InputStep, Schedule, ScheduleResult, SinkChanges, StepEnd, StepRecord, has_transactions,
+};
+
+/// Returns the name that the target of an insert has in [`JobGraph::tables`].
+pub fn target_name<'a>(job: &'a Job, insert: &'a Insert) -> &'a str {
+    insert.target.map_or(&insert.sink, |at| &job.tables[at].name)
+}
+
+/// Whether a row was written to the table with this name.
+pub fn is_row_of(graph: &JobGraph, row: &HostedRow, table: &str) -> bool {
+    graph.sinks[row.sink].table.is_some_and(|at| graph.tables[at].name == table)
+}
+
+impl Schedule {
+    /// Runs all steps on Flink, whose operators are not audited. Tasks race only if `loaded` has a
+    /// parallelism above 1.
+    ///
+    /// # Errors
+    /// If the job or its host fails.
+    pub fn run_on_flink(
+        &self,
+        job: &Job,
+        loaded: &Arc<LoadedJob>,
+    ) -> Result<ScheduleResult, HostFailure> {
+        let (mut driver, mut changes) = (HostedDriver::new(loaded, self.race), Vec::new());
+        for step in &self.steps {
+            let rows = driver.step(step)?;
+            let is_visible =
+                |insert: &&Insert| !step.end.is_crash() || !has_transactions(job, insert);
+            let of_sink = |insert: &Insert| {
+                let table = target_name(job, insert);
+                let own = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
+                (insert.sink.clone(), own.map(|row| row.change.clone()).collect())
+            };
+            changes
+                .push(SinkChanges::from_iter(job.inserts.iter().filter(is_visible).map(of_sink)));
+        }
+        Ok(ScheduleResult { changes, violation: None, rules: Vec::new() })
+    }
+}
+
+/// A script that runs step by step on Flink. The first subtask of a source reads all its records.
+#[derive(Debug)]
+pub struct HostedDriver {
+    job: Arc<LoadedJob>,
+    race: Option<u64>,
+    /// Made at the clock of the first step.
+    run: Option<LocalRun>,
+    is_running: bool,
+    /// The records that are read again because of a crash.
+    replayed: Vec<StepRecord>,
+}
+
+fn sources(graph: &JobGraph) -> impl Iterator<Item = (usize, &JobSource)> {
+    graph.chains.iter().enumerate().filter_map(|(at, chain)| Some((at, chain.source.as_ref()?)))
+}
+
+/// Returns the tasks that read a table.
+fn readers(graph: &JobGraph, run: &LocalRun, table: &String) -> Vec<u32> {
+    let reading = sources(graph).filter(|(_, source)| source.topics.contains(table));
+    reading.map(|(chain, _)| run.tasks(chain)[0]).collect()
+}
+
+fn source_record(StepRecord { table, position, record }: &StepRecord) -> SourceRecord {
+    SourceRecord::new(table, position.partition().0, position.offset(), record)
+}
+
+/// Reads `VALUES`, and keeps the tasks without further records from holding back the watermark.
+fn open_sources(graph: &JobGraph, run: &mut LocalRun) -> Result<(), HostFailure> {
+    for (chain, source) in sources(graph) {
+        let tasks = run.tasks(chain).to_vec();
+        let unread = if run.has_checkpoint() { 0 } else { source.recorded.len() as u64 };
+        for offset in 0..unread {
+            let record = SourceRecord { topic: source.name.clone(), offset, ..Default::default() };
+            run.call_each(&tasks[..1], &TaskAction::Read(record))?;
+        }
+        let first_idle = usize::from(!source.topics.is_empty());
+        run.call_each(&tasks[first_idle..], &TaskAction::LastWatermark)?;
+    }
+    Ok(())
+}
+
+impl HostedDriver {
+    pub fn new(job: &Arc<LoadedJob>, race: Option<u64>) -> Self {
+        let job = Arc::clone(job);
+        HostedDriver { job, race, run: None, is_running: false, replayed: Vec::new() }
+    }
+
+    /// Processes a step, and returns the rows that reach the sinks, also those before a crash.
+    ///
+    /// # Errors
+    /// If the job or its host fails.
+    pub fn step(&mut self, step: &InputStep) -> Result<Vec<HostedRow>, HostFailure> {
+        let mode = SessionMode { is_stepped: true, ..SessionMode::default() };
+        let run = self.run.get_or_insert_with(|| LocalRun::new(&self.job, mode, step.clock));
+        let (graph, records) = (&self.job.graph, self.replayed.iter().chain(&step.records));
+        run.race = self.race;
+        if !self.is_running {
+            run.start()?;
+        }
+        run.jump_to(step.clock)?;
+        let stored = records.clone().filter(|record| {
+            graph.tables.iter().any(|table| table.is_looked_up && table.name == record.table)
+        });
+        let any_task = run.tasks(0)[0];
+        run.call(
+            stored.map(|record| (any_task, TaskAction::Store(source_record(record)))).collect(),
+        )?;
+        if !self.is_running {
+            open_sources(graph, run)?;
+        }
+        for record in records {
+            let tasks = readers(graph, run, &record.table);
+            run.call_each(&tasks, &TaskAction::Read(source_record(record)))?;
+        }
+        if !step.holds_watermarks && graph.tables.iter().any(|table| table.watermark.is_some()) {
+            for chain in 0..graph.chains.len() {
+                let tasks = run.tasks(chain).to_vec();
+                run.call_each(&tasks, &TaskAction::Watermark)?;
+            }
+        }
+        for table in &step.ended {
+            let tasks = readers(graph, run, table);
+            run.call_each(&tasks, &TaskAction::LastWatermark)?;
+        }
+        match step.end {
+            StepEnd::Checkpoint => run.checkpoint()?,
+            StepEnd::Crash | StepEnd::CrashAhead => _ = run.snapshot()?,
+            StepEnd::Nothing => {}
+        }
+        self.is_running = !step.end.is_crash();
+        match step.end {
+            StepEnd::Crash => self.replayed.extend_from_slice(&step.records),
+            StepEnd::CrashAhead => {}
+            StepEnd::Checkpoint | StepEnd::Nothing => self.replayed.clear(),
+        }
+        Ok(std::mem::take(&mut run.rows))
+    }
+}
