@@ -24,6 +24,7 @@ public final class Checks {
         code = new JobCode(List.of(arguments[0]), arguments[0], List.of());
         System.setProperty("outside", arguments[0] + "/absent");
         statics();
+        reuse();
         clockAndRandomness();
         guard(Path.of(arguments[0]));
         files();
@@ -49,6 +50,15 @@ public final class Checks {
             expect(call(worker, "fields"), "Probes.limit=6");
         }
         Sandbox.reset();
+    }
+
+    private static void reuse() throws Exception {
+        for (String name : List.of("Constants", "Variable", "FinalArray", "FinalList", "Effect")) {
+            ClassLoader worker = code.newWorker();
+            worker.loadClass("Probes$" + name);
+            JobCode.release(worker);
+            expect(name + (code.newWorker() == worker), name + name.equals("Constants"));
+        }
     }
 
     private static void clockAndRandomness() throws Exception {

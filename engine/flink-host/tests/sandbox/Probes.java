@@ -52,6 +52,12 @@ import stormglass.sandbox.Texts;
 
 /** The code of a job, for Checks. */
 public final class Probes {
+    static class Constants { static final Instant START = Instant.ofEpochMilli(1); }
+    static class Variable { static int count; }
+    static class FinalArray { static final int[] COUNT = {0}; }
+    static class FinalList { static final List<String> SEEN = new ArrayList<>(); }
+    static class Effect { static { System.setProperty("loaded", "yes"); } }
+
     private static final List<String> NAMES = new ArrayList<>();
     private static int limit;
 

@@ -36,6 +36,7 @@ import org.apache.flink.runtime.state.LocalRecoveryConfig;
 import org.apache.flink.runtime.state.TaskStateManager;
 import org.apache.flink.runtime.taskexecutor.GlobalAggregateManager;
 import org.apache.flink.runtime.taskmanager.TaskManagerRuntimeInfo;
+import org.apache.flink.shaded.netty4.io.netty.buffer.Unpooled;
 import org.apache.flink.util.SimpleUserCodeClassLoader;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
@@ -43,6 +44,8 @@ import stormglass.sandbox.Sandbox;
 /** What a task manager gives to a task. */
 final class Environments {
     private static final int MANAGED_BYTES = 64 << 20;
+    private static final ExecutionGraphID GRAPH_ID =
+            ExecutionGraphID.fromByteBuf(Unpooled.copyLong(1, 1));
     private static final File FOLDER = Sandbox.hostFolder().toFile();
     private static final IOManager IO = new IOManagerAsync(FOLDER.getPath());
 
@@ -75,7 +78,7 @@ final class Environments {
         JobVertex vertex = setup.chain().vertex();
         Deployment place = setup.deployment();
         int keyGroups = setup.keyGroups();
-        ExecutionAttemptID attempt = new ExecutionAttemptID(new ExecutionGraphID(),
+        ExecutionAttemptID attempt = new ExecutionAttemptID(GRAPH_ID,
                 new ExecutionVertexID(vertex.getID(), place.subtask()), place.attempt());
         parts.put("getJobID", Job.ID);
         parts.put("getJobType", JobType.STREAMING);

@@ -11,6 +11,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import stormglass.sandbox.Failure;
+import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Sandbox;
 
 /** The tasks, workers and snapshots between two resets. */
@@ -110,6 +111,9 @@ final class Session {
             Sandbox.enter(task.setup.job().code, Sandbox.now(), 0);
             task.dispose();
             Sandbox.leave();
+        }
+        if (!mode.sharesStaticsOfMain) {
+            loaders.values().forEach(JobCode::release);
         }
         Thread.currentThread().setContextClassLoader(Session.class.getClassLoader());
     }

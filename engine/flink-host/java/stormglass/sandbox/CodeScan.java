@@ -15,6 +15,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.flink.shaded.asm9.org.objectweb.asm.Handle;
 import org.apache.flink.shaded.asm9.org.objectweb.asm.Opcodes;
@@ -30,6 +31,11 @@ import org.apache.flink.shaded.asm9.org.objectweb.asm.tree.MethodNode;
 public final class CodeScan {
     private static final Set<String> STARTING =
             Set.of("<init>", "<clinit>", "main", "setup", "initializeState", "open");
+    /** Methods without an effect, whose result cannot be changed. */
+    private static final Pattern PURE = Pattern.compile(
+            "org/slf4j/LoggerFactory.getLogger|java/lang/Class.desiredAssertionStatus"
+                    + "|java/lang/(Integer|Long|Double).valueOf|java/util/regex/Pattern.compile"
+                    + "|java/time/(Instant|Duration).(parse|of.*)");
 
     private final WorkerLoader loader;
     private final Map<String, ClassNode> classes = new HashMap<>();
@@ -77,6 +83,24 @@ public final class CodeScan {
                 .filter(Objects::nonNull)
                 .forEach(part -> scan.reachMethods(Type.getInternalName(part.getClass()), isEntry));
         return scan.asksForState;
+    }
+
+    /** Whether a class that has been used cannot be told from a new copy. */
+    static boolean hasOnlyConstants(ClassNode type) {
+        return type.fields.stream().filter(field -> Modifier.isStatic(field.access))
+                        .allMatch(field -> Modifier.isFinal(field.access))
+                && type.methods.stream().filter(method -> method.name.equals("<clinit>"))
+                        .flatMap(method -> Stream.of(method.instructions.toArray()))
+                        .allMatch(CodeScan::isPure);
+    }
+
+    private static boolean isPure(AbstractInsnNode step) {
+        return switch (step.getOpcode()) {
+            case Opcodes.NEWARRAY, Opcodes.ANEWARRAY, Opcodes.MULTIANEWARRAY, Opcodes.GETSTATIC,
+                    Opcodes.INVOKEDYNAMIC -> false;
+            default -> !(step instanceof MethodInsnNode call)
+                    || PURE.matcher(call.owner + "." + call.name).matches();
+        };
     }
 
     /** Initialises no class of the worker: a trace must not change the run. */

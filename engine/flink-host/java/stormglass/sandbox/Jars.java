@@ -28,7 +28,7 @@ final class Jars extends URLClassLoader {
     }
 
     /** A rewritten class. */
-    record Code(byte[] bytes, ProtectionDomain domain) {}
+    record Code(byte[] bytes, ProtectionDomain domain, boolean hasOnlyConstants) {}
 
     private final Map<String, Optional<Code>> code = new ConcurrentHashMap<>();
     private final Map<String, Optional<Class<?>>> ofFlink = new ConcurrentHashMap<>();
@@ -75,7 +75,9 @@ final class Jars extends URLClassLoader {
         try (InputStream stream = url.openStream()) {
             byte[] bytes = stream.readAllBytes();
             return new Code(Packages.CLIENTS.contain(name) ? bytes : Bytecode.ofJob(bytes),
-                    new ProtectionDomain(new CodeSource(origin, (CodeSigner[]) null), null));
+                    new ProtectionDomain(new CodeSource(origin, (CodeSigner[]) null), null),
+                    !Packages.SHARED.contain(name)
+                            && CodeScan.hasOnlyConstants(Bytecode.read(bytes)));
         } catch (IOException failure) {
             throw new UncheckedIOException(failure);
         }

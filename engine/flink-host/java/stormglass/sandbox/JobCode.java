@@ -3,7 +3,9 @@ package stormglass.sandbox;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Deque;
 import java.util.List;
 import org.apache.flink.util.function.ThrowingConsumer;
 
@@ -16,6 +18,7 @@ public final class JobCode {
     final Jars jars;
     Sandbox.Defaults defaults;
     private final WorkerLoader main;
+    private final Deque<WorkerLoader> spareWorkers = new ArrayDeque<>();
     private List<String> setInMain = List.of();
 
     public JobCode(List<String> classPath, String folder, List<String> allowed) throws IOException {
@@ -43,7 +46,14 @@ public final class JobCode {
     }
 
     public ClassLoader newWorker() {
-        return new WorkerLoader(this);
+        return spareWorkers.isEmpty() ? new WorkerLoader(this) : spareWorkers.remove();
+    }
+
+    /** Keeps a worker of a closed session if it is as new: its classes are linked and compiled. */
+    public static void release(ClassLoader loader) {
+        if (loader instanceof WorkerLoader worker && worker.isAsNew()) {
+            worker.job.spareWorkers.add(worker);
+        }
     }
 
     /** One for all workers of a session. Main runs anew, since tasks may change what it has set. */

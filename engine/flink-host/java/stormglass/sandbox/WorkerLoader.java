@@ -48,6 +48,12 @@ final class WorkerLoader extends ClassLoader {
         return loader;
     }
 
+    /** Whether nothing that its tasks did has left a trace in it. */
+    boolean isAsNew() {
+        return influences.isEmpty() && classesOfAvro.isEmpty() && defined.stream()
+                .allMatch(type -> job.jars.code(type.getName()).hasOnlyConstants());
+    }
+
     @Override
     protected synchronized Class<?> loadClass(String name, boolean resolve)
             throws ClassNotFoundException {
