@@ -1,6 +1,7 @@
 //! The commands about jobs of Flink.
 
 pub mod check;
+pub mod differential;
 pub(crate) mod finding_file;
 pub mod import;
 pub(crate) mod saved_job;

@@ -95,8 +95,9 @@ fn the_examples_run() {
     std::fs::create_dir_all(folder.path("reports/guide/reference")).unwrap();
     folder.write("reports/guide/reference/page.md", "# A page\n");
     let cluster = imports::cluster_arguments();
-    // The search for the covering array takes minutes.
-    let commands = HELP.commands().filter(|command| command.name != "update-pairs");
+    // The search for the covering array takes minutes, and `diff-flink` needs Flink.
+    let commands =
+        HELP.commands().filter(|command| !["update-pairs", "diff-flink"].contains(&command.name));
     for example in commands.flat_map(|command| command.examples).chain(HELP.examples) {
         let arguments = example.arguments.replace("http://localhost:8081", &cluster);
         let output = folder.shell(&format!("stormglass {arguments}"));

@@ -46,6 +46,15 @@ fn the_sandbox_seeds_guards_and_shows_a_job() {
 }
 
 #[test]
+fn generated_scripts_agree_with_flink_and_with_their_saved_cases() {
+    let Some(project) = Project::new("diff", &FLINK_2) else { return };
+    for arguments in ["--seeds 4 --out cases", "cases/*.json"] {
+        let output = project.stormglass(&format!("diff-flink --jobs 1 {arguments}"));
+        assert_says(&output, 0, "equal record by record");
+    }
+}
+
+#[test]
 fn an_unfit_flink_or_jdk_is_named() {
     let folder = Folder::new("jars-unfit");
     folder.shell(
