@@ -299,7 +299,10 @@ impl SinkComparison<'_> {
         let influence = describe(actual[first].uses.first().or(clock).copied());
         let cause =
             format!("the output of {} depends on {influence}", self.graph.operator(first).label);
-        Ok(if !diverging.is_empty() {
+        let is_reordered = |at: &_| evidence.legal_influence(*at) == Some(Influence::MapOrder);
+        Ok(if !diverging.is_empty() && diverging.iter().all(is_reordered) {
+            Diagnosis::Undecided(format!("{}. {effect}", self.untraced_cause([actual, calm])))
+        } else if !diverging.is_empty() {
             let operator = &self.graph.operator(diverging[0]).label;
             Diagnosis::Undecided(format!(
                 "{cause}; a restore also changes the output of {operator}, which may lose \

@@ -36,10 +36,15 @@ fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut R
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
     if facts.states.iter().any(|state| is_open(state.effect))
         && let Some(job) = job_of(&cluster.setup.topology)
-        && let Ok(matches) = host.session.match_states(job)
     {
-        // A job that has started has ignored each unclaimed state.
-        facts.states = matches.into_iter().map(|found| hosted_state(found, true)).collect();
+        match host.session.match_states(job) {
+            // A job that has started has ignored each unclaimed state.
+            Ok(all) => facts.states = all.into_iter().map(|one| hosted_state(one, true)).collect(),
+            Err(failure) => outcome.warnings.push(Warning::Program {
+                component: Name(job.graph.name.clone()),
+                note: UserText(format!("the states that it has used are not known: {failure}")),
+            }),
+        }
     }
 }
 

@@ -98,9 +98,10 @@ impl<'a> Evidence<'a> {
     /// Whether its states survive their serializers, and each output has the words of the twin's.
     /// A serializer does not keep the capacity of a hash table, on which its order depends.
     fn has_only_reordered_entries(&self, at: OperatorAt) -> bool {
+        let is_separator = |c: char| !c.is_alphanumeric() && !matches!(c, '-' | '.');
         let [actual, twin] = [&self.actual, &self.twin].map(|replay| {
             Bag::from_iter(replay[at].outputs.iter().map(|output| {
-                let mut words = Vec::from_iter(output.text.split(|c: char| !c.is_alphanumeric()));
+                let mut words = Vec::from_iter(output.text.split(is_separator));
                 words.sort_unstable();
                 words.join(" ")
             }))
