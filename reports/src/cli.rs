@@ -75,7 +75,10 @@ pub struct Cli {
     /// Let a scenario or a case start the programs that it names
     #[arg(long, global = true, help_heading = heading::GENERAL, hide_short_help = true)]
     pub allow_programs: bool,
-    /// Run jars on the Flink in this folder [default: FLINK_HOME, or that of PyFlink]
+    /// Run scripts and jars on the Flink in this folder
+    ///
+    /// `auto` takes FLINK_HOME, or the Flink of PyFlink, as a jar does by default. Without the
+    /// option, a script runs on the built-in engine.
     #[arg(long, global = true, value_name = "DIR")]
     #[arg(help_heading = heading::GENERAL, hide_short_help = true)]
     pub flink: Option<PathBuf>,
@@ -331,16 +334,17 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
         // A script names no program itself, so only the command line and its files can.
         let has_functions = !script.functions.is_empty()
             || settings.iter().any(|setting| setting.starts_with("topology.functions"));
+        let has_programs = has_functions || registry.flink().is_some();
         let may_start = |name: &String| {
             files::flux::is_flux(name)
                 || files::jar::is_jar(name)
-                || files::script::is_script(name) && has_functions
+                || files::script::is_script(name) && has_programs
         };
         if !names.is_empty() && names.iter().all(may_start) {
             registry = registry.with_programs(Programs::Allowed);
         }
         // Cases and run folders record these arguments as settings.
-        script.add_settings(names.first(), settings)?;
+        script.add_settings(names.first(), settings, &registry)?;
     }
     dispatch(&command, &registry)
 }

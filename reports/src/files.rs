@@ -41,7 +41,8 @@ impl Files {
     /// Returns the location of a case's input files, confined to its scenario's folder. A case with
     /// a jar is not confined: it reads nothing unless the user trusts it to run any code.
     pub fn of_case(case: &Case) -> Files {
-        let has_jar = SourceText::names_jar(&case.scenario)
+        let has_jar = (SourceText::names_jar(&case.scenario)
+            || SourceText::names_script(&case.scenario))
             && case.scenario().is_ok_and(|scenario| {
                 scenario.with_drawn_settings(case.plan.seed).topology.jar.is_some()
             });
@@ -179,7 +180,8 @@ pub fn load_job(
         return Ok((scenario, Files::next_to(name)));
     }
     if script::is_script(name) {
-        return Ok((script::implied_scenario(name, &settings, &read_file)?, Files::next_to(name)));
+        let scenario = script::implied_scenario(name, &settings, &read_file, registry)?;
+        return Ok((scenario, Files::next_to(name)));
     }
     if !name.contains(std::path::is_separator) && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
@@ -193,7 +195,9 @@ pub fn load_job(
 
 /// Whether `name` is a script, or a scenario that has one.
 pub(crate) fn names_script(name: &str, settings: &[Override]) -> bool {
+    let has_script = |text: String| SourceText::names_script(&text);
     script::is_script(name)
+        || name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_script)
         || !names_jar(name)
             && load_scenario(name, settings)
                 .or_else(|_| load_scenario(name, &[]))

@@ -33,8 +33,8 @@ pub struct FlinkInstallation {
 }
 
 impl FlinkInstallation {
-    /// Takes the given folder, `FLINK_HOME`, or the Python package `apache-flink-libraries`. Also
-    /// finds a JDK, and compiles the host if this is its first use.
+    /// Takes the given folder unless it is `auto`, or else `FLINK_HOME`, or the Python package
+    /// `apache-flink-libraries`. Also finds a JDK, and compiles the host if this is its first use.
     pub fn find(given: Option<&Path>) -> Result<Arc<FlinkInstallation>, String> {
         if cfg!(not(unix)) {
             return Err("Java jobs need Linux or macOS; on Windows, use WSL".into());
@@ -92,13 +92,13 @@ struct Libraries {
 
 impl Libraries {
     fn find(given: Option<&Path>) -> Result<Libraries, String> {
-        if let Some(home) = given {
+        if let Some(home) = given.filter(|home| home.as_os_str() != "auto") {
             return Libraries::read(home);
         }
         if let Some(home) = env::var_os("FLINK_HOME").filter(|home| !home.is_empty()) {
             return Libraries::read(Path::new(&home)).map_err(|why| format!("FLINK_HOME: {why}"));
         }
-        Libraries::read(&python_package().ok_or("a Java job needs Flink, and none was found")?)
+        Libraries::read(&python_package().ok_or("the job needs Flink, and none was found")?)
     }
 
     fn read(folder: &Path) -> Result<Libraries, String> {

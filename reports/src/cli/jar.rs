@@ -13,7 +13,7 @@ pub struct JarArgs {
     /// The class whose main builds the job [default: that of the manifest]
     #[arg(long, value_name = "NAME", help_heading = heading::JAR, hide_short_help = true)]
     pub class: Option<String>,
-    /// Add a jar or a folder of classes, such as a connector; may be repeated
+    /// Add a jar or a folder of classes, such as a connector or functions; may be repeated
     #[arg(long, value_name = "JAR", help_heading = heading::JAR, hide_short_help = true)]
     pub class_path: Vec<PathBuf>,
     /// Flink's state backend [default: rocksdb; in a campaign both]
@@ -34,13 +34,20 @@ pub struct JarArgs {
 }
 
 impl JarArgs {
-    /// Fails if any argument is given, for a job that is no jar.
-    pub(crate) fn refuse(&self) -> Result<(), Diagnostic> {
-        if *self == JarArgs::default() {
-            return Ok(());
-        }
-        let options = "--class, --class-path, --backend, --replace, --allow-access and `-- ARGS`";
-        Err(Diagnostic::new("", format!("{options} need a jar")).help("name a .jar file"))
+    /// Fails if an argument has no effect on a job that is no jar.
+    pub(crate) fn refuse(&self, runs_on_flink: bool) -> Result<(), Diagnostic> {
+        let (message, help) =
+            if self.class.is_some() || !self.replace.is_empty() || !self.arguments.is_empty() {
+                ("--class, --replace and `-- ARGS` need a jar", "name a .jar file")
+            } else if !runs_on_flink && *self != JarArgs::default() {
+                (
+                    "--class-path, --backend and --allow-access need a jar, or a script on Flink",
+                    "name a .jar file, or add --flink DIR",
+                )
+            } else {
+                return Ok(());
+            };
+        Err(Diagnostic::new("", message).help(help))
     }
 
     /// Returns the settings that the arguments stand for. `relative` gives the path by which the

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version};
+use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version, release_of};
 use stormglass_harness::help::heading;
 use stormglass_multilang::{ChildProgram, Programs, PythonFile};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sql::FlinkVersion;
+use stormglass_topologies::Registry;
 
 use super::jar::{JarArgs, topic_setting};
 use crate::files;
@@ -114,19 +116,28 @@ impl ScriptArgs {
         &self,
         scenario: Option<&String>,
         settings: &mut Vec<Override>,
+        registry: &Registry,
     ) -> Result<(), Diagnostic> {
+        let runs_on_flink = registry.flink().is_some()
+            && scenario.is_some_and(|name| files::names_script(name, settings));
+        let mut version = self.version();
+        if runs_on_flink {
+            version = FlinkInstallation::find(registry.flink())
+                .and_then(|flink| flink_version(release_of(&flink)))
+                .map_err(|why| Diagnostic::new("--flink", why))?;
+        }
         // With a configuration but no script, the release only says how to read the configuration.
         let mut sets_version = true;
         if let Some(path) = &self.flink_config {
             let script = scenario.filter(|name| files::names_script(name, settings));
             sets_version = script.is_some();
-            let configured = files::flink_config::settings(path, self.version(), script, settings)?;
+            let configured = files::flink_config::settings(path, version, script, settings)?;
             // `--set` has the last word.
             settings.splice(0..0, configured);
         }
         let has_jar = scenario.is_some_and(|name| files::names_jar(name));
         if !has_jar {
-            self.jar.refuse()?;
+            self.jar.refuse(runs_on_flink)?;
         }
         let mut add =
             |argument: &str, setting: Override| settings.push(setting.with_origin(argument));
@@ -138,6 +149,9 @@ impl ScriptArgs {
             };
             path.display().to_string()
         };
+        if runs_on_flink {
+            add("--flink", files::script::ON_FLINK.into());
+        }
         for file in &self.functions {
             for (name, returns) in result_types(file)? {
                 let function = FunctionSpec { file: relative(file), returns }.write();

@@ -83,7 +83,9 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
         let faults = (files::script::is_script(name) || files::flux::is_flux(name))
             .then_some(files::script::RANDOM_FAULTS)
             .or(files::jar::is_jar(name).then_some(files::jar::VARIATIONS));
-        let settings = faults.map(Into::into).into_iter().chain(args.settings.clone());
+        let is_hosted = files::script::is_script(name) && registry.flink().is_some();
+        let implied = faults.into_iter().chain(is_hosted.then_some(files::jar::VARIATIONS));
+        let settings = implied.map(Into::into).chain(args.settings.clone());
         let (scenario, files) = files::load_job(name, &settings.collect::<Vec<_>>(), registry)?;
         scenario.topology(registry)?;
         let scenario = Arc::new(scenario);

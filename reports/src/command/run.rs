@@ -188,7 +188,8 @@ pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
                 .any(|input| input.key() == setting.key())
         })
     };
-    words.extend(shell::options("set", args.settings.iter().filter(|it| !is_input(it))));
+    let is_shown = |it: &&Override| !is_input(it) && it.origin.as_deref() != Some("--flink");
+    words.extend(shell::options("set", args.settings.iter().filter(is_shown)));
     words.extend(shell::options("rescale", &args.rescale));
     words.extend(shell::options("bug", &args.bugs));
     words

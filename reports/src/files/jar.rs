@@ -3,7 +3,7 @@
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_jar;
-use stormglass_format::scenario::{FileReader, Override, Scenario};
+use stormglass_format::scenario::{FileReader, Override, Scenario, is_script};
 use stormglass_multilang::Programs;
 use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
@@ -41,7 +41,9 @@ pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
     if scenario.topology.jar.is_some() {
         let flink = shell::options("flink", registry.flink().map(|folder| folder.display()));
         let replay = [flink.clone(), vec!["--allow-programs".to_string()]].concat();
-        let run = if is_jar(scenario.origin.source()) { flink } else { replay.clone() };
+        let source = scenario.origin.source();
+        let is_allowed = is_jar(source) || is_script(source) && !flink.is_empty();
+        let run = if is_allowed { flink } else { replay.clone() };
         shell::set_needed_options(shell::NeededOptions { run, replay });
     }
 }
@@ -60,6 +62,9 @@ pub(super) fn print_notes(scenario: &Scenario, registry: &Registry) -> Result<()
 fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     let mut notes = Vec::from_iter(job.flink.warning());
     notes.extend(job.graph.notes.iter().cloned());
+    if scenario.is_hosted_script() {
+        return notes;
+    }
     let used = scenario.checkpoint.interval;
     notes.extend(match job.graph.checkpoint_interval_ms.map(Span::millis) {
         None => Some(format!("the job enables no checkpoints; here one is taken every {used}")),

@@ -5,8 +5,12 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{FileReader, Override, Scenario, ScenarioScript};
+use stormglass_multilang::Programs;
 use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
+use stormglass_topologies::Registry;
 
+/// Setting that `--flink` stands for.
+pub(crate) const ON_FLINK: &str = "topology.engine=flink";
 /// Setting that adds random faults to a script in a campaign.
 pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
 
@@ -16,9 +20,16 @@ pub(super) fn implied_scenario(
     file: &str,
     settings: &[Override],
     read: &FileReader<'_>,
+    registry: &Registry,
 ) -> Result<Scenario, Diagnostic> {
     let mut keys = ScenarioScript::own_scenario(file, &read(file)?);
-    let scenario = Scenario::from_tree(keys.clone(), file, settings)?;
+    let registry = match registry.flink() {
+        Some(_) => &registry.clone().with_programs(Programs::Allowed),
+        None => registry,
+    };
+    let scenario = Scenario::job_from_tree(keys.clone(), file, settings, read, registry)?;
+    super::jar::print_notes(&scenario, registry)?;
+    super::jar::complete_commands(&scenario, registry);
     let Some(script) = scenario.origin.script() else { return Ok(scenario) };
     for (table, topic) in scenario.script_topics() {
         // A file that cannot be read is reported with the input.
@@ -35,7 +46,7 @@ pub(super) fn implied_scenario(
     }
     match keys.get("topics") {
         None => Ok(scenario),
-        Some(_) => Scenario::from_tree(keys, file, settings),
+        Some(_) => Scenario::job_from_tree(keys, file, settings, read, registry),
     }
 }
 

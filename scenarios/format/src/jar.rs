@@ -1,26 +1,31 @@
 //! A Java job of Flink: loads its jar, and builds its topology. `implied` has the keys of the
-//! scenario that follow from its graph.
+//! scenario that follow from its graph. A script runs on Flink as such a job, too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_flink_host::chain::{HostedOptions, add_job};
-use stormglass_flink_host::graph::{JobGraph, JobSource, JobSpec};
+use stormglass_flink_host::graph::{JobGraph, JobSource, JobSpec, ScriptSpec};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
-use crate::problem::{Diagnostic, InvalidValue, invalid};
+use crate::problem::{Diagnostic, InvalidValue, SourceLocation, invalid};
 use crate::scenario::{
-    InputSource, JarBackend, JarSettings, OperationSpec, Scenario, SourceText, folder_of,
+    InputSource, JarBackend, JarSettings, OperationSpec, Scenario, SourceText, flink_version,
+    folder_of, release_of,
 };
 
 pub(crate) mod implied;
+pub(crate) mod stand_in;
 #[cfg(test)]
 mod tests;
+
+/// Parallelism of a script that sets none, as on the built-in engine.
+const SCRIPT_PARALLELISM: &str = "2";
 
 /// A topic of a job, or a source that was read once.
 struct JobTopic<'a> {
@@ -74,8 +79,9 @@ impl JarSettings {
         let written = self.flink.as_ref().map(|flink| folder_of(origin.source()).join(flink));
         let flink = FlinkInstallation::find(registry.flink().or(written.as_deref()))
             .map_err(|why| Diagnostic::new(file, why))?;
+        check_release(origin, &flink)?;
         LoadedJob::load(flink, self.spec(file, origin), self.timeout)
-            .map_err(|failure| load_failure(file, failure))
+            .map_err(|failure| load_failure(file, origin, failure))
     }
 
     /// Loads the job, and the one to which it is upgraded.
@@ -91,7 +97,8 @@ impl JarSettings {
     }
 
     fn refusal(&self, file: &str, origin: &SourceText) -> Diagnostic {
-        let mut help = format!("add --allow-programs if you trust this jar:\n{file}");
+        let kind = origin.hosted_script().map_or("jar", |_| "script, which runs on Flink");
+        let mut help = format!("add --allow-programs if you trust this {kind}:\n{file}");
         for (label, words) in [
             ("class", self.class.as_slice()),
             ("arguments", self.arguments.as_slice()),
@@ -115,15 +122,27 @@ impl JarSettings {
             true => place.clone(),
             false => absolute(place),
         };
-        let jars = [file].into_iter().chain(self.class_path.iter().map(String::as_str));
+        let script =
+            origin.hosted_script().map(|text| ScriptSpec { text: text.into(), sink: None });
+        let mut options = BTreeMap::new();
+        if script.is_some() {
+            options.insert("parallelism.default".to_string(), SCRIPT_PARALLELISM.to_string());
+            options.extend(origin.flink_options());
+        }
+        options.extend(self.options.clone());
+        let jars = script
+            .is_none()
+            .then_some(file)
+            .into_iter()
+            .chain(self.class_path.iter().map(String::as_str));
         JobSpec {
-            script: None,
+            script,
             class_path: jars.map(absolute).collect(),
             class: self.class.clone(),
             arguments: self.arguments.clone(),
             execution: self.execution,
             folder: absolute("."),
-            options: self.options.clone(),
+            options,
             max_records: self.max_records,
             replaced: self.replace.clone(),
             allowed: self.allow_access.iter().map(place).collect(),
@@ -131,13 +150,61 @@ impl JarSettings {
     }
 }
 
-fn load_failure(file: &str, failure: HostFailure) -> Diagnostic {
+fn check_release(origin: &SourceText, flink: &FlinkInstallation) -> Result<(), Diagnostic> {
+    let key = "topology.flink-version";
+    match origin.document().and_then(|tree| tree.find(key)?.as_text()) {
+        Some(asked) if flink_version(asked) != flink_version(release_of(flink)) => {
+            let (home, version) = (flink.home.display(), &flink.version);
+            let message = format!("the job is for Flink {asked}, but {home} has Flink {version}");
+            let help = format!("name Flink {asked} with --flink DIR, or leave the release out");
+            Err(origin.error_at_value(key, message).help(help))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn load_failure(file: &str, origin: &SourceText, failure: HostFailure) -> Diagnostic {
+    if let (HostFailureKind::Refused(refusal), Some(text)) = (failure.kind, origin.hosted_script())
+    {
+        let mut lines = text.split_inclusive('\n');
+        let start: usize = lines.by_ref().take(refusal.line.saturating_sub(1)).map(str::len).sum();
+        let line = start..start + lines.next().map_or(0, |line| line.trim_end().len());
+        let (verb, help) = match refusal.is_internal {
+            true => {
+                ("fails on", "this is a defect of Flink's planner: write the query another way")
+            }
+            false => ("refuses", ""),
+        };
+        let message = format!("Flink {verb} this statement: {}", failure.message);
+        return Diagnostic::new(file, message)
+            .help(help)
+            .at(SourceLocation::from_range(text, line));
+    }
     let operator = failure.operator.map(|operator| format!("{operator}: ")).unwrap_or_default();
     let is_unjudged = matches!(failure.kind, HostFailureKind::Forbidden | HostFailureKind::Lost);
     Diagnostic { is_unjudged, ..Diagnostic::new(file, operator + &failure.message) }
 }
 
 impl Scenario {
+    /// Whether the job is a script that runs on Flink.
+    pub fn is_hosted_script(&self) -> bool {
+        self.origin.hosted_script().is_some()
+    }
+
+    /// Whether the job is a jar, and not a script with the settings of one.
+    pub fn has_jar(&self) -> bool {
+        self.topology.jar.is_some() && !self.is_hosted_script()
+    }
+
+    /// Returns the script as Flink has planned it, if it runs there.
+    ///
+    /// # Errors
+    /// As [`Scenario::jar_jobs`].
+    pub fn load_script(&self, registry: &Registry) -> Result<Option<Arc<LoadedJob>>, Diagnostic> {
+        let jar = self.topology.jar.as_ref().filter(|_| self.is_hosted_script());
+        jar.map(|jar| jar.load(&jar.file, &self.origin, registry)).transpose()
+    }
+
     /// Returns the job of `topology.jar`, if any, and the one to which it is upgraded.
     ///
     /// # Errors
@@ -169,8 +236,7 @@ impl Scenario {
     /// Whether some records come from the code of a jar, and so can change with each build.
     pub fn has_recorded_source(&self) -> bool {
         let mut sources = self.topic_places().map(|place| &place.settings.source);
-        self.topology.jar.is_some()
-            && sources.any(|source| matches!(source, InputSource::Rows { .. }))
+        self.has_jar() && sources.any(|source| matches!(source, InputSource::Rows { .. }))
     }
 
     pub(crate) fn jar_topology(

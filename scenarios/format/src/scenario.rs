@@ -117,11 +117,13 @@ pub use overrides::{Alternative, Override};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, default_faults, flink_version, folder_of, is_script,
+    release_of,
 };
 pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
+pub use topology::ScriptEngine;
 pub use topology::component::{
     ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, RowDamage, StormGrouping,
     StormSettings,

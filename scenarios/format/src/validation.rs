@@ -127,6 +127,21 @@ impl Scenario {
         Scenario::checked(SourceText::from_tree(tree, source_name, settings)?)
     }
 
+    /// As [`Scenario::from_tree`], but also loads a script that runs on Flink.
+    ///
+    /// # Errors
+    /// As [`Scenario::from_tree`] and [`Scenario::jar_jobs`].
+    pub fn job_from_tree(
+        tree: TreeNode,
+        source_name: &str,
+        settings: &[Override],
+        read: &FileReader<'_>,
+        registry: &Registry,
+    ) -> Result<Scenario, Diagnostic> {
+        let source = SourceText::from_tree(tree, source_name, settings)?;
+        Scenario::checked(crate::jar::implied::add_keys(source, registry, read)?)
+    }
+
     /// Reads a text that a test has validated. This saves the validation of each combination of
     /// its alternatives.
     ///
@@ -286,6 +301,7 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.flink-options", !has_script && has_script_options),
         ("topology.functions", !has_script && !choice.functions.is_empty()),
         ("topology.script", !has_script && choice.script.is_some()),
+        ("topology.engine", !has_script && choice.engine.is_some()),
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
     ];
     let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };

@@ -61,7 +61,7 @@ pub fn for_topic(
     seed: u64,
     loader: &Loader<'_>,
 ) -> Result<InputLog, Diagnostic> {
-    if let (Some(_), InputSource::Rows { count, limit }) = (&scenario.topology.jar, &input.source) {
+    if let (true, InputSource::Rows { count, limit }) = (scenario.has_jar(), &input.source) {
         let elements = scenario.recorded_elements(key, registry)?.into_iter();
         let wanted = elements.take(limit.unwrap_or(*count).min(*count) as usize);
         let mut records = wanted.map(|text| Record::new(Instant::ZERO, text.as_str()));

@@ -312,7 +312,7 @@ impl ExpectedRows {
                      --rows {file} --final`, and check that its rows are right"
                 ))
             })?;
-            if scenario.topology.jar.is_some() && !text.lines().any(is_table_line) {
+            if scenario.has_jar() && !text.lines().any(is_table_line) {
                 return Ok(ExpectedRows { has_bare_values: true, ..expected(read_values(&text)) });
             }
             let inputs = sink.inputs.iter();

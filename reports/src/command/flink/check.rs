@@ -93,7 +93,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         return Err(problem.help(help).into());
     }
     let mut settings = Vec::new();
-    args.script.add_settings(Some(&args.file), &mut settings)?;
+    args.script.add_settings(Some(&args.file), &mut settings, registry)?;
     let (scenario, _) = files::load_scenario(&args.file, &settings)?;
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::script::is_script(&args.file);

@@ -109,7 +109,7 @@ fn read_inputs(
         let file = &scripts[side].file;
         let mut settings = Vec::new();
         let one_input = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
-        one_input.add_settings(Some(file), &mut settings)?;
+        one_input.add_settings(Some(file), &mut settings, registry)?;
         settings.push(Override::at(&["topics", name, "partitions"], 1));
         let (scenario, files) = files::load_scenario(file, &settings)?;
         let setup = Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
@@ -138,7 +138,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     if files::jar::is_jar(&args.old) {
         return jars::upgrade(args, registry);
     }
-    args.jar.refuse()?;
+    args.jar.refuse(registry.flink().is_some())?;
     let pause = args.pause.unwrap_or_default();
     if pause > MAX_PAUSE {
         return Err(Diagnostic::new("--pause", "this is too long").help("write at most 10 years"));

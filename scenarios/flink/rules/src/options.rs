@@ -52,6 +52,11 @@ impl FlinkOptions {
         FlinkOptions { version, ..FlinkOptions::default() }
     }
 
+    #[must_use]
+    pub fn with_version(self, version: FlinkVersion) -> FlinkOptions {
+        FlinkOptions { version, ..self }
+    }
+
     /// Adds an option, in place of an earlier value under any of its keys.
     pub fn insert(&mut self, new: GivenOption) {
         self.given.retain(|old| old.option.key != new.option.key);

@@ -9,11 +9,11 @@ use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
-use super::{JobTopic, topics_of};
+use super::{JobTopic, stand_in, topics_of};
 use crate::problem::Diagnostic;
 use crate::scenario::{
     FileReader, InputSource, JarSettings, OperationSpec, SourceText, first_topic, is_jar,
-    parse_shipped,
+    parse_shipped, release_of,
 };
 
 /// The cluster recovers quickly, so that a short input has room for several failures.
@@ -55,7 +55,17 @@ pub(crate) fn add_keys(
     let operations = find("operation").map(Vec::<OperationSpec>::read).transpose();
     let jobs = jar.load_all(&operations.map_err(locate)?.unwrap_or_default(), &origin, registry)?;
     let graphs = Vec::from_iter(jobs.iter().map(|job| &job.graph));
-    origin.with_keys_of_jar(ImpliedKeys { origin: &origin, jar: &jar, graphs, read }.all()?)
+    let implied = ImpliedKeys { origin: &origin, jar: &jar, graphs, read };
+    let Some(text) = origin.hosted_script() else { return origin.with_keys_of_jar(implied.all()?) };
+    let mut keys = TreeNode::default();
+    keys.set("topology.flink-version", release_of(&jobs[0].flink));
+    if jar.varies {
+        keys.set("draw", implied.draws());
+    }
+    if origin.with_keys_of_jar(keys.clone())?.script().is_none() {
+        keys.set(stand_in::KEY, stand_in::script(text, &jobs[0].graph));
+    }
+    origin.with_keys_of_jar(keys)
 }
 
 pub(super) struct ImpliedKeys<'a> {
@@ -80,8 +90,7 @@ impl ImpliedKeys<'_> {
         }
         self.set_times(&mut keys);
         if self.jar.varies {
-            let draws = [self.backends(), self.rescales(), self.buffers()].into_iter().flatten();
-            keys.set("draw", SettingsTree::List(draws.collect()));
+            keys.set("draw", self.draws());
             keys = keys.concat(parse_shipped(include_str!("faults.toml")));
             if let SettingsTree::List(faults) = &mut keys.child("fault").tree {
                 faults.extend(self.outage_of_kafka());
@@ -90,6 +99,11 @@ impl ImpliedKeys<'_> {
             keys = keys.concat(parse_shipped(ONE_CRASH));
         }
         Ok(keys)
+    }
+
+    fn draws(&self) -> SettingsTree {
+        let draws = [self.backends(), self.rescales(), self.buffers()];
+        SettingsTree::List(draws.into_iter().flatten().collect())
     }
 
     /// Returns the shortest transaction timeout of the sinks.
@@ -187,7 +201,8 @@ impl ImpliedKeys<'_> {
     fn backends(&self) -> Option<TreeNode> {
         let backends = ["heap", "rocksdb", "heap", "heap"];
         let one_of = backends.map(|name| format!("topology.jar.backend = '{name}'"));
-        (!self.origin.has_key("topology.jar.backend")).then(|| draw_in_turn("backend", &one_of))
+        let is_chosen = self.origin.as_written().has_key("topology.jar.backend");
+        (!is_chosen).then(|| draw_in_turn("backend", &one_of))
     }
 
     /// Returns the draw that gives Flink's default to six of seven seeds.

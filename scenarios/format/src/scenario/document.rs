@@ -17,7 +17,7 @@ use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
 use stormglass_sim::units::Names;
-use stormglass_sql::{UserFunction, parse_type, redact_secrets};
+use stormglass_sql::{FlinkVersion, UserFunction, parse_type, redact_secrets};
 use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -26,6 +26,7 @@ use super::overrides::{Alternative, Override};
 use super::script::{ScenarioScript, flink_version};
 use super::topology::component::FunctionSpec;
 use super::topology::jar::first_topic;
+use crate::jar::stand_in;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
@@ -105,8 +106,14 @@ impl Document {
         if let Some(implied) = take_entry(&mut tree, KEYS_OF_JAR) {
             tree = over_keys_of_jar(tree, implied.value).map_err(locate)?;
         }
+        if let Some((_, name, _)) = named_script(&tree).filter(|_| runs_on_flink(&tree)) {
+            let mut keys = TreeNode::default();
+            keys.set("topology.jar.file", name);
+            merge(&mut tree, &keys, "").map_err(locate)?;
+        }
         let earlier = earlier.0.as_deref();
-        let script = match earlier.filter(|old| script_keys(&old.tree) == script_keys(&tree)) {
+        let is_same = |old: &&Document| script_keys(&old.tree) == script_keys(&tree);
+        let script = match earlier.filter(is_same) {
             Some(earlier) => earlier.script.clone(),
             None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
         };
@@ -144,15 +151,23 @@ fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
     Some((node, name, text))
 }
 
-/// Returns all that a parsed script depends on: its name, text and release, and Flink's options.
-fn script_keys(tree: &TreeNode) -> ([Option<&str>; 3], Vec<(String, String)>) {
+fn runs_on_flink(tree: &TreeNode) -> bool {
+    tree.find("topology.engine").and_then(TreeNode::as_text) == Some("flink")
+}
+
+fn stand_in_text(tree: &TreeNode) -> Option<&str> {
+    tree.find(stand_in::KEY).filter(|_| runs_on_flink(tree))?.as_text()
+}
+
+/// Returns all that a parsed script depends on: its name, texts and release, and Flink's options.
+fn script_keys(tree: &TreeNode) -> ([Option<&str>; 4], Vec<(String, String)>) {
     let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
     let options =
         options.filter_map(|option| Some((option.key.clone(), option.value.as_text()?.into())));
     let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
     let release = release.map(|entry| entry.value.as_text().unwrap_or_default());
-    ([name, text.flatten(), release], options.collect())
+    ([name, text.flatten(), stand_in_text(tree), release], options.collect())
 }
 
 fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
@@ -168,7 +183,7 @@ fn with_implied_keys(
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
-    let mut tree = script.implied_keys(has_barriers);
+    let mut tree = script.implied_keys(has_barriers, runs_on_flink(&written));
     let mut topics =
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
@@ -336,9 +351,24 @@ impl SourceText {
         self.0.as_ref().is_some_and(|written| written.file.tree.get(KEYS_OF_JAR).is_some())
     }
 
-    /// Whether a text is a scenario with `topology.jar`.
+    /// Whether a text is a scenario with `topology.script`.
+    pub fn names_script(text: &str) -> bool {
+        parse(text, 0).is_ok_and(|tree| named_script(&tree).is_some())
+    }
+
+    /// Returns the text of the script, if it runs on Flink.
+    pub fn hosted_script(&self) -> Option<&str> {
+        named_script(self.document().filter(|tree| runs_on_flink(tree))?)?.2
+    }
+
+    /// Returns the options with which the script starts.
+    pub(crate) fn flink_options(&self) -> Vec<(String, String)> {
+        self.document().map(|tree| script_keys(tree).1).unwrap_or_default()
+    }
+
+    /// Whether a text is a scenario with a jar.
     pub fn names_jar(text: &str) -> bool {
-        parse(text, 0).is_ok_and(|tree| tree.find("topology.jar").is_some())
+        parse(text, 0).is_ok_and(|tree| tree.find("topology.jar.file").is_some())
     }
 
     /// Returns the override that gives `SET` the meaning that it had in the first cases. Returns
@@ -566,7 +596,20 @@ impl ParsedFile {
                 |help| self.diagnostic(value.error(format!("`{key}` cannot be '{text}'"), help));
             cluster.set(key, text).map_err(refuse)?;
         }
-        let script = ScenarioScript::parse(name, text, &cluster, functions)?;
+        let script = match ScenarioScript::parse(name, text, &cluster, functions) {
+            Err(problem) if runs_on_flink(tree) => {
+                // The stand-in is added when Flink has planned the script.
+                let Some(tables) = stand_in_text(tree) else { return Ok(None) };
+                let cluster = cluster.with_version(FlinkVersion::Any);
+                let Ok(mut script) = ScenarioScript::parse(name, tables, &cluster, Vec::new())
+                else {
+                    return Err(problem);
+                };
+                script.unplanned = Some(problem);
+                script
+            }
+            parsed => parsed?,
+        };
         if script.script().outputs().is_empty() {
             let problem = Diagnostic::new(name, "the script has nothing to run");
             return Err(problem.help("add INSERT INTO ... SELECT ..., or a query"));

@@ -18,7 +18,7 @@ pub struct Override {
     /// The path and the value, unless they are to be parsed from the text.
     built: Option<(Vec<String>, TreeNode)>,
     /// The argument or file to blame for a mistake, in place of `--set`.
-    pub(super) origin: Option<String>,
+    pub origin: Option<String>,
 }
 
 impl Override {

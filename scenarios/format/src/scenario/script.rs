@@ -5,7 +5,8 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use stormglass_api::topology::Delivery;
-use stormglass_flink_rules::options::table::Effect;
+use stormglass_flink_host::installation::FlinkInstallation;
+use stormglass_flink_rules::options::table::{Effect, STATE_BACKEND};
 use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
@@ -39,6 +40,9 @@ pub struct ScenarioScript {
     pub file: String,
     /// The options at its last insert: those of the cluster, and its own.
     pub options: FlinkOptions,
+    /// The reason why only Flink plans the script. Text and plan are then those of a stand-in with
+    /// the same tables.
+    pub unplanned: Option<Diagnostic>,
     text: String,
     /// Names of the topics whose one record starts literal rows; `None` stands for `input`.
     internal_topics: Vec<Option<String>>,
@@ -67,6 +71,7 @@ impl ScenarioScript {
         let mut parsed = ScenarioScript {
             file,
             options: cluster.after(&script.settings().sets),
+            unplanned: None,
             text,
             internal_topics: Vec::new(),
             script: AssertUnwindSafe(script),
@@ -164,12 +169,25 @@ impl ScenarioScript {
 
     /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
     /// are left out unless the scenario `has_barriers`.
-    pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
+    pub(super) fn implied_keys(&self, has_barriers: bool, is_hosted: bool) -> TreeNode {
         let mut keys = TreeNode::default();
         for ScenarioKey { option, key, value } in self.options.scenario_keys() {
-            if has_barriers || !matches!(option.effect, Effect::Barriers(_)) {
+            let applies = match option.effect {
+                // Hosted operators have their own state, and take only aligned checkpoints.
+                Effect::Barriers(_) if is_hosted => {
+                    !key.starts_with("checkpoint.") && !key.starts_with("state.")
+                }
+                Effect::Barriers(_) => has_barriers,
+                _ => true,
+            };
+            if applies {
                 keys.set(key, value);
             }
+        }
+        if is_hosted
+            && !matches!(self.options.value(STATE_BACKEND).name(), Some("embedded" | "remote"))
+        {
+            keys.set("topology.jar.backend", "heap");
         }
         let stem = self.file.rsplit(['/', '\\']).next().unwrap_or_default();
         let name = stem.strip_suffix(".sql").unwrap_or(stem);
@@ -263,6 +281,11 @@ pub fn flink_version(name: &str) -> Result<FlinkVersion, String> {
         _ if is("2.3") => Ok(FlinkVersion::V2_3),
         _ => Err(format!("`{name}` is no known release of Flink: write \"1.20\" or \"2.3\"")),
     }
+}
+
+/// Returns the known release whose rules are nearest to those of an installation.
+pub fn release_of(flink: &FlinkInstallation) -> &'static str {
+    if flink.version.starts_with("1.") { "1.20" } else { "2.3" }
 }
 
 fn is_patch(rest: &str) -> bool {

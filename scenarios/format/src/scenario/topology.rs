@@ -8,6 +8,7 @@ use stormglass_sim::settings::{
     SettingsError, SettingsTree, TreeEntry, TreeForm, TreeNode, settings,
 };
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 
 use super::topology::component::{ComponentSpec, FunctionSpec, StormSettings};
 use super::topology::jar::JarSettings;
@@ -60,6 +61,10 @@ pub struct TopologyChoice {
     /// settings of checkpoints. Keys of the scenario override these.
     #[setting(default)]
     pub script: Option<String>,
+    /// The planner and operators that run the script: "stormglass", or "flink" for those of your
+    /// installation, with the settings of `jar`. `--flink` sets it.
+    #[setting(default, not_drawn = "a generated job starts no program")]
+    pub engine: Option<ScriptEngine>,
     /// Release of Flink whose refusals apply to the script: "1.20" or "2.3". If absent, a script
     /// that either of them takes is accepted.
     #[setting(default)]
@@ -88,6 +93,15 @@ pub struct TopologyChoice {
     /// chains that can be rescaled.
     #[setting(default, not_drawn = "a generated job starts no program")]
     pub jar: Option<JarSettings>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "an engine", plural = "engines")]
+pub enum ScriptEngine {
+    /// The built-in SQL engine, which needs no Java.
+    Stormglass,
+    /// An installation of Flink, hosted by a JVM.
+    Flink,
 }
 
 impl TopologyChoice {

@@ -11,15 +11,18 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { topology, barriers, .. } = scenario;
     let Some(jar) = &topology.jar else { return Ok(()) };
     require_positive(&[("topology.jar.timeout", jar.timeout)], "60s")?;
+    let has_jar = scenario.has_jar();
+    let functions = [("topology.functions", !topology.functions.is_empty())];
+    refuse("", &functions, "it takes Java functions from `--class-path`")?;
     let other_jobs = [
-        ("topology.script", topology.script.is_some()),
+        ("topology.script", topology.script.is_some() && has_jar),
         ("topology.sql", topology.sql.is_some()),
         ("topology.query", topology.query.is_some()),
         ("topology.settings", !topology.settings.is_absent()),
         ("topology.vertices", !topology.vertices.is_empty()),
         ("topology.components", !topology.components.is_empty()),
         ("topology.max-parallelism", topology.max_parallelism.is_some()),
-        ("topology.services", !topology.services.is_empty()),
+        ("topology.services", !topology.services.is_empty() && has_jar),
         ("sink.queue", scenario.sink.queue.is_some()),
     ];
     refuse("", &other_jobs, "its code defines the job and its sinks")?;
@@ -35,11 +38,11 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     ];
     refuse("", &other_state, "its state lies in `topology.jar.backend`")?;
     refuse("", &[("submit", !scenario.submissions.is_empty())], "it runs alone on its cluster")?;
-    scenario.topic_places().try_for_each(|place| check_topic(&place))?;
+    scenario.topic_places().try_for_each(|place| check_topic(&place, has_jar))?;
     reject_offset_faults(scenario, "a jar reads each offset once", "topology.jar")
 }
 
-fn check_topic(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
+fn check_topic(place: &TopicPlace<'_>, has_jar: bool) -> Result<(), InvalidValue> {
     let (table, topic) = (place.path(""), place.settings);
     let other_places = [
         ("service", topic.service.is_some()),
@@ -53,7 +56,7 @@ fn check_topic(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
         ("repeats", topic.repeats.is_some()),
     ];
     refuse(&table, &open_inputs, "it is judged by the whole of a fixed input")?;
-    let is_recorded = matches!(topic.source, InputSource::Rows { .. });
+    let is_recorded = has_jar && matches!(topic.source, InputSource::Rows { .. });
     let changes = [
         ("partitions", is_recorded && topic.partitions != 1),
         ("poison", is_recorded && topic.poison.is_some()),
@@ -64,6 +67,6 @@ fn check_topic(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
 /// Refuses the first key that is used. `table` is empty, or ends with a dot.
 fn refuse(table: &str, keys: &[(&str, bool)], reason: &str) -> Result<(), InvalidValue> {
     let Some((key, _)) = keys.iter().find(|(_, is_used)| *is_used) else { return Ok(()) };
-    let message = format!("`{table}{key}` does not go with a jar: {reason}");
+    let message = format!("`{table}{key}` does not go with a job on Flink: {reason}");
     invalid(format!("{table}{key}"), message, "remove it")
 }

@@ -85,7 +85,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
                 invalid("", "only the parallelism of a script can change", help)
             } else if changes_job && scenario.topology.jar.is_some() {
                 invalid("", "only a jar starts from the savepoint of a jar", "write `upgrade.jar`")
-            } else if jar.is_some() && scenario.topology.jar.is_none() {
+            } else if jar.is_some() && !scenario.has_jar() {
                 invalid("jar", "a jar starts only from the savepoint of a jar", "remove it")
             } else if query.is_some() && !has_sql {
                 invalid("query", "the query has no tables", "declare them in `upgrade.sql`")

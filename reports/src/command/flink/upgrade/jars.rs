@@ -32,7 +32,7 @@ pub(super) fn upgrade(
 ) -> Result<CommandResult, Diagnostic> {
     check_arguments(args)?;
     let registry = registry.clone().with_programs(Programs::Allowed);
-    let (scenario, inputs) = files::load_job(&args.old, &settings(args)?, &registry)?;
+    let (scenario, inputs) = files::load_job(&args.old, &settings(args, &registry)?, &registry)?;
     let setup = Setup::new(&Arc::new(scenario), &registry, &|name| inputs.load(name), args.seed)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let outcome = setup.run();
@@ -65,7 +65,7 @@ fn check_arguments(args: &UpgradeArgs) -> Result<(), Diagnostic> {
     }
 }
 
-fn settings(args: &UpgradeArgs) -> Result<Vec<Override>, Diagnostic> {
+fn settings(args: &UpgradeArgs, registry: &Registry) -> Result<Vec<Override>, Diagnostic> {
     let mut operation = TreeNode::default();
     operation.set("at", "50%");
     operation.set("upgrade.jar", args.new.as_str());
@@ -83,7 +83,7 @@ fn settings(args: &UpgradeArgs) -> Result<Vec<Override>, Diagnostic> {
         jar: args.jar.clone(),
         ..ScriptArgs::default()
     };
-    job.add_settings(Some(&args.old), &mut settings)?;
+    job.add_settings(Some(&args.old), &mut settings, registry)?;
     Ok(settings)
 }
 

@@ -11,7 +11,7 @@ use stormglass_sim::units::Names;
 #[settings]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JarSettings {
-    /// The jar.
+    /// The jar. A script that runs on Flink has its own name here.
     pub file: String,
     /// The class whose `main` builds the job. If absent, the one that the manifest names.
     #[setting(default)]

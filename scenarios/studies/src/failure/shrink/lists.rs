@@ -17,11 +17,12 @@ const FORKS_PER_FAULT: u64 = 32;
 
 /// Settings that are never removed, because they define the claim under test or are counts that
 /// another pass lowers. A listed table is protected with all its keys.
-const PROTECTED_KEYS: [&str; 16] = [
+const PROTECTED_KEYS: [&str; 17] = [
     "name",
     "scripts",
     "allow-hazards",
     "topology.script",
+    "topology.engine",
     "topology.jar",
     "guarantee",
     "assume",
