@@ -185,7 +185,9 @@ pub(crate) fn check_columns(
         _ if format.ends_with("json") => (has_other_keys, "the keys of a map must be strings"),
         _ => return Ok(()),
     };
-    columns.iter().find(|column| is_refused(column.ty)).map_or(Ok(()), |column| {
+    let refused = columns.iter().find(|column| is_refused(column.ty) || column.ty.is_opaque());
+    refused.map_or(Ok(()), |column| {
+        let help = if column.ty.is_opaque() { "declare a STRING, and convert it" } else { help };
         let FormatColumn { name, ty, .. } = column;
         Err((format!("`{name}` is {ty}, which the format {format} does not have"), help))
     })

@@ -2,8 +2,8 @@
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::{cast, decimal};
 
 /// Formats a change: `-U[eu, 1, null]`.
 pub(crate) fn line(kind: RowKind, types: impl Iterator<Item = SqlType>, row: &[Value]) -> String {
@@ -23,6 +23,9 @@ fn text(value: &Value, ty: SqlType) -> String {
     let local = |ty| short(ty).strip_suffix(":00").map_or_else(|| short(ty), str::to_string);
     match (value, ty) {
         (Value::Null | Value::Bool(_), _) => value.to_string(),
+        (_, SqlType::Decimal(_, scale)) => {
+            decimal::to_java_text(decimal::unpack(value), scale.into())
+        }
         (_, SqlType::Time(_)) => local(SqlType::Time(3)),
         (_, SqlType::Timestamp(_)) => local(SqlType::Timestamp(3)),
         (_, SqlType::TimestampLtz(_)) => short(SqlType::Timestamp(3)) + "Z",

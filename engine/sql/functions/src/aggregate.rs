@@ -7,9 +7,11 @@ use stormglass_api::value::Value;
 
 use crate::environment::FixedEnvironment;
 use crate::expression::{Expression, eval_arithmetic};
-use crate::scalar::json;
+use crate::scalar::{bitmap, json};
 use crate::types::{Arithmetic, STRING, SqlType};
 use crate::{cast, decimal};
+
+mod counted;
 
 /// An aggregate function, or a ranking function that requires `OVER`.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -37,11 +39,28 @@ pub enum Aggregate {
         /// Whether to divide by `n - 1` instead of `n`.
         sample: bool,
     },
+    /// `PERCENTILE` of numbers, or of rows of a number and its frequency. The second argument is a
+    /// literal: a fraction, or an array of them.
+    Percentile,
+    /// `BITMAP_OR_AGG`, `BITMAP_OR_CARDINALITY_AGG` and their like.
+    Bitmap {
+        merge: BitmapMerge,
+        is_cardinality: bool,
+    },
     RowNumber,
     Rank,
     DenseRank,
-    /// The value from this number of rows earlier.
+    /// The value from this number of rows earlier, or else the optional second argument.
     Lag(usize),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BitmapMerge {
+    /// Collects integers. The others combine bitmaps.
+    Build,
+    And,
+    Or,
+    Xor,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -71,6 +90,11 @@ impl Aggregate {
             Aggregate::JsonArray => "JSON_ARRAYAGG",
             Aggregate::JsonObject => "JSON_OBJECTAGG",
             Aggregate::Variance { .. } => "VARIANCE",
+            Aggregate::Percentile => "PERCENTILE",
+            Aggregate::Bitmap { merge: BitmapMerge::Build, .. } => "BITMAP_BUILD_AGG",
+            Aggregate::Bitmap { merge: BitmapMerge::And, .. } => "BITMAP_AND_AGG",
+            Aggregate::Bitmap { merge: BitmapMerge::Or, .. } => "BITMAP_OR_AGG",
+            Aggregate::Bitmap { merge: BitmapMerge::Xor, .. } => "BITMAP_XOR_AGG",
             Aggregate::RowNumber => "ROW_NUMBER",
             Aggregate::Rank => "RANK",
             Aggregate::DenseRank => "DENSE_RANK",
@@ -81,6 +105,7 @@ impl Aggregate {
     /// Returns the function with this name, and its minimum and maximum number of arguments.
     pub fn find(name: &str) -> Option<(Aggregate, usize, usize)> {
         let variance = |root, sample| Aggregate::Variance { root, sample };
+        let bitmap = |merge, is_cardinality| (Aggregate::Bitmap { merge, is_cardinality }, 1, 1);
         Some(match name.to_ascii_uppercase().as_str() {
             "COUNT" => (Aggregate::Count, 0, 1),
             "SUM" => (Aggregate::Sum, 1, 1),
@@ -98,10 +123,19 @@ impl Aggregate {
             "STDDEV_SAMP" | "STDDEV" => (variance(true, true), 1, 1),
             "VAR_POP" => (variance(false, false), 1, 1),
             "VAR_SAMP" | "VARIANCE" => (variance(false, true), 1, 1),
+            "PERCENTILE" => (Aggregate::Percentile, 2, 3),
+            "BITMAP_BUILD_AGG" => bitmap(BitmapMerge::Build, false),
+            "BITMAP_BUILD_CARDINALITY_AGG" => bitmap(BitmapMerge::Build, true),
+            "BITMAP_AND_AGG" => bitmap(BitmapMerge::And, false),
+            "BITMAP_AND_CARDINALITY_AGG" => bitmap(BitmapMerge::And, true),
+            "BITMAP_OR_AGG" => bitmap(BitmapMerge::Or, false),
+            "BITMAP_OR_CARDINALITY_AGG" => bitmap(BitmapMerge::Or, true),
+            "BITMAP_XOR_AGG" => bitmap(BitmapMerge::Xor, false),
+            "BITMAP_XOR_CARDINALITY_AGG" => bitmap(BitmapMerge::Xor, true),
             "ROW_NUMBER" => (Aggregate::RowNumber, 0, 0),
             "RANK" => (Aggregate::Rank, 0, 0),
             "DENSE_RANK" => (Aggregate::DenseRank, 0, 0),
-            "LAG" => (Aggregate::Lag(1), 1, 2),
+            "LAG" => (Aggregate::Lag(1), 1, 3),
             _ => return None,
         })
     }
@@ -120,6 +154,11 @@ impl Aggregate {
         matches!(self, ArrayAgg | Collect | JsonArray | JsonObject)
     }
 
+    /// Whether the accumulator has the number of copies of each value, also without retractions.
+    pub fn counts_values(self) -> bool {
+        matches!(self, Aggregate::Percentile | Aggregate::Bitmap { .. })
+    }
+
     /// Returns the result type, or `None` if the function does not accept the argument type.
     pub fn result_type(self, arg: Option<SqlType>) -> Option<SqlType> {
         match (self, arg) {
@@ -128,10 +167,18 @@ impl Aggregate {
                 Some(SqlType::BigInt)
             }
             (Aggregate::Sum, Some(SqlType::Decimal(_, scale))) => Some(SqlType::Decimal(38, scale)),
-            (Aggregate::Average, Some(SqlType::Decimal(_, scale))) => {
+            (Aggregate::Average | Aggregate::Variance { .. }, Some(SqlType::Decimal(_, scale))) => {
                 Some(SqlType::Decimal(38, scale.max(6)))
             }
-            (Aggregate::Variance { .. }, Some(SqlType::Decimal(..))) => None,
+            (Aggregate::Minimum | Aggregate::Maximum, Some(ty)) if ty.is_opaque() => None,
+            (Aggregate::Percentile, Some(ty)) => ty.is_number().then_some(SqlType::Double),
+            (Aggregate::Bitmap { merge, is_cardinality }, Some(ty)) => {
+                let fits = match merge {
+                    BitmapMerge::Build => bitmap::is_member_type(ty),
+                    _ => ty == SqlType::Bitmap,
+                };
+                fits.then_some(if is_cardinality { SqlType::BigInt } else { SqlType::Bitmap })
+            }
             (Aggregate::Sum | Aggregate::Average | Aggregate::Variance { .. }, Some(ty)) => {
                 Some(ty).filter(|ty| ty.is_number())
             }
@@ -331,6 +378,9 @@ impl Accumulators {
                     *state = value;
                 }
             }
+            function if function.counts_values() => {
+                update_count(list_mut(state), &value, arg_type, delta);
+            }
             function if self.has_retractions || function.collects() => {
                 let values = list_mut(state);
                 if function == Aggregate::JsonObject && delta > 0 {
@@ -503,6 +553,11 @@ impl Accumulators {
                 let texts: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
                 if texts.is_empty() { Value::Null } else { texts.join(&call.separator()).into() }
             }
+            function if function.counts_values() => {
+                let pairs = values.chunks_exact(2);
+                let counts = pairs.map(|pair| (&pair[0], pair[1].as_int().unwrap_or(0)));
+                call.result_of_counts(&Vec::from_iter(counts))
+            }
             Aggregate::ArrayAgg if values.is_empty() => Value::Null,
             Aggregate::Collect => {
                 let mut sorted = values.to_vec();
@@ -532,13 +587,18 @@ impl AggregateCall {
         self.args.iter().chain(&self.filter)
     }
 
+    /// Returns the result of `LAG` for a row that has too few rows before it.
+    pub fn lag_default(&self, row: &[Value]) -> Outcome<Value> {
+        self.args.get(1).map_or(Ok(Value::Null), |default| default.eval(row))
+    }
+
     /// Whether the result is independent of the order of rows.
     pub fn is_commutative(&self) -> bool {
         match self.function {
             Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => true,
             Aggregate::Collect | Aggregate::JsonObject => true,
             Aggregate::Sum | Aggregate::Average => !self.args[0].ty.is_float(),
-            _ => false,
+            function => function.counts_values(),
         }
     }
 

@@ -26,7 +26,7 @@ pub fn can_cast(from: SqlType, to: SqlType) -> bool {
     }
     from == to
         || from == SqlType::Null
-        || to.is_text() && (from.is_nested() || from == SqlType::Bytes)
+        || to.is_text() && (from.is_nested() || matches!(from, SqlType::Bytes | SqlType::Bitmap))
         || from.is_text() && to == SqlType::Bytes
         || from.is_text() && (is_time(to) || is_number_or_bool(to) || to.is_text())
         || to.is_text() && (is_time(from) || is_number_or_bool(from))
@@ -98,7 +98,7 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
 }
 
 /// Formats a double like Java's `Double.toString`.
-fn float_text(number: f64) -> String {
+pub(crate) fn float_text(number: f64) -> String {
     if !number.is_finite() {
         return number.to_string().replace("inf", "Infinity");
     }
@@ -148,6 +148,10 @@ pub fn to_text(value: &Value, ty: SqlType) -> String {
         (Value::Int(number), ty) if ty.is_integer() => number.to_string(),
         (Value::Int(number), ty) => datetime::to_text(*number, ty).into(),
         (Value::Bytes(bytes), _) => String::from_utf8_lossy(bytes).into_owned(),
+        (Value::List(members), SqlType::Bitmap) => {
+            let unsigned = members.iter().filter_map(Value::as_int).map(|member| member as u32);
+            format!("{{{}}}", Vec::from_iter(unsigned.map(|member| member.to_string())).join(","))
+        }
         (Value::List(_), ty) => nested_text(value, ty),
         (Value::Null, _) => String::new(),
     }
@@ -181,7 +185,7 @@ pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
         SqlType::Time(_) => Value::Int(datetime::parse_time(trimmed)?),
         ty if ty.is_timestamp() => Value::Int(datetime::parse_timestamp(trimmed)?),
         SqlType::Bytes => Value::Bytes(text.as_bytes().into()),
-        SqlType::Array(_) | SqlType::Map(_) | SqlType::Row(_) => return None,
+        SqlType::Array(_) | SqlType::Map(_) | SqlType::Row(_) | SqlType::Bitmap => return None,
         SqlType::Char(length) => {
             let padded = text.chars().chain(std::iter::repeat(' '));
             Value::from(padded.take(length as usize).collect::<String>())
@@ -224,6 +228,7 @@ pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
+        (_, SqlType::Variant | SqlType::Bitmap) => return None,
         (Value::Str(text), SqlType::Boolean) if text.trim() != text => return None,
         (Value::Str(text), to) => {
             match parse(text, to).or_else(|| parse_incomplete(text.trim(), to))? {

@@ -14,6 +14,7 @@ use crate::regex::{self, Regex};
 use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, decimal};
 
+pub(crate) mod bitmap;
 pub mod collections;
 pub mod json;
 mod registry;

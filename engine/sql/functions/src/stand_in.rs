@@ -28,6 +28,8 @@ pub(crate) fn eval(name: &str, args: &[(Value, SqlType)], ty: SqlType) -> Value 
             return list(row.fields.iter().map(field).collect());
         }
         SqlType::Boolean => return Value::Bool(hash % 2 == 0),
+        SqlType::Variant => return (hash % 100).to_string().into(),
+        SqlType::Bitmap => return list(vec![Value::Int(hash % 100)]),
         ty if ty.is_number() => (Value::Int(hash % 100), SqlType::Int),
         ty if ty.is_text() || ty == SqlType::Bytes => (call.into(), SqlType::STRING),
         _ => {

@@ -44,6 +44,14 @@ pub enum SqlType {
     Months,
     /// `BYTES`, `BINARY` and `VARBINARY`.
     Bytes,
+    /// A value of any shape, as its normalized JSON text.
+    ///
+    /// Not drawn: as a key it is a string.
+    Variant,
+    /// A set of `INT` values, as a list in the order of unsigned numbers.
+    ///
+    /// Not drawn: as a key it is an array.
+    Bitmap,
     /// Built by [`SqlType::array`].
     Array(&'static SqlType),
     /// Types of keys and values. Built by [`SqlType::map`].
@@ -114,6 +122,7 @@ impl SqlType {
     pub fn item_type(self, at: usize) -> SqlType {
         match self {
             Array(element) => *element,
+            Bitmap => Int,
             Row(row) => row.fields.get(at).map_or(Null, |(_, ty)| *ty),
             _ => Null,
         }
@@ -121,6 +130,16 @@ impl SqlType {
     /// Whether this is a `ROW`, `ARRAY` or `MAP`.
     pub fn is_nested(self) -> bool {
         matches!(self, Array(_) | Map(_) | Row(_))
+    }
+    /// Whether this is or contains a `VARIANT` or a `BITMAP`. These have no order, and no format
+    /// of Flink holds them.
+    pub fn is_opaque(self) -> bool {
+        match self {
+            Array(element) => element.is_opaque(),
+            Map((key, value)) => key.is_opaque() || value.is_opaque(),
+            Row(row) => row.fields.iter().any(|(_, ty)| ty.is_opaque()),
+            _ => matches!(self, Variant | Bitmap),
+        }
     }
 
     /// Parses a scalar type such as `DECIMAL(10, 2)`.
@@ -164,6 +183,8 @@ impl SqlType {
             "VARCHAR" => Varchar(length(MAX_VARCHAR, MAX_VARCHAR)?),
             "STRING" => STRING,
             "BYTES" | "BINARY" | "VARBINARY" => Bytes,
+            "VARIANT" => Variant,
+            "BITMAP" => Bitmap,
             "DATE" => Date,
             "TIME" => Time(fraction(0)?),
             "TIMESTAMP" => Timestamp(fraction(6)?),
@@ -326,6 +347,8 @@ impl fmt::Display for SqlType {
             Interval => f.write_str("INTERVAL SECOND"),
             Months => f.write_str("INTERVAL MONTH"),
             Bytes => f.write_str("BYTES"),
+            Variant => f.write_str("VARIANT"),
+            Bitmap => f.write_str("BITMAP"),
             Array(element) => write!(f, "ARRAY<{element}>"),
             Map((key, value)) => write!(f, "MAP<{key}, {value}>"),
             Row(row) => {

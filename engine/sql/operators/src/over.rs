@@ -54,7 +54,7 @@ fn fill_rankings<'a>(
             Aggregate::DenseRank => (groups + 1).into(),
             Aggregate::Lag(offset) => match earlier(offset) {
                 Some(row) => call.args[0].eval(row)?,
-                None => Value::Null,
+                None => earlier(0).map_or(Ok(Value::Null), |own| call.lag_default(own))?,
             },
             _ => continue,
         };

@@ -1,11 +1,18 @@
 //! The scalar functions of all modules, by name.
 
-use super::{FUNCTIONS, ScalarFunction, collections, json, text, time};
+use super::{FUNCTIONS, ScalarFunction, bitmap, collections, json, text, time};
 
 fn all() -> impl Iterator<Item = &'static ScalarFunction> + Clone {
-    [FUNCTIONS, collections::FUNCTIONS, json::FUNCTIONS, text::FUNCTIONS, time::FUNCTIONS]
-        .into_iter()
-        .flatten()
+    [
+        FUNCTIONS,
+        bitmap::FUNCTIONS,
+        collections::FUNCTIONS,
+        json::FUNCTIONS,
+        text::FUNCTIONS,
+        time::FUNCTIONS,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// Looks up a function by name, ignoring case.

@@ -134,7 +134,7 @@ fn over(rows: &[Row], order: &[Order], calls: &[AggregateCall], frame: Frame) ->
                     Aggregate::RowNumber => Value::Int(at as i64 + 1),
                     Aggregate::Rank => Value::Int(first_peer as i64 + 1),
                     Aggregate::DenseRank => Value::Int(dense_rank),
-                    Aggregate::Lag(offset) if offset > at => Value::Null,
+                    Aggregate::Lag(offset) if offset > at => call.lag_default(&rows[at]).ok()?,
                     Aggregate::Lag(offset) => call.args[0].eval(&rows[at - offset]).ok()?,
                     _ => result,
                 });

@@ -159,6 +159,8 @@ struct Arguments {
     /// For `DISTINCT`, `MIN` and `MAX`.
     sorted: BTreeMap<Typed, Copies>,
     by_arrival: VecDeque<Value>,
+    /// For the functions that count values.
+    copies: BTreeMap<Value, i64>,
     sum: Option<Sum>,
     mean: f64,
     squared_deviations: f64,
@@ -191,6 +193,10 @@ impl Arguments {
                 self.sum.get_or_insert_with(|| Sum::zero(call)).add(call, &value, weight)?;
             }
             Aggregate::Variance { .. } => self.add_deviation(cast::to_float(&value, ty), weight),
+            function if function.counts_values() => {
+                *self.copies.entry(value).or_default() += weight;
+                self.copies.retain(|_, copies| *copies != 0);
+            }
             _ if weight < 0 => {
                 let oldest = self.by_arrival.iter().position(|other| *other == value);
                 oldest.and_then(|at| self.by_arrival.remove(at));
@@ -268,6 +274,10 @@ impl Arguments {
                 let variance = self.squared_deviations / freedom as f64;
                 let spread = if root { variance.sqrt() } else { variance };
                 (freedom > 0).then(|| cast::from_float(spread, call.ty))
+            }
+            function if function.counts_values() => {
+                let counts = self.copies.iter().map(|(value, copies)| (value, *copies));
+                Some(call.result_of_counts(&Vec::from_iter(counts)))
             }
             _ => list_result(call, &self.by_arrival),
         };

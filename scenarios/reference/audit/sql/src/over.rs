@@ -111,9 +111,10 @@ impl Partition {
             Aggregate::RowNumber => Ok(self.rows.into()),
             Aggregate::Rank => Ok(rank.into()),
             Aggregate::DenseRank => Ok(self.peer_sets.into()),
-            Aggregate::Lag(offset) => {
-                self.recent.get(offset).map_or(Ok(Value::Null), |row| call.args[0].eval(row))
-            }
+            Aggregate::Lag(offset) => match self.recent.get(offset) {
+                Some(row) => call.args[0].eval(row),
+                None => call.lag_default(&self.recent[0]),
+            },
             _ => Ok(aggregate),
         };
         self.group.results(calls).into_iter().zip(calls.list).map(result).collect()

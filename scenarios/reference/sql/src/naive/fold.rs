@@ -21,6 +21,8 @@ use crate::line::{Line, Truth};
 pub(super) struct Aggregator {
     pub(super) call: AggregateCall,
     pub(super) argument: Formula,
+    /// The result of `LAG` for a line with too few lines before it.
+    pub(super) default: Formula,
     pub(super) filter: Vec<Formula>,
     pub(super) rounding: Rounding,
     /// The reason why the result can be open although all lines are exact.
@@ -36,6 +38,7 @@ impl Context<'_> {
         };
         Aggregator {
             argument: self.formula(call.args.first().unwrap_or(&every_row), location),
+            default: self.formula(call.args.get(1).unwrap_or(&Expression::null(call.ty)), location),
             filter: self.formulas(call.filter.as_slice(), location),
             rounding: if self.is_static() { Rounding::InOrder } else { Rounding::AnyOrder },
             origin: cause.at(location),
@@ -306,6 +309,10 @@ impl Fold<'_> {
         }
         let values = items.iter().filter_map(|(cell, _)| cell.exact());
         let listed = match call.function {
+            function if function.counts_values() => {
+                let counts = Vec::from_iter(values.map(|value| (value, 1)));
+                return Cell::Exact(call.result_of_counts(&counts));
+            }
             Aggregate::Collect => {
                 let mut counts = BTreeMap::<&Value, i64>::new();
                 values.for_each(|value| *counts.entry(value).or_default() += 1);

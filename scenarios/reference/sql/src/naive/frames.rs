@@ -58,8 +58,9 @@ impl<'a> Frames<'a> {
         let result = match self.aggregator.call.function {
             Aggregate::Rank | Aggregate::DenseRank => Cell::between(1, lines.len() as i64, origin),
             Aggregate::Lag(_) => {
-                Cell::union(&Vec::from_iter(lines.iter().map(|line| self.argument(line))), origin)
-                    .or_null(origin)
+                let values =
+                    lines.iter().flat_map(|line| [self.argument(line), self.default(line)]);
+                Cell::union(&Vec::from_iter(values), origin)
             }
             _ => self.aggregator.of_any_subset(lines, origin),
         };
@@ -68,6 +69,10 @@ impl<'a> Frames<'a> {
 
     fn argument(&self, line: &Line) -> Cell {
         self.aggregator.argument.eval(&line.cells)
+    }
+
+    fn default(&self, line: &Line) -> Cell {
+        self.aggregator.default.eval(&line.cells)
     }
 
     fn certain_in(&self, range: Range<usize>) -> usize {
@@ -101,7 +106,10 @@ impl<'a> Frames<'a> {
         let far_enough = near.filter(|block| own.range.end - block.range.start > offset);
         let lines = far_enough.flat_map(|block| &self.sorted.lines[block.range.clone()]);
         let mut values = Vec::from_iter(lines.map(|line| self.argument(line)));
-        values.extend((self.certain_in(0..own.range.start) < offset).then_some(NULL));
+        if self.certain_in(0..own.range.start) < offset {
+            values
+                .extend(self.sorted.lines[own.range.clone()].iter().map(|line| self.default(line)));
+        }
         vec![Cell::union(&values, &self.sorted.origin); own.range.len()]
     }
 
