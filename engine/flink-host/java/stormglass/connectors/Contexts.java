@@ -35,7 +35,7 @@ public final class Contexts {
     }
 
     /** For a schema, a timestamp assigner or a watermark generator. */
-    static <T> T plain(Class<T> type) {
+    public static <T> T plain(Class<T> type) {
         ClassLoader loader = loader();
         return Reflection.stub(type, (method, arguments) -> switch (method) {
             case "getMetricGroup" -> new UnregisteredMetricsGroup();

@@ -9,7 +9,7 @@ import org.apache.flink.api.connector.source.SourceOutput;
 import org.apache.flink.util.Collector;
 
 /** Turns the records of the simulated Kafka into the elements that a source emits. */
-interface Decoder extends Serializable {
+public interface Decoder extends Serializable {
     default void open() throws Exception {}
 
     /** `output` has a split for each partition, named by {@link #splitName}. */

@@ -42,6 +42,11 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
 
     JobSink replace(int index, String name, Connectors.Spec spec) throws Exception {
         Object sink = Nodes.connector(writer);
+        if (sink instanceof StandIn.Writing own) {
+            capture(own.writer);
+            return new JobSink(
+                    index, name, writer.getId(), own.kind, own.transactions, null, own.table);
+        }
         if (Reflection.isFlinks(sink, "ReducingUpsertSink")) {
             sink = Reflection.read(sink, "wrappedSink");
         }
@@ -61,7 +66,7 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         }
         Rows rows = new Rows(writer.getTypeSerializersIn()[0], primaryKey(writer));
         var transactions = kind == JobSink.Kind.KAFKA_EXACTLY_ONCE ? transactions(sink) : null;
-        return new JobSink(index, name, writer.getId(), kind, transactions, rows);
+        return new JobSink(index, name, writer.getId(), kind, transactions, rows, null);
     }
 
     /** A FlinkKafkaProducer adds the id of its operator to its prefix. */

@@ -26,12 +26,13 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
     }
 
     /** Takes the splits that have records left, and forgets all watermarks. */
-    public void assign(List<Split> assigned) {
+    public void assign(List<Split> assigned, boolean isStepped) {
         if (watermarks != null) {
             watermarks.stop();
         }
         splits = List.copyOf(assigned);
-        watermarks = new SplitWatermarks(strategy, output);
+        watermarks =
+                new SplitWatermarks(strategy, output, isStepped, isStepped && splits.isEmpty());
         // A split holds the watermark back even before its first record.
         for (Split split : decoder.hasOwnSplits() ? List.<Split>of() : splits) {
             watermarks.createOutputForSplit(Decoder.splitName(split.topic, split.partition));
@@ -44,6 +45,10 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
         if (splits.contains(new Split(record.topic(), record.partition(), record.offset() + 1))) {
             watermarks.releaseOutputForSplit(Decoder.splitName(record.topic(), record.partition()));
         }
+    }
+
+    public void emitWatermark() {
+        watermarks.emitPeriodically();
     }
 
     /** Leaves idleness, in which a watermark would be dropped, and emits the last watermark. */

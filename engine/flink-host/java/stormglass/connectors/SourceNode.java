@@ -40,6 +40,9 @@ final class SourceNode {
     }
 
     JobSource replace(Connectors.Spec spec) throws Exception {
+        if (source instanceof StandIn.Reading own) {
+            return readTopics(List.of(own.table), own.decoder);
+        }
         if (Reflection.isFlinks(source, "KafkaSource")) {
             return kafka();
         }

@@ -13,6 +13,7 @@ import org.apache.flink.api.common.eventtime.WatermarkOutput;
 import org.apache.flink.api.common.eventtime.WatermarkOutputMultiplexer;
 import org.apache.flink.api.common.eventtime.WatermarkOutputMultiplexer.WatermarkUpdateListener;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
+import org.apache.flink.api.common.eventtime.WatermarksWithIdleness;
 import org.apache.flink.api.connector.source.ReaderOutput;
 import org.apache.flink.api.connector.source.SourceOutput;
 import org.apache.flink.streaming.api.operators.Output;
@@ -30,21 +31,27 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private final Output<StreamRecord<Object>> output;
     private final WatermarkOutputMultiplexer multiplexer = new WatermarkOutputMultiplexer(this);
     private final Map<String, SourceOutputWithWatermarks<Object>> splits = new TreeMap<>();
+    /** Whether the host asks for each periodic watermark, and no split becomes idle. */
+    private final boolean isStepped;
+    private final boolean hasOneGenerator;
     /** For elements that belong to no split. */
     private SourceOutputWithWatermarks<Object> main;
     private Future<?> timer;
     private long emitted = Long.MIN_VALUE;
     private boolean isIdle;
 
-    SplitWatermarks(WatermarkStrategy<Object> strategy, Output<StreamRecord<Object>> output) {
+    SplitWatermarks(WatermarkStrategy<Object> strategy, Output<StreamRecord<Object>> output,
+            boolean isStepped, boolean hasOneGenerator) {
         this.strategy = strategy;
         this.output = output;
+        this.isStepped = isStepped;
+        this.hasOneGenerator = hasOneGenerator;
         assigner = strategy.createTimestampAssigner(
                 Contexts.plain(TimestampAssignerSupplier.Context.class));
     }
 
     void start(ProcessingTimeService time, long interval) {
-        if (interval > 0 && !(newGenerator() instanceof NoWatermarksGenerator)) {
+        if (!isStepped && interval > 0 && !(newGenerator() instanceof NoWatermarksGenerator)) {
             timer = time.scheduleWithFixedDelay(now -> emitPeriodically(), interval, interval);
         }
     }
@@ -59,7 +66,7 @@ final class SplitWatermarks implements ReaderOutput<Object> {
 
     @Override
     public SourceOutput<Object> createOutputForSplit(String split) {
-        return splits.computeIfAbsent(split, name -> {
+        return splits.computeIfAbsent(hasOneGenerator ? "" : split, name -> {
             multiplexer.registerNewOutput(name, Contexts.plain(WatermarkUpdateListener.class));
             return newOutput(
                     multiplexer.getImmediateOutput(name), multiplexer.getDeferredOutput(name));
@@ -110,7 +117,7 @@ final class SplitWatermarks implements ReaderOutput<Object> {
         }
     }
 
-    private void emitPeriodically() {
+    void emitPeriodically() {
         splits.values().forEach(SourceOutputWithWatermarks::emitPeriodicWatermark);
         multiplexer.onPeriodicEmit();
         if (main != null) {
@@ -119,8 +126,11 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     }
 
     private WatermarkGenerator<Object> newGenerator() {
-        return strategy.createWatermarkGenerator(
+        var generator = strategy.createWatermarkGenerator(
                 Contexts.plain(WatermarkGeneratorSupplier.Context.class));
+        return isStepped && generator instanceof WatermarksWithIdleness
+                ? Reflection.read(generator, "watermarks")
+                : generator;
     }
 
     @SuppressWarnings("unchecked")

@@ -66,8 +66,11 @@ final class Effects {
     }
 
     void row(int operator, JobSink.Row row) {
-        add("rows").put("sink", row.sink()).put("key", row.key()).put("value", row.value())
-                .put("retracts", row.retracts());
+        ObjectNode added = add("rows").put("sink", row.sink()).put("key", row.key())
+                .put("value", row.value()).put("retracts", row.retracts());
+        if (row.details() != null) {
+            added.setAll(row.details());
+        }
         if (isTraced) {
             String sign = row.retracts() ? "-" : "";
             output(operator, sign + (row.key() == null ? "" : row.key() + ": ") + row.value());

@@ -11,7 +11,7 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 
 /** Exceptions as messages that are the same in all processes. */
-final class Failures {
+public final class Failures {
     private static final int MAX_FRAMES = 4;
     private static final int MAX_CHARACTERS = 600;
     private static final Pattern ADDRESS =
@@ -29,7 +29,7 @@ final class Failures {
         return Sandbox.fail(failure.kind, failure.getMessage());
     }
 
-    static Failure from(Throwable thrown) {
+    public static Failure from(Throwable thrown) {
         Throwable root = causes(thrown).get(0);
         if (root instanceof Failure failure) {
             return failure;
@@ -75,13 +75,18 @@ final class Failures {
                 .filter(cause -> cause != causes.get(0))
                 .map(around -> causes.get(0) + ", in " + around)
                 .orElse(causes.get(0).toString());
+        return repeatable(whole);
+    }
+
+    /** Without addresses and the working folder, and not too long. */
+    public static String repeatable(String whole) {
         String text = ADDRESS.matcher(whole).replaceAll("")
                 .replace(new File("").getAbsolutePath(), ".");
         return text.length() > MAX_CHARACTERS ? text.substring(0, MAX_CHARACTERS) + "..." : text;
     }
 
     /** The root cause first. */
-    private static List<Throwable> causes(Throwable thrown) {
+    public static List<Throwable> causes(Throwable thrown) {
         List<Throwable> causes = new ArrayList<>();
         for (Throwable at = thrown; at != null && !causes.contains(at); at = at.getCause()) {
             causes.add(0, at);

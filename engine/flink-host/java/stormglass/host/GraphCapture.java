@@ -102,8 +102,18 @@ public final class GraphCapture implements PipelineExecutorFactory {
         return List.of(Main.JSON.convertValue(array, String[].class));
     }
 
+    /** The user's options over the defaults of the cluster. */
+    static Configuration options(JsonNode given) {
+        Configuration all = new Configuration()
+                .set(CoreOptions.DEFAULT_PARALLELISM, Chain.DEFAULT_PARALLELISM)
+                .set(DeploymentOptions.TARGET, "local")
+                .set(DeploymentOptions.ATTACHED, true);
+        given.fieldNames().forEachRemaining(key -> all.setString(key, given.get(key).asText()));
+        return all;
+    }
+
     /** Ids decide the order of sources, and must not depend on earlier jobs. */
-    private static void restartIds() throws ReflectiveOperationException {
+    static void restartIds() throws ReflectiveOperationException {
         Field ids = Transformation.class.getDeclaredField("ID_COUNTER");
         ids.setAccessible(true);
         ((AtomicInteger) ids.get(null)).set(0);
@@ -139,12 +149,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
         static void install(JsonNode options, ClassLoader loader) {
             setDefaultLocalParallelism(Chain.DEFAULT_PARALLELISM);
             initializeContextEnvironment(own -> {
-                Configuration all = new Configuration()
-                        .set(CoreOptions.DEFAULT_PARALLELISM, Chain.DEFAULT_PARALLELISM)
-                        .set(DeploymentOptions.TARGET, "local")
-                        .set(DeploymentOptions.ATTACHED, true);
-                options.fieldNames()
-                        .forEachRemaining(key -> all.setString(key, options.get(key).asText()));
+                Configuration all = options(options);
                 all.addAll(own);
                 return new StreamExecutionEnvironment(all, loader);
             });

@@ -39,7 +39,7 @@ final class Job {
     private final Map<Integer, Origin> origins = new HashMap<>();
     private final Map<IntermediateDataSetID, Edge> edges = new HashMap<>();
     private final List<String> setInMain;
-    private final List<String> notes;
+    final List<String> notes;
     private final List<String> assumptions;
     private final Long checkpointInterval;
 
@@ -47,7 +47,7 @@ final class Job {
         this.code = code;
         this.spec = spec;
         this.streams = streams;
-        setInMain = code.endMain();
+        setInMain = spec.hasNonNull("script") ? List.of() : code.endMain();
         notes = Settings.notes(streams);
         CheckpointConfig checkpoints = streams.getCheckpointConfig();
         assumptions = Settings.assumptions(checkpoints);
@@ -92,7 +92,7 @@ final class Job {
     }
 
     /** The protocol's JobGraph. */
-    JsonNode describe() {
+    ObjectNode describe() {
         ObjectNode job = Main.JSON.createObjectNode().put("name", graph.getName())
                 .put("checkpoint_interval_ms", checkpointInterval)
                 .putPOJO("assumptions", assumptions)

@@ -5,15 +5,18 @@ import java.util.Optional;
 import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Sandbox;
+import stormglass.sql.Script;
 
-/** Makes a job of the graph that `main` executes. */
+/** Makes a job of the graph that `main` executes, or of a script. */
 final class Load {
     private final JsonNode spec;
     private final JobCode code;
     private Job job;
+    private Script script;
     private Failure failure;
 
     Load(JsonNode spec) throws IOException {
@@ -24,6 +27,29 @@ final class Load {
 
     Job run() throws Exception {
         Sandbox.enterLoad(code);
+        return spec.hasNonNull("script") ? plan(spec.get("script")) : runMain();
+    }
+
+    /** The protocol's JobGraph. */
+    JsonNode describe() {
+        ObjectNode graph = job.describe();
+        if (script != null) {
+            script.describe(graph, job.connectors);
+        }
+        return graph;
+    }
+
+    private Job plan(JsonNode given) throws Exception {
+        Thread.currentThread().setContextClassLoader(code.mainLoader());
+        GraphCapture.restartIds();
+        script = Script.plan(new Script.Spec(given.get("text").asText(),
+                given.path("sink").textValue(), code, GraphCapture.options(spec.get("options"))));
+        job = new Job(code, script.graph(), spec);
+        job.notes.addAll(script.notes);
+        return job;
+    }
+
+    private Job runMain() throws Exception {
         String outcome = GraphCapture.runMain(spec, code.mainLoader(), this::execute);
         if (job == null && failure == null) {
             throw new Failure(Failure.Kind.EXCEPTION, outcome);

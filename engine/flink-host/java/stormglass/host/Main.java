@@ -90,13 +90,18 @@ public final class Main {
         int job = request.path("job").asInt();
         return switch (request.get("request").asText()) {
             case "load" -> {
-                jobs.put(job, new Load(request.get("spec")).run());
-                yield jobs.get(job).describe();
+                closeSession();
+                Load load = new Load(request.get("spec"));
+                jobs.put(job, load.run());
+                yield load.describe();
+            }
+            case "unload" -> {
+                closeSession();
+                jobs.remove(job).code.close();
+                yield null;
             }
             case "reset" -> {
-                if (session != null) {
-                    session.close();
-                }
+                closeSession();
                 Sandbox.reset();
                 session = new Session(jobs, Session.Mode.parse(request));
                 yield null;
@@ -111,12 +116,21 @@ public final class Main {
         };
     }
 
+    private void closeSession() {
+        if (session != null) {
+            session.close();
+            session = null;
+        }
+    }
+
     private List<Snapshot> snapshots(JsonNode numbers) throws IOException {
         return session.snapshots(List.of(JSON.treeToValue(numbers, Long[].class)));
     }
 
     private static Map<String, ?> refusal(Failure failure) {
-        return Map.of("Err", JSON.createObjectNode().put("kind", nameOf(failure.kind))
+        String kind = nameOf(failure.kind);
+        return Map.of("Err", JSON.createObjectNode()
+                .putPOJO("kind", failure.refusal == null ? kind : Map.of(kind, failure.refusal))
                 .put("operator", failure.operator).put("message", failure.getMessage()));
     }
 

@@ -13,13 +13,14 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Sandbox;
+import stormglass.sql.Lookup;
 
 /** The tasks, workers and snapshots between two resets. */
 final class Session {
     /** The protocol's SessionMode. */
     record Mode(
             boolean usesRocksDb, boolean sharesStaticsOfMain, boolean isTraced,
-            boolean fencesZombies) {
+            boolean fencesZombies, boolean isStepped) {
         static final Mode PLAIN = parse(Main.JSON.createObjectNode());
 
         static Mode parse(JsonNode request) {
@@ -27,7 +28,8 @@ final class Session {
                     request.path("uses_rocksdb").asBoolean(),
                     request.path("shares_statics_of_main").asBoolean(),
                     request.path("is_traced").asBoolean(),
-                    request.path("fences_zombies").asBoolean());
+                    request.path("fences_zombies").asBoolean(),
+                    request.path("is_stepped").asBoolean());
         }
     }
 
@@ -49,12 +51,19 @@ final class Session {
     Session(Map<Integer, Job> jobs, Mode mode) {
         this.jobs = jobs;
         this.mode = mode;
+        Lookup.clearStored();
         Sandbox.setTraced(mode.isTraced);
     }
 
     /** Serves a TaskCall. */
     JsonNode call(JsonNode call) throws Exception {
         String action = call.get("action").asText();
+        if (action.equals("store")) {
+            Lookup.store(SourceInput.parse(call));
+            if (!tasks.containsKey(call.get("task").asLong())) {
+                return Main.JSON.createObjectNode();
+            }
+        }
         boolean startsTooLate = mode.fencesZombies && call.path("is_superseded").asBoolean();
         if (action.equals("start") && !startsTooLate) {
             return start(call, Main.JSON.treeToValue(call, Deployment.class)).answer();
@@ -77,8 +86,10 @@ final class Session {
         task.fireDueTimers();
         long checkpoint = call.path("checkpoint").asLong();
         switch (action) {
-            case "timer" -> {}
-            case "read" -> task.read(call);
+            case "timer", "store" -> {}
+            case "read" -> task.read(SourceInput.parse(call));
+            case "watermark", "last_watermark" -> task.emitWatermark(!action.equals("watermark"));
+            case "end" -> task.endSource();
             case "receive" -> task.receive(call.get("gate").asInt(), call.get("subtask").asInt(),
                     Base64.getDecoder().decode(call.get("bytes").asText()));
             case "snapshot" ->

@@ -1,5 +1,6 @@
 package stormglass.host;
 
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -13,40 +14,51 @@ final class SourceInput {
     private final SourceFeed feed;
     private final List<SourceFeed.Split> splits;
     private final Map<Snapshot.Partition, Long> offsets;
+    private final boolean isStepped;
+    private boolean isClosed;
 
-    SourceInput(SourceFeed feed, List<SourceFeed.Split> splits, Progress progress)
-            throws Exception {
+    SourceInput(SourceFeed feed, List<SourceFeed.Split> splits, Progress progress,
+            boolean isStepped) throws Exception {
         this.feed = feed;
         this.splits = splits;
+        this.isStepped = isStepped;
+        isClosed = progress.hasEnded;
         offsets = progress.offsets;
         if (progress.hasEnded && !hasEnded()) {
             throw Failures.unsupported("more records for a source that had ended at the savepoint");
         }
         if (!progress.hasEnded) {
-            feed.assign(splits.stream().filter(this::hasRecords).toList());
+            feed.assign(splits.stream().filter(this::hasRecords).toList(), isStepped);
         }
     }
 
     boolean hasEnded() {
-        return splits.stream().noneMatch(this::hasRecords);
+        return isStepped ? isClosed : splits.stream().noneMatch(this::hasRecords);
     }
 
-    /** Takes the protocol's SourceRecord, unless the restored offset is beyond it. */
-    void read(JsonNode record) throws Exception {
-        var partition = new Snapshot.Partition(
-                record.get("topic").asText(), record.get("partition").asInt());
-        long offset = record.get("offset").asLong();
-        if (offset < offsets.getOrDefault(partition, 0L)) {
-            return;
-        }
+    /** Ends the input of a stepped session. */
+    void close() {
+        isClosed = true;
+    }
+
+    /** Reads the protocol's SourceRecord. */
+    static SourceRecord parse(JsonNode record) throws IOException {
         List<SourceRecord.Header> headers = new ArrayList<>();
         for (JsonNode pair : record.path("headers")) {
             headers.add(new SourceRecord.Header(pair.get(0).asText(), pair.get(1).binaryValue()));
         }
-        feed.read(new SourceRecord(
-                partition.topic(), partition.number(), offset, record.get("timestamp").asLong(),
-                record.path("key").binaryValue(), record.path("value").binaryValue(), headers));
-        offsets.put(partition, offset + 1);
+        return new SourceRecord(record.get("topic").asText(), record.get("partition").asInt(),
+                record.get("offset").asLong(), record.get("timestamp").asLong(),
+                record.path("key").binaryValue(), record.path("value").binaryValue(), headers);
+    }
+
+    /** Takes a record, unless the restored offset is beyond it. */
+    void read(SourceRecord record) throws Exception {
+        var partition = new Snapshot.Partition(record.topic(), record.partition());
+        if (isStepped ? !isClosed : record.offset() >= offsets.getOrDefault(partition, 0L)) {
+            feed.read(record);
+            offsets.put(partition, record.offset() + 1);
+        }
     }
 
     private boolean hasRecords(SourceFeed.Split split) {

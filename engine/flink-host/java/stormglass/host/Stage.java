@@ -32,6 +32,7 @@ import org.apache.flink.util.concurrent.FutureUtils;
 import org.apache.flink.util.function.RunnableWithException;
 import org.apache.flink.util.function.ThrowingConsumer;
 import stormglass.connectors.JobSink;
+import stormglass.connectors.StandIn;
 import stormglass.sandbox.Fields;
 import stormglass.sandbox.Influence;
 import stormglass.sandbox.JobCode;
@@ -54,7 +55,7 @@ final class Stage {
     Fields.Drawn drawnFields;
     private final StreamOperatorWrapper<?, ?> wrapper;
     private final Effects effects;
-    /** The sink whose rows this operator takes, or null. */
+    /** The sink whose rows are this operator's input, or null. */
     private final JobSink sink;
 
     Stage(Task task, Chain.Node node, StreamOperatorWrapper<?, ?> wrapper) {
@@ -64,8 +65,12 @@ final class Stage {
         this.wrapper = wrapper;
         index = task.setup.chain().indexOf(id);
         effects = task.effects;
-        sink = job.connectors.sinks.stream().filter(it -> it.node() == id).findAny().orElse(null);
         operator = wrapper.getStreamOperator();
+        var own = job.connectors.sinks.stream().filter(it -> it.node() == id).findAny();
+        sink = own.filter(it -> it.rows() != null).orElse(null);
+        if (operator instanceof StandIn.Writer writer) {
+            writer.attach(own.orElseThrow().index(), row -> effects.row(index, row));
+        }
         identity = job.newIdentity(id);
         findOutputs(Reflection.readOrNull(operator, "output"));
         Reflection.write(wrapper, "wrapped", announcing(operator));

@@ -31,6 +31,7 @@ import org.apache.flink.streaming.runtime.tasks.mailbox.MailboxDefaultAction;
 import org.apache.flink.util.IOUtils;
 import org.apache.flink.util.concurrent.Executors;
 import stormglass.connectors.SourceFeed;
+import stormglass.connectors.SourceRecord;
 import stormglass.host.Snapshot.Progress;
 import stormglass.sandbox.Influence;
 import stormglass.sandbox.Reflection;
@@ -143,8 +144,23 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         effects.forgetKey();
     }
 
-    void read(JsonNode record) throws Exception {
+    void read(SourceRecord record) throws Exception {
         source.read(record);
+        endIfExhausted();
+    }
+
+    void emitWatermark(boolean isLast) {
+        if (mainOperator instanceof SourceFeed feed && !progress.hasEnded) {
+            if (isLast) {
+                feed.end();
+            } else {
+                feed.emitWatermark();
+            }
+        }
+    }
+
+    void endSource() throws Exception {
+        source.close();
         endIfExhausted();
     }
 
@@ -239,7 +255,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         places.add(place);
         inputs = new Inputs(this, place);
         if (mainOperator instanceof SourceFeed feed) {
-            source = new SourceInput(feed, place.splits(), progress);
+            source = new SourceInput(feed, place.splits(), progress, setup.mode.isStepped());
         }
         if (progress.hasEnded) {
             for (RecordWriterOutput<?> output : operatorChain.getStreamOutputs()) {

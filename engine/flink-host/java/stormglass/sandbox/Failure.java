@@ -6,7 +6,7 @@ import java.util.stream.Stream;
 /** The reason for which a request has no answer; the protocol's HostFailure. */
 public final class Failure extends RuntimeException {
     /** The protocol's HostFailureKind. */
-    public enum Kind { EXCEPTION, FORBIDDEN, UNSUPPORTED, LOST, NOT_REPEATABLE }
+    public enum Kind { EXCEPTION, REFUSED, FORBIDDEN, UNSUPPORTED, LOST, NOT_REPEATABLE }
 
     /** These call the job's code where Flink would not. */
     private static final List<String> INSPECTORS =
@@ -15,9 +15,20 @@ public final class Failure extends RuntimeException {
     public final Kind kind;
     /** Label of the operator that was running, or null. */
     public final String operator;
+    /** The protocol's ScriptRefusal, or null. */
+    public final transient Record refusal;
 
     public Failure(Kind kind, String message) {
+        this(kind, null, message);
+    }
+
+    public Failure(Record refusal, String message) {
+        this(Kind.REFUSED, refusal, message);
+    }
+
+    private Failure(Kind kind, Record refusal, String message) {
         super(message);
+        this.refusal = refusal;
         Operator running = Sandbox.operator();
         this.kind = kind;
         this.operator = running == null ? null : running.label;

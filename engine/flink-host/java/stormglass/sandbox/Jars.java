@@ -32,15 +32,27 @@ final class Jars extends URLClassLoader {
 
     private final Map<String, Optional<Code>> code = new ConcurrentHashMap<>();
     private final Map<String, Optional<Class<?>>> ofFlink = new ConcurrentHashMap<>();
+    private final Map<String, Boolean> namesJob = new ConcurrentHashMap<>();
 
     Jars(List<String> classPath) throws IOException {
         super("libraries", new URL[0], getSystemClassLoader());
         for (String entry : classPath) {
             addURL(new File(entry).toURI().toURL());
         }
-        if (new File(classPath.get(0)).isFile()) {
+        if (!classPath.isEmpty() && new File(classPath.get(0)).isFile()) {
             addNestedJars(classPath.get(0));
         }
+    }
+
+    void add(Path jar) throws IOException {
+        addURL(jar.toUri().toURL());
+        code.values().removeIf(Optional::isEmpty);
+    }
+
+    /** Whether generated code names one of the job's classes, all of which the planner has read. */
+    boolean isNamedIn(String source) {
+        return namesJob.computeIfAbsent(source, absent -> code.entrySet().stream().anyMatch(own ->
+                own.getValue().isPresent() && source.contains(own.getKey().split("\\$")[0])));
     }
 
     /** As `flink run` does. */

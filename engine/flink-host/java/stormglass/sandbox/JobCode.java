@@ -7,6 +7,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
+import org.apache.flink.util.FileUtils;
 import org.apache.flink.util.function.ThrowingConsumer;
 
 /** The classes of a job, and what it may touch. */
@@ -33,6 +34,20 @@ public final class JobCode {
         }
         jars = new Jars(classPath);
         main = new WorkerLoader(this);
+    }
+
+    /** Appends a jar to the class path during the Load. Returns whether it exists. */
+    public boolean addJar(String path) throws IOException {
+        boolean exists = Files.exists(folder.resolve(path));
+        if (exists) {
+            jars.add(folder.resolve(path));
+        }
+        return exists;
+    }
+
+    public void close() throws IOException {
+        jars.close();
+        FileUtils.deleteDirectory(filesOfLoad.toFile());
     }
 
     public ClassLoader mainLoader() {

@@ -4,14 +4,14 @@ package stormglass.sandbox;
 enum Packages {
     JDK("java. javax. jdk. sun. com.sun."),
     INSIDE_JDK("jdk. sun."),
-    HOST("stormglass.host. stormglass.connectors. stormglass.sandbox."),
+    HOST("stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql."),
 
     /** Flink's `classloader.parent-first-patterns.default`, and the host. */
     PARENT_FIRST("""
             java. scala. org.apache.flink. com.esotericsoftware.kryo org.apache.hadoop.
             javax.annotation. org.xml javax.xml org.apache.xerces org.w3c org.rocksdb. org.slf4j
             org.apache.log4j org.apache.logging org.apache.commons.logging ch.qos.logback
-            stormglass.host. stormglass.connectors. stormglass.sandbox."""),
+            stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql."""),
 
     /** Loaded once for all workers. A library can be here only with all that it depends on. */
     SHARED("""

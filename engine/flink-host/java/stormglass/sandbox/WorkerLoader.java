@@ -29,6 +29,11 @@ final class WorkerLoader extends ClassLoader {
                 call -> call[3] = workerFor(call[3]));
         patches.before("java.lang.Thread", "setContextClassLoader",
                 call -> call[1] = workerFor(call[1]));
+        // Flink compiles generated code once for each loader, and most of it needs no worker's.
+        patches.before("org.apache.flink.table.runtime.generated.CompileUtils", "compile\\(",
+                call -> call[1] = call[1] instanceof WorkerLoader worker
+                        && !worker.job.jars.isNamedIn((String) call[3])
+                        ? getSystemClassLoader() : call[1]);
         // Avro would hand the classes of one worker to the next.
         patches.filter("org.apache.avro.specific.SpecificData", "classCache", shared ->
                 Thread.currentThread().getContextClassLoader() instanceof WorkerLoader worker

@@ -1,0 +1,189 @@
+package stormglass.sql;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.stream.Stream;
+import org.apache.flink.configuration.ExecutionOptions;
+import org.apache.flink.table.api.ValidationException;
+import org.apache.flink.table.api.internal.TableEnvironmentImpl;
+import org.apache.flink.table.catalog.CatalogFunction;
+import org.apache.flink.table.catalog.CatalogManager;
+import org.apache.flink.table.catalog.CatalogMaterializedTable;
+import org.apache.flink.table.catalog.ObjectIdentifier;
+import org.apache.flink.table.catalog.ResolvedCatalogMaterializedTable;
+import org.apache.flink.table.operations.CreateTableASOperation;
+import org.apache.flink.table.operations.ModifyOperation;
+import org.apache.flink.table.operations.Operation;
+import org.apache.flink.table.operations.ReplaceTableAsOperation;
+import org.apache.flink.table.operations.SinkModifyOperation;
+import org.apache.flink.table.operations.UseModulesOperation;
+import org.apache.flink.table.operations.command.AddJarOperation;
+import org.apache.flink.table.operations.command.ExecutePlanOperation;
+import org.apache.flink.table.operations.command.ResetOperation;
+import org.apache.flink.table.operations.command.SetOperation;
+import org.apache.flink.table.operations.ddl.AlterTableChangeOperation;
+import org.apache.flink.table.operations.ddl.CreateCatalogOperation;
+import org.apache.flink.table.operations.ddl.CreateTableOperation;
+import org.apache.flink.table.operations.materializedtable.CreateMaterializedTableOperation;
+import org.apache.flink.table.resource.ResourceUri;
+import stormglass.sandbox.Failure;
+import stormglass.sandbox.Reflection;
+
+/** Executes the statements that start no job: settings, jars, and the objects of catalogs. */
+final class Definitions {
+    private static final String MODE = ExecutionOptions.RUNTIME_MODE.key();
+
+    private final TableEnvironmentImpl flink;
+    private final CatalogManager catalogs;
+    private final Tables tables;
+    private final Script.Spec spec;
+    private final List<String> notes;
+    /** Kept from the planner, which cannot change it. */
+    private String runtimeMode;
+
+    Definitions(TableEnvironmentImpl flink, Tables tables, Script.Spec spec, List<String> notes) {
+        this.flink = flink;
+        this.tables = tables;
+        this.spec = spec;
+        this.notes = notes;
+        catalogs = flink.getCatalogManager();
+        runtimeMode = spec.options().getString(MODE, null);
+    }
+
+    /** Whether the statement only shows something, or acts on an outside system or a cluster. */
+    boolean passesOver(Statement statement) {
+        if (statement.startsWith("CALL|ANALYZE|STOP\\s+JOB|REMOVE\\s+JAR|COMPILE\\s+PLAN")) {
+            notes.add("The statement in line " + statement.line() + " is passed over.");
+            return true;
+        }
+        return statement.startsWith("SHOW|DESC|DESCRIBE|HELP|CLEAR|QUIT|EXIT")
+                || spec.sink() != null && statement.startsWith("EXPLAIN");
+    }
+
+    void execute(Operation operation) throws IOException {
+        if (operation instanceof SetOperation set) {
+            if (set.getKey().isPresent()) {
+                set(set.getKey().get().strip(), set.getValue().orElseThrow().strip());
+            }
+        } else if (operation instanceof ResetOperation reset) {
+            Set<String> keys = new TreeSet<>(flink.getConfig().getConfiguration().keySet());
+            keys.add(MODE);
+            for (String key : reset.getKey().map(Set::of).orElse(keys)) {
+                set(key, spec.options().getString(key, null));
+            }
+        } else if (operation instanceof AddJarOperation jar) {
+            addJar(jar.getPath());
+        } else if (operation instanceof CreateCatalogOperation catalog && isOutside(catalog)) {
+            String name = catalog.getCatalogName();
+            if (!catalog.isIgnoreIfExists() || catalogs.getCatalog(name).isEmpty()) {
+                catalogs.registerCatalog(name, new OutsideCatalog(name, catalog.getProperties()));
+                tables.catalogTypes.put(name, catalog.getProperties().get("type"));
+            }
+        } else if (operation instanceof UseModulesOperation use) {
+            flink.useModules(Stream.concat(use.getModuleNames().stream(),
+                    Stream.of(tables.factoryIdentifier())).toArray(String[]::new));
+        } else if (operation instanceof CreateTableOperation table) {
+            create(table);
+        } else if (operation instanceof ExecutePlanOperation) {
+            throw unsupported("EXECUTE PLAN; give the INSERT that the plan was compiled from");
+        } else {
+            addJarsOfFunction(operation);
+            flink.executeInternal(operation);
+            if (operation instanceof AlterTableChangeOperation change) {
+                tables.declare(change.getTableIdentifier(), change.getNewTable().getOptions());
+            }
+        }
+    }
+
+    /** Creates the table of CREATE or REPLACE TABLE AS. */
+    SinkModifyOperation withTarget(ModifyOperation operation) {
+        if (operation instanceof CreateTableASOperation table) {
+            create(table.getCreateTableOperation());
+            return table.toSinkModifyOperation(catalogs);
+        }
+        if (operation instanceof ReplaceTableAsOperation table) {
+            CreateTableOperation creation = table.getCreateTableOperation();
+            catalogs.dropTable(creation.getTableIdentifier(), table.isCreateOrReplace());
+            create(creation);
+            return table.toSinkModifyOperation(catalogs);
+        }
+        SinkModifyOperation insert = (SinkModifyOperation) operation;
+        if (insert.isUpdate() || insert.isDelete()) {
+            requireStreaming();
+            throw new ValidationException("UPDATE and DELETE need batch mode");
+        }
+        return insert;
+    }
+
+    /** Creates the table, and returns the statement by which Flink's gateway refreshes it. */
+    String materialize(CreateMaterializedTableOperation operation) {
+        var table = (ResolvedCatalogMaterializedTable) operation.getCatalogMaterializedTable();
+        if (table.getRefreshMode() == CatalogMaterializedTable.RefreshMode.FULL) {
+            throw unsupported("the refresh mode FULL, which runs batches; write CONTINUOUS");
+        }
+        ObjectIdentifier name = operation.getTableIdentifier();
+        boolean ignoreIfExists = false;
+        catalogs.createTable(table.toResolvedCatalogTable(), name, ignoreIfExists);
+        tables.declare(name, table.getOptions());
+        return "INSERT INTO " + name.asSerializableString() + "\n" + table.getDefinitionQuery();
+    }
+
+    void requireStreaming() {
+        if ("batch".equalsIgnoreCase(runtimeMode)) {
+            throw unsupported("batch mode on Flink, which takes no checkpoints; set '" + MODE
+                    + "' to 'streaming', or leave out --flink");
+        }
+    }
+
+    private static Failure unsupported(String feature) {
+        return new Failure(Failure.Kind.UNSUPPORTED, "Stormglass does not cover " + feature);
+    }
+
+    private static boolean isOutside(CreateCatalogOperation catalog) {
+        String type = catalog.getProperties().get("type");
+        return type != null && !type.equals("generic_in_memory");
+    }
+
+    private void create(CreateTableOperation table) {
+        ObjectIdentifier name = table.getTableIdentifier();
+        boolean isNew = !table.isIgnoreIfExists() || catalogs.getTable(name).isEmpty();
+        flink.executeInternal(table);
+        if (isNew) {
+            tables.declare(name, table.getCatalogTable().getOptions());
+        }
+    }
+
+    /** The value null removes the option. */
+    private void set(String key, String value) throws IOException {
+        if (key.equals(MODE)) {
+            runtimeMode = value;
+        } else if (value == null) {
+            flink.getConfig().getConfiguration().removeKey(key);
+        } else if (key.equals("pipeline.jars") || key.equals("pipeline.classpaths")) {
+            for (String jar : value.split(";")) {
+                addJar(jar.strip());
+            }
+        } else {
+            flink.getConfig().set(key, value);
+        }
+    }
+
+    /** Flink would load the jars after USING past the sandbox, and not in the workers. */
+    private void addJarsOfFunction(Operation operation) throws IOException {
+        if (Reflection.readOrNull(operation, "catalogFunction") instanceof CatalogFunction own) {
+            for (ResourceUri jar : own.getFunctionResources()) {
+                addJar(jar.getUri());
+            }
+            Reflection.write(own, "resourceUris", List.of());
+        }
+    }
+
+    /** A missing jar is most often that of a connector, which is not needed. */
+    private void addJar(String path) throws IOException {
+        if (!spec.code().addJar(path.replaceFirst("^file:(//)?", ""))) {
+            notes.add("The jar " + path + " is not on this machine, and is left out.");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+package stormglass.sql;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Objects;
+import java.util.stream.Stream;
+import org.apache.flink.api.common.functions.util.ListCollector;
+import org.apache.flink.api.common.serialization.DeserializationSchema;
+import org.apache.flink.api.connector.source.ReaderOutput;
+import org.apache.flink.table.connector.source.DynamicTableSource;
+import org.apache.flink.table.connector.source.LookupTableSource;
+import org.apache.flink.table.data.GenericRowData;
+import org.apache.flink.table.data.RowData;
+import org.apache.flink.types.RowKind;
+import stormglass.connectors.Contexts;
+import stormglass.connectors.Decoder;
+import stormglass.connectors.SourceRecord;
+
+/** Makes rows of the key, the value and the metadata of a record, as Kafka's connector does. */
+final class RowDecoder implements Decoder {
+    /** Null if the records have no keys. */
+    private final DeserializationSchema<RowData> keys;
+    private final DeserializationSchema<RowData> values;
+    private final int[] inKey;
+    private final int[] inValue;
+    private final int physicalColumns;
+    private final List<Metadata> metadata;
+    private final ScanRange range;
+    private final boolean hasKind;
+    private final boolean hasTombstones;
+
+    RowDecoder(Table table, List<Metadata> metadata, DynamicTableSource.Context context) {
+        this.metadata = metadata;
+        inKey = table.inKey;
+        inValue = table.inValue;
+        physicalColumns = table.physical.size();
+        range = new ScanRange(table);
+        // Look-ups see the changes of a database, of which a scan has only a snapshot.
+        hasKind = table.hasKindColumn() || table.connector == Connector.JDBC && table.hasKey()
+                && context instanceof LookupTableSource.LookupContext;
+        hasTombstones = table.connector == Connector.UPSERT_KAFKA;
+        keys = table.keyFormat == null
+                ? null
+                : table.keyFormat.decoding().createRuntimeDecoder(context, table.keyType());
+        var format = table.format.decoding();
+        if (table.format.hasChanges()) {
+            format.applyReadableMetadata(
+                    metadata.stream().map(Metadata::formatKey).filter(Objects::nonNull).toList());
+        }
+        values = format.createRuntimeDecoder(context, table.valueType(inValue, hasKind));
+    }
+
+    @Override
+    public void open() throws Exception {
+        var context = Contexts.plain(DeserializationSchema.InitializationContext.class);
+        if (keys != null) {
+            keys.open(context);
+        }
+        values.open(context);
+    }
+
+    @Override
+    public void decode(SourceRecord record, ReaderOutput<Object> output) throws IOException {
+        rows(record).forEach(Decoder.collector(record, output)::collect);
+    }
+
+    List<GenericRowData> rows(SourceRecord record) throws IOException {
+        List<GenericRowData> rows = new ArrayList<>();
+        if (range.contains(record)) {
+            List<RowData> absent = Collections.singletonList(null);
+            List<RowData> ofKey = keys == null ? absent : read(keys, record.key());
+            boolean isTombstone = hasTombstones && record.value() == null;
+            for (RowData value : isTombstone ? absent : read(values, record.value())) {
+                for (RowData key : ofKey) {
+                    rows.add(join(record, (GenericRowData) key, (GenericRowData) value));
+                }
+            }
+        }
+        return rows;
+    }
+
+    private static List<RowData> read(DeserializationSchema<RowData> schema, byte[] bytes)
+            throws IOException {
+        List<RowData> rows = new ArrayList<>();
+        schema.deserialize(bytes, new ListCollector<>(rows));
+        return rows;
+    }
+
+    private GenericRowData join(SourceRecord record, GenericRowData key, GenericRowData value)
+            throws IOException {
+        GenericRowData row = new GenericRowData(kind(value), physicalColumns + metadata.size());
+        for (int at = 0; at < inKey.length; at++) {
+            row.setField(inKey[at], key.getField(at));
+        }
+        int next = hasKind ? 1 : 0;
+        for (int at = 0; value != null && at < inValue.length; at++) {
+            row.setField(inValue[at], value.getField(next++));
+        }
+        for (int at = 0; at < metadata.size(); at++) {
+            Metadata.Reader reader = metadata.get(at).reader();
+            row.setField(physicalColumns + at,
+                    reader == null ? value.getField(next++) : reader.apply(record));
+        }
+        return row;
+    }
+
+    private RowKind kind(RowData value) throws IOException {
+        if (value == null) {
+            return RowKind.DELETE;
+        }
+        if (!hasKind || value.isNullAt(0)) {
+            return value.getRowKind();
+        }
+        String name = value.getString(0).toString();
+        return Stream.of(RowKind.values()).filter(kind -> kind.shortString().equals(name)).findAny()
+                .orElseThrow(() -> new IOException("`" + name + "` is none of +I, -U, +U, -D"));
+    }
+}

@@ -1,0 +1,48 @@
+package stormglass.sql;
+
+import java.io.Serializable;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.regex.Pattern;
+import stormglass.connectors.SourceRecord;
+
+/** The part of a topic that a table reads. All records are written after the job has started. */
+record ScanRange(Limit start, Limit end) implements Serializable {
+    private static final Pattern OFFSET = Pattern.compile("partition:(\\d+),offset:(\\d+)");
+
+    /** A timestamp or null, and offsets by partition. */
+    record Limit(Long timestamp, Map<Integer, Long> offsets) implements Serializable {
+        /** Empty if the record's partition has no limit. */
+        Optional<Boolean> isReached(SourceRecord record) {
+            return timestamp != null
+                    ? Optional.of(record.timestamp() >= timestamp)
+                    : Optional.ofNullable(offsets.get(record.partition()))
+                            .map(offset -> record.offset() >= offset);
+        }
+    }
+
+    ScanRange(Table table) {
+        this(limit(table, "scan.startup."), limit(table, "scan.bounded."));
+    }
+
+    private static Limit limit(Table table, String prefix) {
+        String mode = table.connector.isKafka() ? table.option(prefix + "mode", "") : "";
+        Map<Integer, Long> offsets = new HashMap<>();
+        if (mode.equalsIgnoreCase("timestamp")) {
+            String millis = table.option(prefix + "timestamp-millis", "");
+            table.require(millis.matches("-?\\d+"), "it needs '" + prefix + "timestamp-millis'");
+            return new Limit(Long.valueOf(millis), offsets);
+        }
+        if (mode.equalsIgnoreCase("specific-offsets")) {
+            OFFSET.matcher(table.option(prefix + "specific-offsets", "")).results().forEach(pair ->
+                    offsets.put(Integer.valueOf(pair.group(1)), Long.valueOf(pair.group(2))));
+            table.require(!offsets.isEmpty(), "it needs '" + prefix + "specific-offsets'");
+        }
+        return new Limit(null, offsets);
+    }
+
+    boolean contains(SourceRecord record) {
+        return start.isReached(record).orElse(true) && !end.isReached(record).orElse(false);
+    }
+}

@@ -1,0 +1,200 @@
+package stormglass.sql;
+
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import org.apache.flink.api.dag.Transformation;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.ExecutionOptions;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.streaming.api.graph.StreamGraph;
+import org.apache.flink.table.api.EnvironmentSettings;
+import org.apache.flink.table.api.ValidationException;
+import org.apache.flink.table.api.bridge.java.StreamTableEnvironment;
+import org.apache.flink.table.api.internal.TableEnvironmentImpl;
+import org.apache.flink.table.catalog.CatalogTable;
+import org.apache.flink.table.catalog.ContextResolvedTable;
+import org.apache.flink.table.catalog.ObjectIdentifier;
+import org.apache.flink.table.catalog.ResolvedCatalogTable;
+import org.apache.flink.table.data.RowData;
+import org.apache.flink.table.factories.FactoryUtil;
+import org.apache.flink.table.operations.BeginStatementSetOperation;
+import org.apache.flink.table.operations.CollectModifyOperation;
+import org.apache.flink.table.operations.CompileAndExecutePlanOperation;
+import org.apache.flink.table.operations.EndStatementSetOperation;
+import org.apache.flink.table.operations.ModifyOperation;
+import org.apache.flink.table.operations.Operation;
+import org.apache.flink.table.operations.QueryOperation;
+import org.apache.flink.table.operations.SinkModifyOperation;
+import org.apache.flink.table.operations.StatementSetOperation;
+import org.apache.flink.table.operations.materializedtable.CreateMaterializedTableOperation;
+import org.apache.flink.table.types.utils.DataTypeUtils;
+import stormglass.connectors.Connectors;
+import stormglass.sandbox.Failure;
+import stormglass.sandbox.JobCode;
+
+/**
+ * Executes statements as the SQL client does. Each insert, query or statement set is planned on its
+ * own, with the settings at its place, and all of them make one graph.
+ */
+public final class Script {
+    private static final String RESULT = "publish";
+
+    public final List<String> notes = new ArrayList<>();
+    private final Spec spec;
+    private final Tables tables;
+    private final StreamExecutionEnvironment streams;
+    private final TableEnvironmentImpl flink;
+    private final Definitions definitions;
+    private final List<Transformation<?>> sinks = new ArrayList<>();
+    /** The inserts since BEGIN STATEMENT SET, and that statement or null. */
+    private final List<ModifyOperation> inserts = new ArrayList<>();
+    private Statement openSet;
+    /** The statement that a failure is reported for. */
+    private Statement current;
+    /** The first refusal that was skipped, or null. */
+    private Failure skipped;
+
+    /** The protocol's ScriptSpec, with the job's code and options. */
+    public record Spec(String text, String sink, JobCode code, Configuration options) {}
+
+    public static Script plan(Spec spec) throws Exception {
+        Script script = new Script(spec, List.of());
+        List<String> names = script.tables.shortenedNames();
+        // The names are known only at the end, but the planned operators contain them.
+        if (!names.equals(script.tables.names())) {
+            script = new Script(spec, names);
+        }
+        if (script.sinks.isEmpty()) {
+            throw Objects.requireNonNullElse(script.skipped, Refusal.ofEmptyJob(spec.sink));
+        }
+        return script;
+    }
+
+    private Script(Spec spec, List<String> names) throws Exception {
+        this.spec = spec;
+        ClassLoader loader = spec.code.mainLoader();
+        Configuration options = new Configuration(spec.options);
+        options.removeConfig(ExecutionOptions.RUNTIME_MODE);
+        streams = new StreamExecutionEnvironment(options, loader);
+        flink = (TableEnvironmentImpl) StreamTableEnvironment.create(streams, EnvironmentSettings
+                .newInstance().withConfiguration(options).withClassLoader(loader).build());
+        tables = new Tables(names);
+        flink.loadModule(tables.factoryIdentifier(), tables);
+        definitions = new Definitions(flink, tables, spec, notes);
+        // Ids of operators can contain the planner's, which must not depend on earlier jobs.
+        flink.getPlanner().getClass().getClassLoader()
+                .loadClass("org.apache.flink.table.planner.plan.nodes.exec.ExecNodeContext")
+                .getMethod("resetIdCounter").invoke(null);
+        Statement.split(spec.text).forEach(this::attempt);
+        if (openSet != null) {
+            throw Refusal.of(openSet, new ValidationException("this statement set has no END"));
+        }
+    }
+
+    public StreamGraph graph() {
+        try {
+            return streams.generateStreamGraph(sinks);
+        } catch (RuntimeException thrown) {
+            throw Refusal.of(current, thrown);
+        }
+    }
+
+    /** Adds the tables to the protocol's JobGraph. */
+    public void describe(ObjectNode graph, Connectors connectors) {
+        tables.describe(graph, connectors);
+    }
+
+    private void attempt(Statement statement) {
+        current = statement;
+        tables.read.clear();
+        try {
+            if (!definitions.passesOver(statement)) {
+                execute(parse(statement.text()));
+            }
+        } catch (Exception | AssertionError | LinkageError | StackOverflowError thrown) {
+            Failure refusal = Refusal.of(current, thrown);
+            if (spec.sink == null) {
+                throw refusal;
+            }
+            skipped = Objects.requireNonNullElse(skipped, refusal);
+        }
+    }
+
+    private Operation parse(String text) {
+        return flink.getParser().parse(text).get(0);
+    }
+
+    private void execute(Operation operation) throws Exception {
+        if (operation instanceof BeginStatementSetOperation) {
+            openSet = current;
+        } else if (operation instanceof EndStatementSetOperation) {
+            current = Objects.requireNonNullElse(openSet, current);
+            openSet = null;
+        } else if (operation instanceof StatementSetOperation set) {
+            set.getOperations().forEach(this::add);
+        } else if (operation instanceof ModifyOperation insert) {
+            add(insert);
+        } else if (operation instanceof QueryOperation query) {
+            publish(query);
+        } else if (operation instanceof CreateMaterializedTableOperation table) {
+            execute(parse(definitions.materialize(table)));
+        } else if (operation instanceof CompileAndExecutePlanOperation plan) {
+            execute(plan.getOperation());
+        } else {
+            definitions.execute(operation);
+        }
+        if (openSet == null && !inserts.isEmpty()) {
+            List<ModifyOperation> job = List.copyOf(inserts);
+            inserts.clear();
+            sinks.addAll(translate(job));
+        }
+    }
+
+    private void add(ModifyOperation operation) {
+        SinkModifyOperation insert = definitions.withTarget(operation);
+        ContextResolvedTable target = insert.getContextResolvedTable();
+        Map<String, String> options = new HashMap<>(target.getTable().getOptions());
+        options.putAll(insert.getDynamicOptions());
+        if (isChosen(tables.find(target.getIdentifier(), options))) {
+            inserts.add(insert);
+        }
+    }
+
+    private boolean isChosen(Tables.Entry target) {
+        target.isUsed = true;
+        tables.read.forEach(source -> source.isUsed = true);
+        return spec.sink == null || spec.sink.equals(target.name);
+    }
+
+    /** Plans the query for Flink's own client, whose sink is then exchanged. */
+    @SuppressWarnings("unchecked")
+    private void publish(QueryOperation query) {
+        ObjectIdentifier name = ObjectIdentifier.of("", "", RESULT);
+        Tables.Entry result = tables.declare(name, Map.of());
+        if (!isChosen(result)) {
+            return;
+        }
+        var collect = new CollectModifyOperation(query);
+        var rows = (Transformation<RowData>) translate(List.of(collect)).get(0).getInputs().get(0);
+        var table = new ResolvedCatalogTable(CatalogTable.fromProperties(Map.of()),
+                DataTypeUtils.expandCompositeTypeToSchema(collect.getConsumedDataType()));
+        boolean isTemporary = true;
+        TableSink sink = tables.createDynamicTableSink(new FactoryUtil.DefaultDynamicTableContext(
+                name, table, Map.of(), flink.getConfig(), spec.code.mainLoader(), isTemporary));
+        sinks.add(new DataStream<>(streams, rows).sinkTo(sink.standIn(null))
+                .name(result.name).setParallelism(1).getTransformation());
+    }
+
+    private List<Transformation<?>> translate(List<ModifyOperation> job) {
+        definitions.requireStreaming();
+        tables.lookedUp.clear();
+        List<Transformation<?>> planned = flink.getPlanner().translate(job);
+        tables.lookedUp.forEach(table -> table.isLookedUp = true);
+        return planned;
+    }
+}

@@ -1,0 +1,142 @@
+package stormglass.sql;
+
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
+import org.apache.flink.api.common.eventtime.WatermarkStrategy;
+import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.table.connector.ChangelogMode;
+import org.apache.flink.table.connector.ProviderContext;
+import org.apache.flink.table.connector.source.DataStreamScanProvider;
+import org.apache.flink.table.connector.source.DynamicTableSource;
+import org.apache.flink.table.connector.source.LookupTableSource;
+import org.apache.flink.table.connector.source.ScanTableSource;
+import org.apache.flink.table.connector.source.abilities.SupportsReadingMetadata;
+import org.apache.flink.table.connector.source.abilities.SupportsSourceWatermark;
+import org.apache.flink.table.connector.source.abilities.SupportsWatermarkPushDown;
+import org.apache.flink.table.connector.source.lookup.LookupFunctionProvider;
+import org.apache.flink.table.data.RowData;
+import org.apache.flink.table.types.DataType;
+import org.apache.flink.util.function.FunctionUtils;
+import stormglass.connectors.StandIn;
+import stormglass.sandbox.Failure;
+
+/** Stands for any connector that is read. Each has a watermark per partition, as Kafka's has. */
+class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsWatermarkPushDown,
+        SupportsSourceWatermark, Cloneable {
+    final Table table;
+    private final Map<String, Metadata> readable;
+    private List<Metadata> metadata = List.of();
+    private DataType produced;
+    private WatermarkStrategy<RowData> watermarks = WatermarkStrategy.noWatermarks();
+
+    TableSource(Table table) {
+        table.require(
+                !table.connector.isAny(Connector.PRINT, Connector.BLACKHOLE), "it cannot be read");
+        this.table = table;
+        readable = Metadata.readable(table);
+        produced = table.context.getPhysicalRowDataType();
+    }
+
+    RowDecoder decoder(DynamicTableSource.Context context) {
+        try {
+            return new RowDecoder(table, metadata, context);
+        } catch (UnsupportedOperationException unfit) {
+            throw !table.format.isStandIn() ? unfit : new Failure(Failure.Kind.UNSUPPORTED,
+                    "table `" + table.name + "` is read as JSON here: " + unfit.getMessage());
+        }
+    }
+
+    @Override
+    public ChangelogMode getChangelogMode() {
+        return table.scanMode();
+    }
+
+    @Override
+    public ScanRuntimeProvider getScanRuntimeProvider(ScanContext context) {
+        return new DataStreamScanProvider() {
+            @Override
+            public DataStream<RowData> produceDataStream(
+                    ProviderContext provider, StreamExecutionEnvironment environment) {
+                var source = new StandIn.Reading(table.name, decoder(context));
+                var rows = environment.fromSource(
+                        source, watermarks, table.name, context.createTypeInformation(produced));
+                provider.generateUid("source").ifPresent(rows::uid);
+                return rows;
+            }
+
+            @Override
+            public boolean isBounded() {
+                return false;
+            }
+
+            @Override
+            public Optional<Integer> getParallelism() {
+                return table.number("scan.parallelism");
+            }
+        };
+    }
+
+    @Override
+    public Map<String, DataType> listReadableMetadata() {
+        Map<String, DataType> types = new LinkedHashMap<>();
+        readable.forEach((key, property) -> types.put(key, property.type()));
+        return types;
+    }
+
+    @Override
+    public void applyReadableMetadata(List<String> keys, DataType type) {
+        metadata = keys.stream().map(readable::get).toList();
+        produced = type;
+    }
+
+    @Override
+    public boolean supportsMetadataProjection() {
+        return !table.connector.isKafka();
+    }
+
+    @Override
+    public void applyWatermark(WatermarkStrategy<RowData> strategy) {
+        watermarks = strategy;
+    }
+
+    /** The latest event time stands in, or the latest timestamp if that time is not physical. */
+    @Override
+    public void applySourceWatermark() {
+        String time = table.schema.getWatermarkSpecs().get(0).getRowtimeAttribute();
+        int at = DataType.getFieldNames(table.context.getPhysicalRowDataType()).indexOf(time);
+        // Flink's generator stays a millisecond behind.
+        watermarks = WatermarkStrategy.<RowData>forMonotonousTimestamps().withTimestampAssigner(
+                (row, timestamp) -> 1 + (at < 0 ? timestamp
+                        : row.isNullAt(at) ? 0 : row.getTimestamp(at, 3).getMillisecond()));
+    }
+
+    @Override
+    public DynamicTableSource copy() {
+        return (TableSource) FunctionUtils.uncheckedSupplier(this::clone).get();
+    }
+
+    @Override
+    public String asSummaryString() {
+        return table.name;
+    }
+
+    static final class WithLookup extends TableSource implements LookupTableSource {
+        private final Runnable onLookup;
+
+        WithLookup(Table table, Runnable onLookup) {
+            super(table);
+            this.onLookup = onLookup;
+        }
+
+        @Override
+        public LookupRuntimeProvider getLookupRuntimeProvider(LookupContext context) {
+            onLookup.run();
+            int[] columns = Stream.of(context.getKeys()).mapToInt(path -> path[0]).toArray();
+            return LookupFunctionProvider.of(new Lookup(table, decoder(context), columns));
+        }
+    }
+}
