@@ -26,6 +26,8 @@ pub struct PatternBolt {
     error: Option<String>,
     pub keys: Vec<SmolStr>,
     pub time: SmolStr,
+    /// Milliseconds by which events can be behind the watermark without being late.
+    pub delay: i64,
     /// Positions of key, time and fields, per input; resolved at the input's first tuple.
     positions: Vec<Vec<usize>>,
 }
@@ -56,6 +58,7 @@ impl PatternBolt {
             error,
             keys,
             time: SmolStr::new(time),
+            delay: 0,
             positions: Vec::new(),
         }
     }
@@ -130,7 +133,7 @@ impl Bolt for PatternBolt {
             true => event_time(&tuple.values[time_position], &self.time)?,
             false => cx.stamp() / 1_000_000,
         };
-        if is_event_time && time <= cx.watermark() {
+        if is_event_time && time.saturating_add(self.delay) <= cx.watermark() {
             let late: Vec<Value> = keys.iter().chain(rest).map(value).collect();
             cx.emit_to(LATE, &late);
             return Ok(());
@@ -155,13 +158,13 @@ impl Bolt for PatternBolt {
             let at = buffer.len() - 2 * after;
             Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
         });
-        cx.change_timer(self.domain, time, true);
+        cx.change_timer(self.domain, time.saturating_add(self.delay), true);
         Ok(())
     }
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let now = match self.domain {
-            TimeDomain::Event => cx.watermark(),
+            TimeDomain::Event => cx.watermark().saturating_sub(self.delay),
             TimeDomain::Processing => cx.stamp() / 1_000_000,
         };
         let plan = Arc::clone(&self.plan);
@@ -187,7 +190,11 @@ impl Bolt for PatternBolt {
             let (matches, started) = matcher.on_event(&plan, time, row)?;
             any_started |= started;
             if let Some(within) = plan.automaton.within.filter(|_| any_started) {
-                cx.change_timer(self.domain, time.saturating_add(within), true);
+                cx.change_timer(
+                    self.domain,
+                    time.saturating_add(within).saturating_add(self.delay),
+                    true,
+                );
             }
             self.emit(matches, time, timer.key, cx);
         }

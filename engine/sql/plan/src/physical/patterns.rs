@@ -22,7 +22,7 @@ impl PhysicalPlanner<'_> {
     ) -> PlanResult {
         let child = &relation.inputs[0];
         let input = self.plan(child, &[])?;
-        if input.changes.has_updates || input.delay > 0 {
+        if input.changes.has_updates {
             let help = "look for it in a table whose rows are not updated";
             return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
@@ -37,7 +37,10 @@ impl PhysicalPlanner<'_> {
         let fields = self.fields[&emitter].clone();
         let (name, tasks) = (self.unique_name("match"), self.parallelism());
         let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
-        self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks).fields(&emitter, &keys);
+        let (mut bolt, delay) =
+            (pattern.pattern_bolt(&fields), if pattern.is_event_time { input.delay } else { 0 });
+        bolt.delay = delay;
+        self.topology.bolt(&name, bolt, tasks).fields(&emitter, &keys);
         self.fields.insert(name.clone(), pattern.output_fields(&fields));
         self.add_state(&name, relation, None);
 
@@ -45,6 +48,6 @@ impl PhysicalPlanner<'_> {
         let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() }.into();
         let name =
             self.add_bolt("measures", operator, &[matches.by(&[])], &relation.columns, steps);
-        Ok(Stream::new(name, 0, ChangelogTraits::inserts(width), steps))
+        Ok(Stream::new(name, delay, ChangelogTraits::inserts(width), steps))
     }
 }
