@@ -61,6 +61,8 @@ pub struct TopologyHarness {
     bolts: Vec<Option<BoltHarness>>,
     /// Indexed by component.
     spouts: Vec<SpoutState>,
+    /// The last watermark that each bolt has sent, indexed by component.
+    sent_watermarks: Vec<i64>,
     /// Rows with the sinks that have published them.
     published: Vec<(ComponentId, Vec<Value>)>,
     /// The wall clock in milliseconds.
@@ -111,6 +113,7 @@ impl TopologyHarness {
         let spout = SpoutState { partition: Value::Null, offset: 0, max_event_time: None };
         let spouts = alloc::vec![spout; topology.components.len()];
         TopologyHarness {
+            sent_watermarks: alloc::vec![i64::MIN; spouts.len()],
             bolts,
             topology,
             spouts,
@@ -150,11 +153,21 @@ impl TopologyHarness {
     }
 
     /// Restarts all tasks from a snapshot. Clocks and random numbers do not go back.
-    pub fn restore(&mut self, snapshot: &TopologySnapshot) {
-        for (bolt, state) in self.bolts.iter_mut().flatten().zip(snapshot.bolts.iter().flatten()) {
-            bolt.restore(state, true);
-        }
+    /// Event time begins anew, except in the components for which `saves_watermark` holds.
+    pub fn restore(
+        &mut self,
+        snapshot: &TopologySnapshot,
+        saves_watermark: fn(&Component) -> bool,
+    ) {
         self.spouts.clone_from(&snapshot.spouts);
+        self.sent_watermarks.fill(i64::MIN);
+        for (at, component) in self.topology.components.iter().enumerate() {
+            let event_time = saves_watermark(component);
+            self.spouts[at].max_event_time.take_if(|_| !event_time);
+            if let (Some(bolt), Some(state)) = (&mut self.bolts[at], &snapshot.bolts[at]) {
+                bolt.restore(state, event_time);
+            }
+        }
     }
 
     /// Returns the watermark of a bolt, and each of its keys with the values of its cells.
@@ -364,7 +377,6 @@ impl TopologyHarness {
                         self.published.extend(tuple.map(|it| (component.id, it.values.clone())));
                         continue;
                     };
-                    let old_watermark = bolt.current_watermark();
                     bolt.foreign_rows = rows.unwrap_or_default();
                     match &element {
                         StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
@@ -385,7 +397,8 @@ impl TopologyHarness {
                         .map(|key| (component.id, key));
                     queue.extend(timers.chain(core::iter::repeat(sender)).zip(emitted));
                     let watermark = bolt.current_watermark();
-                    if watermark > old_watermark {
+                    let sent = &mut self.sent_watermarks[usize::from(component.id.0)];
+                    if tuple.is_none() && watermark > core::mem::replace(sent, watermark) {
                         queue.push_back((sender, StreamElement::Watermark(watermark)));
                     }
                 }

@@ -31,6 +31,8 @@ pub struct Table {
     pub columns: Vec<Column>,
     /// Per column: whether the query reads it. Unused columns are null.
     pub used: Vec<bool>,
+    /// The columns that reach no result. An upsert that changes only these is not passed on.
+    pub irrelevant: Vec<usize>,
     /// Per column: its expression, or `None` for a physical column.
     pub computed: Vec<Option<Expression>>,
     /// The event-time column, and the watermark delay in milliseconds.
@@ -85,6 +87,7 @@ impl Table {
             name: name.to_string(),
             description: Arc::new(TableDescription::plain(name, &columns)),
             used: vec![true; columns.len()],
+            irrelevant: Vec::new(),
             computed: vec![None; columns.len()],
             columns,
             watermark: None,

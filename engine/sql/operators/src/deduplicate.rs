@@ -25,6 +25,8 @@ pub struct KeepLastRow {
     pub filter: Option<Expression>,
     /// Whether an equal row is emitted as an update, which renews a time to live downstream.
     pub repeats: bool,
+    /// The columns in which equal rows may differ. Flink does not store them.
+    pub ignored: Vec<usize>,
 }
 
 impl StreamOperator for KeepLastRow {
@@ -53,7 +55,11 @@ impl StreamOperator for KeepLastRow {
         let keeps_previous = match self.time {
             Some(at) if unpack_row(before)[at] == row[at] => cx.bolt.bug(bugs::TIE_KEEPS_OLDER_ROW),
             Some(at) => unpack_row(before)[at] > row[at],
-            None => !self.repeats && unpack_row(before) == row,
+            None => {
+                let mut pairs = unpack_row(before).iter().zip(row).enumerate();
+                !self.repeats
+                    && pairs.all(|(at, (old, new))| old == new || self.ignored.contains(&at))
+            }
         };
         if keeps_previous {
             return Ok(());

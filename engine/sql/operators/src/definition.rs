@@ -47,7 +47,7 @@ macro_rules! operators {
         $(impl From<$name> for OperatorDefinition {
             fn from(operator: $name) -> Self {
                 let kind = SqlOperator::$name(Arc::new(operator));
-                OperatorDefinition { kind, ttl: None, batch: None }
+                OperatorDefinition { kind, ttl: None, batch: None, saves_watermark: false }
             }
         })*
     };
@@ -65,6 +65,8 @@ pub struct OperatorDefinition {
     pub kind: SqlOperator,
     pub ttl: Option<KeyTtl>,
     pub batch: Option<BatchLimits>,
+    /// Whether Flink's checkpoints have the operator's watermark, as for `WindowAggOperator`.
+    pub saves_watermark: bool,
 }
 
 #[derive(Clone, Debug)]

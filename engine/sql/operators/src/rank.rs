@@ -279,13 +279,20 @@ impl TopN {
             _ if self.needs_row_number || self.from > 1 => {
                 // Each rank between the old and the new position gets another row.
                 let (was, is) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
+                // A row that moves up is retracted before its new version is emitted.
+                let moves_up = is < was && was < to;
                 for index in was.min(is)..was.max(is).saturating_add(1).min(to) {
                     match (before(index), after(index)) {
                         (None, None) => break,
                         (before, None) => push(RowKind::Delete, before, index),
                         (None, after) => push(RowKind::Insert, after, index),
                         (before, after) => {
-                            push(RowKind::UpdateBefore, before, index);
+                            if !moves_up || index < was {
+                                push(RowKind::UpdateBefore, before, index);
+                            }
+                            if moves_up && index == is {
+                                push(RowKind::UpdateBefore, Some(&removed), was);
+                            }
                             push(RowKind::UpdateAfter, after, index);
                         }
                     }

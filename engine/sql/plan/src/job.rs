@@ -11,7 +11,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::constraints::SinkConstraints;
 use stormglass_sql_syntax::{Expr, Ident, OnConflict, Query};
 
-use crate::relation::pruning::prune_columns;
+use crate::relation::pruning::{Pruning, prune_columns};
 use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{FlinkVersion, ScriptSettings};
 
@@ -64,6 +64,7 @@ pub struct Insert {
     pub is_keyed: bool,
     /// The settings at this statement.
     pub settings: ScriptSettings,
+    pub version: FlinkVersion,
     /// Number of the statement, from 1.
     pub statement: usize,
     pub location: Range<usize>,
@@ -88,6 +89,14 @@ impl Insert {
         matches!(self.on_conflict, Some(OnConflict::Nothing | OnConflict::Error))
     }
 
+    /// Whether Flink normalizes a table even for a consumer that needs no old rows.
+    pub fn must_normalize(&self, table: &Table) -> bool {
+        self.settings.normalizes(table)
+            && (self.version == FlinkVersion::V1_20
+                || self.settings.cdc_events_duplicate
+                || table.needs_metadata())
+    }
+
     /// Returns the checks that the insert's settings ask for in front of its target, if any.
     pub fn constraints(&self, target: &TableDescription) -> Option<SinkConstraints> {
         SinkConstraints::new(target, self.settings.length_enforcer, self.settings.drops_nulls)
@@ -104,8 +113,10 @@ impl Job {
             version,
             suspends_expiry: false,
         };
-        let used_columns = job.prune_columns();
-        for (at, used) in used_columns.into_iter().enumerate() {
+        let used = prune_inserts(&mut job.inserts, tables, Pruning::Logical(tables));
+        let relevant = prune_inserts(&mut job.inserts.clone(), tables, Pruning::Physical);
+        for (at, (used, relevant)) in used.into_iter().zip(relevant).enumerate() {
+            job.tables[at].set_relevant_columns(relevant);
             job.fit_watermark(at);
             job.fit_changelog_mode(at);
             job.tables[at].set_used_columns(used);
@@ -141,17 +152,6 @@ impl Job {
 
     pub fn is_written(&self, table: usize) -> bool {
         self.inserts.iter().any(|insert| insert.target == Some(table))
-    }
-
-    /// Prunes the queries. Returns for each column of each table whether a query needs it.
-    fn prune_columns(&mut self) -> Vec<Vec<bool>> {
-        let mut used: Vec<_> =
-            self.tables.iter().map(|table| vec![false; table.columns.len()]).collect();
-        for insert in &mut self.inserts {
-            let needed = vec![true; insert.relation.width()];
-            prune_columns(&mut insert.relation, &needed, &mut used);
-        }
-        used
     }
 
     /// Removes the watermark of a table unless a reader waits for it, and sets its idle timeout.
@@ -211,6 +211,16 @@ impl Job {
         let read: std::collections::BTreeSet<usize> = read.collect();
         read.into_iter().map(|at| &*self.tables[at].description).collect()
     }
+}
+
+/// Prunes the queries. Returns for each column of each table whether a query needs it.
+fn prune_inserts(inserts: &mut [Insert], tables: &[Table], pass: Pruning<'_>) -> Vec<Vec<bool>> {
+    let mut used: Vec<_> = tables.iter().map(|table| vec![false; table.columns.len()]).collect();
+    for insert in inserts {
+        let needed = vec![true; insert.relation.width()];
+        prune_columns(&mut insert.relation, &needed, pass, &mut used);
+    }
+    used
 }
 
 fn looks_up(relation: &Relation, table: usize) -> bool {

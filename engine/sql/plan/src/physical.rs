@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_formats::table::description::TableDescription;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
@@ -141,7 +141,7 @@ impl Stream {
             return Ok(());
         }
         let message = format!(
-            "{subject} has no event time after a ranking or a join without a limit of time"
+            "{subject} has no event time after an aggregate or a join without a limit of time"
         );
         fail_at(location, message, NO_EVENT_TIME_HELP)
     }
@@ -214,6 +214,22 @@ impl<'a> PhysicalPlanner<'a> {
         self.notes.push(kind.at(&self.insert.location, text));
     }
 
+    /// Refuses what only Flink cannot stream. Unless a release is chosen, that is a note.
+    fn refuse_as_flink(&mut self, location: &TextRange, message: &str, help: &str) -> SqlResult {
+        if !self.insert.settings.is_batch {
+            self.notes.push(self.job.version.tolerate(error_at(location, message, help))?);
+        }
+        Ok(())
+    }
+
+    /// Refuses updates as the input of an operator that takes only inserts in Flink.
+    fn refuse_updates(&mut self, subject: &str, location: &TextRange) -> SqlResult {
+        let message =
+            format!("{subject} takes only inserts, but its input updates or deletes rows");
+        let help = "read rows that are not updated, or aggregate them in windows first";
+        self.refuse_as_flink(location, &message, help)
+    }
+
     fn target(&self) -> Option<&'a Arc<TableDescription>> {
         self.insert.target.map(|at| &self.tables[at].description)
     }
@@ -270,7 +286,16 @@ impl<'a> PhysicalPlanner<'a> {
             Operator::Table(at) if self.insert.settings.normalizes(&self.tables[*at]) => {
                 Ok(self.plan_normalized(*at, steps))
             }
-            Operator::Table(at) => Ok(self.plan_scan(*at, steps)),
+            Operator::Table(at) => {
+                let table = &self.tables[*at];
+                if self.insert.settings.cdc_events_duplicate && table.mode == ChangelogMode::All {
+                    let name = &table.description.declared_name;
+                    let message = format!("`{name}` has no key by which to find repeated events");
+                    let help = "declare a PRIMARY KEY, or unset 'cdc-events-duplicate'";
+                    self.refuse_as_flink(&self.insert.location.clone(), &message, help)?;
+                }
+                Ok(self.plan_scan(*at, steps))
+            }
             Operator::Values(_) => fail_at(
                 &(0..0),
                 "rows that are written down are no stream",
@@ -284,7 +309,7 @@ impl<'a> PhysicalPlanner<'a> {
                 Ok(stream)
             }
             Operator::Union => self.plan_union(relation, steps),
-            Operator::Group { keys, .. } if self.is_final_group(relation, keys) => {
+            Operator::Group { .. } if self.is_final_group(relation) => {
                 self.plan_final_group(relation, steps)
             }
             Operator::Group { .. } => self.plan_group(relation, steps),
@@ -320,7 +345,7 @@ impl<'a> PhysicalPlanner<'a> {
 
     /// Refuses or notes windows that are assigned to the rows of a join without event time.
     fn check_window_after_join(&mut self, windows: &Relation) -> SqlResult {
-        if !is_behind_join(windows) {
+        if !windows.any(&|part| matches!(part.operator, Operator::Join { .. })) {
             return Ok(());
         }
         let message = "a window has no event time after a join without a limit of time";
@@ -368,12 +393,4 @@ impl<'a> PhysicalPlanner<'a> {
 
 fn prepend(step: &Step, steps: &[Step]) -> Vec<Step> {
     [std::slice::from_ref(step), steps].concat()
-}
-
-/// Whether only stateless steps lie between a join and this relation.
-fn is_behind_join(relation: &Relation) -> bool {
-    match relation.operator {
-        Operator::Step(_) => is_behind_join(&relation.inputs[0]),
-        _ => matches!(relation.operator, Operator::Join { .. }),
-    }
 }

@@ -1,6 +1,7 @@
 //! The logical plan: a tree of relational operators.
 //!
 //! Two rewrites apply to it: `filters` move towards the tables, and `pruning` drops unread columns.
+//! Aggregates go with their columns, see `redundancy`.
 //! In batch mode, `totals` get a row for an empty input, and `final_rows` wait for its end.
 //! The other modules derive its properties, find its windows, and compute its `constants`.
 
@@ -28,7 +29,9 @@ pub mod determinism;
 mod filters;
 mod final_rows;
 pub mod pruning;
+mod redundancy;
 pub mod slicing;
+pub mod time_attributes;
 pub(crate) mod totals;
 pub mod upsert_keys;
 
@@ -96,6 +99,8 @@ pub enum Operator {
         to: i64,
         /// Whether a downstream operator reads the row number.
         needs_row_number: bool,
+        /// Whether the query has `LIMIT`, and not `ROW_NUMBER`.
+        is_limit: bool,
         location: TextRange,
         view_path: ViewPath,
     },
@@ -110,6 +115,8 @@ pub enum Operator {
         partition: Vec<usize>,
         time: usize,
         gap: i64,
+        /// Whether the query has the older syntax.
+        in_group_by: bool,
         location: TextRange,
     },
 }
@@ -128,18 +135,6 @@ impl Operator {
             _ => None,
         }
     }
-
-    /// Returns a top-N of which all columns are read.
-    pub(crate) fn top_n(
-        partition: Vec<usize>,
-        order: Vec<Order>,
-        from: i64,
-        to: i64,
-        location: TextRange,
-        view_path: ViewPath,
-    ) -> Operator {
-        Operator::Rank { partition, order, from, to, needs_row_number: true, location, view_path }
-    }
 }
 
 /// An operator with its inputs and output columns.
@@ -150,10 +145,15 @@ pub struct Relation {
     pub columns: Vec<Column>,
 }
 
-/// Clears the time roles of grouping columns, unless they include a window.
-pub(crate) fn clear_time_roles(columns: &mut [Column]) {
-    if !has_window(columns) {
-        columns.iter_mut().for_each(|column| column.role = Role::Plain);
+/// Clears the time roles of the `columns` that group `input` by `keys`, except those of a window.
+pub(crate) fn clear_time_roles(columns: &mut [Column], input: &mut Relation, keys: &[usize]) {
+    let is_windowed = has_window(columns);
+    for (column, at) in columns.iter_mut().zip(keys) {
+        if !is_windowed {
+            column.role = Role::Plain;
+        } else if column.role == Role::Rowtime && !input.is_window_time(*at) {
+            (column.role, input.columns[*at].role) = (Role::Plain, Role::Plain);
+        }
     }
 }
 
@@ -266,11 +266,11 @@ impl Relation {
     }
 
     /// Removes duplicate rows.
-    pub fn distinct(self, location: &TextRange) -> Relation {
-        let mut columns = self.columns.clone();
-        clear_time_roles(&mut columns);
+    pub fn distinct(mut self, location: &TextRange) -> Relation {
+        let (mut columns, keys) = (self.columns.clone(), Vec::from_iter(0..self.width()));
+        clear_time_roles(&mut columns, &mut self, &keys);
         let operator = Operator::Group {
-            keys: (0..columns.len()).collect(),
+            keys,
             calls: Vec::new(),
             ttl: None,
             total_keys: Vec::new(),

@@ -11,13 +11,14 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
-use stormglass_api::topology::Topology;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::{AuditViolation, SharedAuditor};
 use stormglass_audit::specification::AppliedRule;
 use stormglass_sim::time::Instant;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql_audit::specification;
+use stormglass_sql_operators::definition::BoltDefinition;
 
 use crate::meaning::RowCounts;
 
@@ -136,6 +137,11 @@ impl Schedule {
     }
 }
 
+fn saves_watermark(component: &Component) -> bool {
+    let bolt = component.definition().and_then(|any| any.downcast_ref::<BoltDefinition>());
+    bolt.is_some_and(|bolt| bolt.operator.saves_watermark)
+}
+
 /// A job that runs step by step, with one task per operator.
 #[derive(Debug)]
 pub struct ScheduleDriver<'a> {
@@ -180,7 +186,7 @@ impl<'a> ScheduleDriver<'a> {
             }
         }
         match checkpoint {
-            Some(checkpoint) => self.harness.restore(&checkpoint),
+            Some(checkpoint) => self.harness.restore(&checkpoint, saves_watermark),
             None => self.replayed.clear(),
         }
         if step.end == StepEnd::Crash {

@@ -154,13 +154,29 @@ impl Table {
                 *is_used |= self.computed[at].is_none() && !is_metadata(at);
             }
         }
+        self.used = self.with_operands(used);
+        self.stored = self.stored_columns();
+    }
+
+    /// Sets [`Table::irrelevant`], given for each column whether it can change a result.
+    pub fn set_relevant_columns(&mut self, relevant: Vec<bool>) {
+        let relevant = self.with_operands(relevant);
+        self.irrelevant = (0..relevant.len()).filter(|at| !relevant[*at]).collect();
+    }
+
+    /// Whether a metadata column can change a result.
+    pub fn needs_metadata(&self) -> bool {
+        self.parts.metadata.iter().any(|metadata| !self.irrelevant.contains(&metadata.at))
+    }
+
+    /// Marks the columns from which the marked ones are computed, too.
+    fn with_operands(&self, mut marked: Vec<bool>) -> Vec<bool> {
         for (at, computed) in self.computed.iter().enumerate().rev() {
-            let Some(computed) = computed.as_ref().filter(|_| used[at]) else { continue };
-            for (other, is_used) in used.iter_mut().enumerate() {
-                *is_used |= computed.any_part(&|part| part.as_column() == Some(other));
+            let Some(computed) = computed.as_ref().filter(|_| marked[at]) else { continue };
+            for (other, is_marked) in marked.iter_mut().enumerate() {
+                *is_marked |= computed.any_part(&|part| part.as_column() == Some(other));
             }
         }
-        self.used = used;
-        self.stored = self.stored_columns();
+        marked
     }
 }

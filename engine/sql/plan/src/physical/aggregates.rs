@@ -2,6 +2,7 @@
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
+use stormglass_sql_operators::definition::OperatorDefinition;
 use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::over::{OverTime, OverValue};
@@ -12,7 +13,7 @@ use stormglass_sql_operators::window::processing_time::{ClockAggregate, ClockSha
 use stormglass_sql_operators::window::sessions::SessionWindows;
 use stormglass_sql_operators::window::slices::SliceAggregate;
 use stormglass_sql_operators::window::slicing::Slicing;
-use stormglass_sql_syntax::{SqlResult, fail_at};
+use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
 use super::bolts::constant_key;
 use super::facts::{OverCallSite, StateContent};
@@ -22,6 +23,7 @@ use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::find_slicing;
 use crate::relation::{Operator, Relation};
+use crate::settings::FlinkVersion;
 
 /// Returns the window-end column, if `among` contains both the start and the end of a window.
 pub(super) fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
@@ -47,9 +49,8 @@ impl PhysicalPlanner<'_> {
         let child = &relation.inputs[0];
         let (input, slicing) = self.plan_group_input(relation)?;
         self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
-        let has_windows =
-            input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
-        let window_end = window_end_column(&child.columns, keys).filter(|_| has_windows);
+        let windowing = relation.windowing(self.tables).filter(|_| input.changes.follows_watermark);
+        let window_end = window_end_column(&child.columns, keys).filter(|_| windowing.is_some());
         let is_final = window_end.is_some();
         let ttl =
             if is_final { None } else { self.ttl(*hint, Some(location), StateContent::Groups) };
@@ -72,7 +73,9 @@ impl PhysicalPlanner<'_> {
         };
 
         let settings = &self.insert.settings;
-        let is_two_phase = settings.mini_batch().is_some()
+        let is_batched = !self.feeds_deadline(relation);
+        let is_two_phase = is_batched
+            && settings.mini_batch().is_some()
             && !settings.is_one_phase
             && calls.iter().all(AggregateCall::can_merge);
         let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
@@ -80,7 +83,7 @@ impl PhysicalPlanner<'_> {
             Some(slicing) => or_constant_key(&slicing.partition, child),
             None => keys.clone(),
         };
-        let operator = match slicing {
+        let mut operator: OperatorDefinition = match slicing {
             Some(slicing) => SliceAggregate { slicing, calls }.into(),
             None => {
                 let zone = relation.window_zone();
@@ -88,9 +91,10 @@ impl PhysicalPlanner<'_> {
                 let group = GroupAggregate { zone, keys, calls, window_end, ttl, is_two_phase };
                 let operator = expiring(group.into(), ttl, Renewal::EachRow);
                 let result = KeyResult::OneRow { repeats: ttl.is_some() };
-                if is_final { operator } else { self.batched(operator, result) }
+                if is_final || !is_batched { operator } else { self.batched(operator, result) }
             }
         };
+        operator.saves_watermark = windowing.is_some_and(|windows| !windows.in_group_by);
         let name =
             self.add_bolt("group", operator, &[input.by(&routing)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
@@ -196,6 +200,7 @@ impl PhysicalPlanner<'_> {
             let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
             return fail_at(location, "this window needs an order by time", help);
         } else {
+            self.check_over_by_value(order, is_by_time, location)?;
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
             (
                 over.into(),
@@ -207,16 +212,38 @@ impl PhysicalPlanner<'_> {
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 
+    /// Applies Flink's limits to an `OVER` whose results are updated.
+    fn check_over_by_value(
+        &mut self,
+        order: &[Order],
+        is_by_time: bool,
+        location: &TextRange,
+    ) -> SqlResult {
+        let message = match order {
+            _ if is_by_time => return self.refuse_updates("OVER by time", location),
+            [Order { descending: false, .. }] if self.job.version != FlinkVersion::V1_20 => {
+                return Ok(());
+            }
+            [Order { descending: false, .. }] => "Flink 1.20 sorts OVER only by a time attribute",
+            _ => "OVER on a stream has one sort key, which ascends",
+        };
+        self.refuse_as_flink(location, message, "sort by event time, or limit ROW_NUMBER")
+    }
+
     pub(super) fn plan_sessions(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Sessions { partition, time, gap, .. } = &relation.operator else {
+        let Operator::Sessions { partition, time, gap, in_group_by, .. } = &relation.operator
+        else {
             unreachable!("the relation has sessions");
         };
         let input = self.plan(&relation.inputs[0], &[])?;
-        input.check_event_time("the input of SESSION", &(0..0))?;
+        if !in_group_by {
+            input.check_event_time("the input of SESSION", &(0..0))?;
+        }
         // Whether a row exactly at a session's end extends it depends on the watermark.
         self.is_order_sensitive = true;
-        let (operator, width) =
-            (SessionWindows { time: *time, gap: *gap }.into(), relation.width());
+        let sessions = SessionWindows { time: *time, gap: *gap }.into();
+        let operator = OperatorDefinition { saves_watermark: !in_group_by, ..sessions };
+        let width = relation.width();
         let name =
             self.add_bolt("sessions", operator, &[input.by(partition)], &relation.columns, steps);
         let changes = ChangelogTraits::inserts(width).with_updates(input.changes.has_updates);

@@ -2,7 +2,7 @@
 //! window over the whole input.
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
-use stormglass_sql_functions::column::{Column, has_window};
+use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::group::GroupAggregate;
@@ -32,9 +32,9 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Whether an aggregate in batch mode has no windows of its own that close.
-    pub(super) fn is_final_group(&self, group: &Relation, keys: &[usize]) -> bool {
+    pub(super) fn is_final_group(&self, group: &Relation) -> bool {
         let closes_windows = || {
-            has_window(&group.columns[..keys.len()])
+            group.windowing(self.tables).is_some()
                 && traits_of(self.job, self.insert, &group.inputs[0])
                     .is_some_and(|traits| traits.follows_watermark)
         };

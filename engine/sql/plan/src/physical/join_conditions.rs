@@ -7,7 +7,7 @@ use stormglass_sql_functions::types::Arithmetic;
 use crate::relation::{AsOf, Relation, as_equi_join};
 
 /// The conditions of a join, by their use.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct JoinConditions {
     /// Per side: the expressions that must be equal.
     pub(super) keys: [Vec<Expression>; 2],

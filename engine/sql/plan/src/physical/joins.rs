@@ -117,7 +117,8 @@ impl PhysicalPlanner<'_> {
             .map(|side| relation.inputs[side].clone().with_keys(conditions.keys[side].clone()));
 
         // A join passes its consumer's need for upserts on to its inputs.
-        let needs = Vec::from_iter(drops_update_before(steps).then_some(Step::DropUpdateBefore));
+        let takes_upserts = drops_update_before(steps) && join_type.has_right_columns();
+        let needs = Vec::from_iter(takes_upserts.then_some(Step::DropUpdateBefore));
         let streams = match as_of {
             Some(_) => [self.plan(&left, &needs)?, self.plan_versions(&right, &[])?],
             None => [self.plan(&left, &needs)?, self.plan(&right, &needs)?],
@@ -127,14 +128,24 @@ impl PhysicalPlanner<'_> {
         let mut delay = streams[0].delay.max(streams[1].delay);
 
         let is_by_clock = on.iter().any(|condition| relation.reads_proctime(condition));
-        let interval = match join_type.has_right_columns() && as_of.is_none() && !has_updates {
-            true if is_by_clock => conditions.take_interval(relation, Role::Proctime),
-            true if follows_watermark => conditions.take_interval(relation, Role::Rowtime),
-            _ => None,
-        };
+        let window_ends = conditions
+            .window_ends(relation)
+            .filter(|_| follows_watermark && relation.windowing(self.tables).is_some());
+        let mut bounded = conditions.clone();
+        let interval =
+            match join_type.has_right_columns() && as_of.is_none() && window_ends.is_none() {
+                true if is_by_clock => bounded.take_interval(relation, Role::Proctime),
+                true if follows_watermark => bounded.take_interval(relation, Role::Rowtime),
+                _ => None,
+            };
+        if !has_updates {
+            conditions = bounded;
+        } else if window_ends.is_some() || interval.is_some() {
+            self.refuse_updates("a join by windows or by an interval", location)?;
+        }
         check_clock_conditions(relation, on, &conditions.residual, location)?;
-        let window_ends =
-            conditions.window_ends(relation).filter(|_| follows_watermark && !has_updates);
+        let (window_ends, interval) =
+            if has_updates { (None, None) } else { (window_ends, interval) };
         let longest = interval.as_ref().map(|bounds| bounds.upper[0].max(bounds.upper[1]));
 
         // Computed keys are further columns of their side, which the first step removes.
@@ -193,9 +204,7 @@ impl PhysicalPlanner<'_> {
     }
 
     fn add_temporal_join(&mut self, sides: &PlannedSides<'_>, as_of: &AsOf) -> SqlResult<JoinBolt> {
-        for stream in &sides.streams {
-            stream.check_event_time("a side of this join", sides.location)?;
-        }
+        sides.streams[0].check_event_time("a side of this join", sides.location)?;
         self.is_order_sensitive = true;
         let (spec, outer) = (sides.spec.clone(), sides.join_type.keeps_left());
         let join = TemporalJoin { spec, outer, times: as_of.times }.into();
@@ -240,7 +249,11 @@ impl PhysicalPlanner<'_> {
         let operator = if join_type.has_right_columns() {
             let join = RegularJoin { spec, join_type, sides: stored, takes_upserts }.into();
             // The delete of an upsert also removes the versions before it, so they cannot cancel.
-            if takes_upserts { join } else { self.batched(join, KeyResult::Rows) }
+            if takes_upserts || self.feeds_deadline(sides.relation) {
+                join
+            } else {
+                self.batched(join, KeyResult::Rows)
+            }
         } else {
             SemiJoin { spec, is_anti: join_type == JoinType::Anti, sides: stored }.into()
         };

@@ -19,6 +19,17 @@ use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::upsert_keys::is_constant;
 use crate::relation::{Operator, Relation};
+use crate::settings::FlinkVersion;
+
+/// Whether Flink derives no monotonicity for a relation, and so expects deletes.
+fn hides_monotonicity(relation: &Relation) -> bool {
+    match &relation.operator {
+        Operator::Step(Step::Windows(_, windows)) if !windows.in_group_by => true,
+        Operator::Sessions { in_group_by: false, .. } | Operator::Match(..) => true,
+        Operator::Over { .. } => false,
+        _ => relation.inputs.iter().any(hides_monotonicity),
+    }
+}
 
 /// Chooses the rows that a top-N must store, given the changes of its input.
 fn rank_strategy(
@@ -43,6 +54,7 @@ fn rank_strategy(
         |by: &Order| by.nulls_first && matches!(trend(by), Some(Increasing | Decreasing));
     let stays_in_partition = partition.iter().all(|at| key.contains(at) || is_constant(child, *at));
     if input.has_deletes
+        || hides_monotonicity(child)
         || !stays_in_partition
         || order.is_empty()
         || !order.iter().all(only_moves_up)
@@ -58,8 +70,16 @@ fn rank_strategy(
 impl PhysicalPlanner<'_> {
     /// Plans a top-N. A top-1 of inserts that are ordered by time becomes a deduplication.
     pub(super) fn plan_rank(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Rank { partition, order, from, to, needs_row_number, location, view_path } =
-            &relation.operator
+        let Operator::Rank {
+            partition,
+            order,
+            from,
+            to,
+            needs_row_number,
+            location,
+            view_path,
+            ..
+        } = &relation.operator
         else {
             unreachable!("the relation is a ranking");
         };
@@ -67,8 +87,12 @@ impl PhysicalPlanner<'_> {
         let input = self.plan(child, &[])?;
         self.is_order_sensitive = true;
         let ChangelogTraits { has_updates, follows_watermark, .. } = input.changes;
-        let window_end = window_end_column(&child.columns, partition)
-            .filter(|_| !has_updates && follows_watermark);
+        let is_windowed = follows_watermark && relation.windowing(self.tables).is_some();
+        if is_windowed && has_updates {
+            self.refuse_updates("a ranking by windows", location)?;
+        }
+        let window_end =
+            window_end_column(&child.columns, partition).filter(|_| is_windowed && !has_updates);
         let is_final = window_end.is_some();
         let role = |by: &Order| child.columns[by.column].role;
         // Processing times are unique, so later sort keys are irrelevant.
@@ -80,16 +104,20 @@ impl PhysicalPlanner<'_> {
         let mut monotonicity = vec![Monotonicity::Unknown; relation.width()];
         partition.iter().for_each(|at| monotonicity[*at] = Monotonicity::Constant);
         let changes = ChangelogTraits {
-            has_updates: !is_final,
+            has_updates: !is_final && (has_updates || !order.is_empty()),
             has_deletes: has_updates || !is_top_one,
             pairs_updates: is_top_one,
-            follows_watermark: is_final,
+            follows_watermark: follows_watermark && !(is_windowed && has_updates),
             key: is_top_one.then(|| partition.clone()),
             monotonicity,
         };
 
+        // Flink 1.20 and mini-batches emit the earliest row so far, as any other top-1.
+        let awaits_first =
+            self.job.version != FlinkVersion::V1_20 && self.insert.settings.mini_batch().is_none();
+        let is_by_rowtime = relation.is_deduplication() && follows_watermark;
         if let [by] = order
-            && (role(by) == Role::Proctime || role(by) == Role::Rowtime && follows_watermark)
+            && (role(by) == Role::Proctime || is_by_rowtime && (by.descending || awaits_first))
             && is_top_one
             && !has_updates
             && !is_final
@@ -111,7 +139,8 @@ impl PhysicalPlanner<'_> {
             ttl: ttl.filter(|_| retracts).map(Ttl::new),
             zone: relation.window_zone(),
             order: order.to_vec(),
-            newest_first: by_clock.is_some_and(|at| order[at].descending),
+            newest_first: by_clock.is_some_and(|at| order[at].descending)
+                || is_final && is_by_rowtime && order[0].descending,
             width: child.width(),
             from: *from,
             to: *to,
@@ -120,7 +149,8 @@ impl PhysicalPlanner<'_> {
             strategy,
             window_end,
         };
-        let operator = expiring(top.into(), ttl, Renewal::EachRow);
+        let mut operator = expiring(top.into(), ttl, Renewal::EachRow);
+        operator.saves_watermark = is_final;
         let name =
             self.add_bolt("rank", operator, &[input.by(partition)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
@@ -137,7 +167,7 @@ impl PhysicalPlanner<'_> {
         let (child, location) = (&ranking.inputs[0], ranking.operator.location());
         let time = (child.columns[by.column].role == Role::Rowtime).then_some(by.column);
         let (name, operator) = if by.descending {
-            ("latest", self.keep_last_row(time, None, location))
+            ("latest", self.keep_last_row(time, None, Vec::new(), location))
         } else {
             let ttl = self.ttl(None, location, StateContent::FirstRows);
             ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::FirstRow))

@@ -15,14 +15,14 @@ use crate::relation::{Operator, Relation};
 
 const TEN_YEARS: Span = Span::secs(3_650 * 86_400);
 
-/// Whether an operator of the query can drop rows that a mini-batch holds behind the watermark.
+/// Whether an operator can drop rows that a mini-batch holds behind the watermark.
 fn has_deadlines(relation: &Relation) -> bool {
-    relation.any(&|part| match &part.operator {
+    match &relation.operator {
         Operator::Step(step) => matches!(step, Step::Windows(..)),
         Operator::Join { as_of, .. } => as_of.is_some(),
         Operator::Sessions { .. } => true,
         _ => false,
-    })
+    }
 }
 
 /// Gives all state of each key of an operator a time to live, if there is one.
@@ -60,6 +60,15 @@ impl PhysicalPlanner<'_> {
         }
     }
 
+    /// Whether the rows of a part of the query must not wait in a mini-batch. Flink ends a batch
+    /// before each watermark.
+    pub(super) fn feeds_deadline(&self, part: &Relation) -> bool {
+        self.insert.settings.mini_batch().is_some()
+            && self.insert.relation.any(&|above| {
+                has_deadlines(above) && above.any(&|below| below.operator == part.operator)
+            })
+    }
+
     /// Lets an operator process mini-batches, if the settings enable them.
     pub(super) fn batched(
         &mut self,
@@ -76,13 +85,15 @@ impl PhysicalPlanner<'_> {
         &mut self,
         time: Option<usize>,
         filter: Option<Expression>,
+        ignored: Vec<usize>,
         location: Option<&TextRange>,
     ) -> OperatorDefinition {
         let ttl = self.ttl(None, location, StateContent::LatestRows);
         let repeats = ttl.is_some();
         let operator =
-            expiring(KeepLastRow { time, filter, repeats }.into(), ttl, Renewal::EachRow);
-        match has_deadlines(&self.insert.relation) {
+            expiring(KeepLastRow { time, filter, repeats, ignored }.into(), ttl, Renewal::EachRow);
+        // By event time, Flink emits all changes of a mini-batch.
+        match time.is_some() || self.insert.relation.any(&has_deadlines) {
             true => operator,
             false => self.batched(operator, KeyResult::OneRow { repeats }),
         }

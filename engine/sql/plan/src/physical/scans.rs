@@ -23,7 +23,6 @@ use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::unstable_columns;
 use crate::relation::{Operator, Relation, count_scans};
-use crate::settings::FlinkVersion;
 
 /// Whether a relation only applies stateless steps to a table with a primary key, whose records
 /// have both rows of an update.
@@ -63,8 +62,7 @@ impl PhysicalPlanner<'_> {
             step => matches!(step, Step::Filter(_)),
         };
         if drops_update_before(steps)
-            && table.mode == ChangelogMode::Upsert
-            && self.job.version != FlinkVersion::V1_20
+            && !self.insert.must_normalize(table)
             && !steps.iter().any(needs_old_rows)
         {
             return self.plan_scan(table_index, steps);
@@ -78,7 +76,8 @@ impl PhysicalPlanner<'_> {
             }
             _ => (None, steps),
         };
-        let operator = self.keep_last_row(None, filter, Some(&table.description.location));
+        let ignored = if is_flink_table { table.irrelevant.clone() } else { Vec::new() };
+        let operator = self.keep_last_row(None, filter, ignored, Some(&table.description.location));
         let inputs = [input.by(&table.key)];
         let name = self.add_bolt("latest", operator, &inputs, &table.columns, later_steps);
         self.add_state(&name, &Relation::scan(table, table_index), None);
@@ -118,11 +117,11 @@ impl PhysicalPlanner<'_> {
         self.tables[table_index].watermark.is_none() && self.job.awaits_end(table_index)
     }
 
-    /// Plans the versioned (right) side of a temporal join. Upserts are not normalized: a delete
-    /// ends a version at its own time, not at the time of the deleted row.
+    /// Plans the versioned (right) side of a temporal join. Unless upserts are normalized, a
+    /// delete ends a version at its own time, not at the time of the deleted row.
     pub(super) fn plan_versions(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         match &relation.operator {
-            Operator::Table(at) => {
+            Operator::Table(at) if !self.insert.must_normalize(&self.tables[*at]) => {
                 if let Some(line) = self.begin_line() {
                     self.end_line(line, &format!("Versions of {}", self.tables[*at].name));
                 }

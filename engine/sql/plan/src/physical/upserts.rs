@@ -70,12 +70,17 @@ impl PhysicalPlanner<'_> {
         let (insert, query) = (self.insert, &self.insert.relation);
         let sink_key = ColumnSet::from_iter(key.to_vec());
         self.check_on_conflict(table, &sink_key)?;
+        // The sink relies on a key only if it is sound, and if Flink knows it.
         let query_keys = self.upsert_keys().of(query);
-        let has_key = query_keys.iter().any(|key| key.is_subset(&sink_key));
+        let flink_keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(query);
+        let is_covered = |keys: &[ColumnSet]| keys.iter().any(|key| key.is_subset(&sink_key));
+        let has_key = is_covered(&query_keys);
         let has_updates = self.has_updates(query);
         let materializes = match insert.settings.upsert_materialize {
             UpsertMaterialize::None => false,
-            UpsertMaterialize::Auto => !has_key && (has_updates || insert.keeps_first_row()),
+            UpsertMaterialize::Auto => {
+                !(has_key && is_covered(&flink_keys)) && (has_updates || insert.keeps_first_row())
+            }
             UpsertMaterialize::Force => has_updates || insert.keeps_first_row(),
         };
         let buffer = flush_interval(table);
@@ -84,6 +89,7 @@ impl PhysicalPlanner<'_> {
         let mut steps = checks;
         if has_updates
             && query_keys.contains(&sink_key)
+            && flink_keys.contains(&sink_key)
             && self.upsert_keys().can_omit_update_before(query)
         {
             steps.push(Step::DropUpdateBefore);

@@ -96,8 +96,8 @@ impl GroupKeys {
             true => vec![Column::new("", SqlType::Int)],
             false => keys.iter().map(column).collect(),
         };
-        clear_time_roles(&mut columns);
-        let (input, indices) = relation.with_keys(keys);
+        let (mut input, indices) = relation.with_keys(keys);
+        clear_time_roles(&mut columns, &mut input, &indices);
         (input, indices, columns)
     }
 

@@ -74,19 +74,17 @@ impl Planner<'_> {
         let operator = match (query.limit, i64::from(query.offset)) {
             (None, 0) => Operator::Sort(order),
             (limit, offset) => {
-                // A top-N does not wait for the watermark.
-                let times =
-                    relation.columns.iter_mut().filter(|column| column.role == Role::Rowtime);
-                times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
-                Operator::top_n(
+                Operator::Rank {
                     partition,
                     order,
-                    offset + 1,
+                    from: offset + 1,
                     to,
-                    query.location.clone(),
-                    Vec::new(),
-                )
+                    needs_row_number: true,
+                    is_limit: subquery.on.is_empty(),
+                    location: query.location.clone(),
+                    view_path: Vec::new(),
+                }
             }
         };
         let mut columns = relation.columns.clone();

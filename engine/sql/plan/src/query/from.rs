@@ -78,6 +78,8 @@ impl Planner<'_> {
         }
         if let Some(time) = item.as_of {
             self.make_temporal(&mut joined, &mut joined_scope, time, clause)?;
+        } else {
+            joined.push_join_conditions();
         }
         Ok(using.merge(joined, joined_scope))
     }

@@ -15,6 +15,12 @@ struct Places<'a> {
     condition: &'a TextRange,
 }
 
+/// Removes the time attributes of the right side, whose columns follow the first `width`.
+fn clear_roles(join: &mut Relation, scope: &mut Scope, width: usize) {
+    join.columns[width..].iter_mut().for_each(|column| column.role = Role::Plain);
+    scope.0[width..].iter_mut().for_each(|(_, column)| column.role = Role::Plain);
+}
+
 impl Planner<'_> {
     /// Makes a join a look-up or a join with versions, as its `time` says. `scope` has the columns
     /// of both sides.
@@ -41,9 +47,7 @@ impl Planner<'_> {
             self.check_lookup(&join.inputs, on, places)?;
             let (on, location) = (std::mem::take(on), location.clone());
             join.operator = Operator::LookupJoin { is_outer: clause.keeps_left, on, location };
-            // A row that was looked up has no time attributes.
-            join.columns[width..].iter_mut().for_each(|column| column.role = Role::Plain);
-            scope.0[width..].iter_mut().for_each(|(_, column)| column.role = Role::Plain);
+            clear_roles(join, scope, width);
             return Ok(());
         }
         let bound = left.bind_expr(time)?;
@@ -53,6 +57,7 @@ impl Planner<'_> {
             return fail_at(&time.location, message, help);
         };
         *as_of = Some(self.resolve_as_of(&join.inputs, column, on, places)?);
+        clear_roles(join, scope, width);
         Ok(())
     }
 
@@ -91,6 +96,8 @@ impl Planner<'_> {
     ) -> SqlResult<AsOf> {
         let right = &sides[1];
         let version_time = right.columns.iter().position(|column| column.role == Role::Rowtime);
+        let version_time =
+            version_time.or_else(|| (0..right.width()).find(|at| right.stems_from_rowtime(*at)));
         let (Some(since), Some(key)) = (version_time, self.version_key(right)) else {
             let help = "declare a WATERMARK and a PRIMARY KEY for it, or use a view that keeps the \
                         latest row of each key; a view selects both, and has no further WHERE";
@@ -126,12 +133,15 @@ impl Planner<'_> {
                     |at: &usize| exprs.iter().position(|expr| expr.as_column() == Some(*at));
                 self.version_key(&relation.inputs[0])?.iter().map(projected_index).collect()
             }
-            Operator::Rank { partition, order, from: 1, to: 1, .. } => match order[..] {
-                [by] if by.descending && relation.columns[by.column].role == Role::Rowtime => {
-                    Some(partition.clone())
+            Operator::Group { keys, .. } => Some((0..keys.len()).collect()),
+            Operator::Rank { partition, order, from: 1, to: 1, is_limit: false, .. } => {
+                match order[..] {
+                    [by] if by.descending && relation.columns[by.column].role == Role::Rowtime => {
+                        Some(partition.clone())
+                    }
+                    _ => None,
                 }
-                _ => None,
-            },
+            }
             _ => None,
         }
     }

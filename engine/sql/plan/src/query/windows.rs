@@ -17,19 +17,35 @@ use crate::relation::{Operator, Relation};
 /// multiple of its slide.
 pub(super) fn assign_windows(
     call: &WindowCall,
-    relation: Relation,
+    mut relation: Relation,
     scope: &Scope,
     in_group_by: bool,
 ) -> SqlResult<Relation> {
     let kind = call.name.name.to_ascii_uppercase();
     let binder = scope.binder();
     let args = named_lengths(call, &kind)?;
-    let time = bind_time(&call.time, &binder)?;
+    let column = binder.bind_expr(&call.time).ok().and_then(|time| time.as_column());
+    let time = match column.filter(|at| in_group_by && relation.stems_from_rowtime(*at)) {
+        Some(at) => {
+            relation.columns[at].role = Role::Rowtime;
+            Some(at)
+        }
+        None => bind_time(&call.time, &binder)?,
+    };
     let length = |(name, arg)| bind_length(call, name, arg, &binder);
     let lengths = args.into_iter().map(length).collect::<Result<Vec<_>, _>>()?;
     let partition = binder.bind_all(&call.partition)?;
     let (step, size, offset) = match lengths[..] {
-        [gap] => return Ok(assign_sessions(relation, partition, time, gap, &call.name.location)),
+        [gap] => {
+            return Ok(assign_sessions(
+                relation,
+                partition,
+                time,
+                gap,
+                in_group_by,
+                &call.name.location,
+            ));
+        }
         [size, offset] => (size, size, offset),
         [step, size, offset] if size % step == 0 || in_group_by => (step, size, offset),
         _ => {
@@ -85,7 +101,7 @@ fn bind_time(expr: &Expr, binder: &Binder<'_>) -> SqlResult<Option<usize>> {
     }
     let time = binder.bind_expr(expr)?;
     if binder.role(&time) != Role::Rowtime {
-        let help = "declare WATERMARK FOR it in CREATE TABLE";
+        let help = "declare WATERMARK FOR it in CREATE TABLE, and do not compute or group it";
         return fail_at(&expr.location, "this is no event time with watermarks", help);
     }
     Ok(time.as_column())
@@ -122,10 +138,10 @@ fn with_time(relation: Relation, time: Option<usize>) -> (Relation, usize) {
     }
 }
 
-/// Returns the columns of a relation plus the window columns. `window_time` becomes the event time.
+/// Returns the columns of a relation plus the window columns. Both times are event times.
 fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
     let mut columns = relation.columns.clone();
-    let is_event_time = std::mem::take(&mut columns[time].role) == Role::Rowtime;
+    let is_event_time = columns[time].role == Role::Rowtime;
     let new = |name, role| Column::new(name, SqlType::Timestamp(3)).with_role(role);
     let ty = match columns[time].ty {
         SqlType::TimestampLtz(_) => SqlType::TimestampLtz(3),
@@ -145,12 +161,14 @@ fn assign_sessions(
     partition: Vec<Expression>,
     time: Option<usize>,
     gap: i64,
+    in_group_by: bool,
     location: &TextRange,
 ) -> Relation {
     let (input, partition) = relation.with_keys(partition);
     let (input, time) = with_time(input, time);
     let columns = windowed_columns(&input, time);
-    let operator = Operator::Sessions { partition, time, gap, location: location.clone() };
+    let operator =
+        Operator::Sessions { partition, time, gap, in_group_by, location: location.clone() };
     Relation { operator, inputs: vec![input], columns }
 }
 

@@ -1,7 +1,10 @@
 //! The kinds of changes that a relation has, and the directions in which its values move.
 
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::Step;
+
+use super::upsert_keys::source_column;
 
 /// Monotonicity of a column across the updates of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,8 +28,8 @@ pub struct ChangelogTraits {
     pub has_deletes: bool,
     /// Whether each `-U` is followed by a `+U` with the same `key`, so that only `-D` removes rows.
     pub pairs_updates: bool,
-    /// Whether rows are emitted in step with the watermark. An unbounded join or a top-N emits a
-    /// row whenever another row triggers it, so no operator may drop its output as late.
+    /// Whether rows are emitted in step with the watermark. After an unbounded join or an
+    /// aggregate, Flink has no event time, and only windows in `GROUP BY` drop rows as late.
     pub follows_watermark: bool,
     /// The upsert key: columns that identify a row across updates.
     pub key: Option<Vec<usize>>,
@@ -64,12 +67,46 @@ impl ChangelogTraits {
         traits
     }
 
+    fn trend(&self, expr: &Expression) -> Monotonicity {
+        match &expr.node {
+            Node::Column(at) => {
+                self.monotonicity.get(*at).copied().unwrap_or(Monotonicity::Unknown)
+            }
+            Node::Call(Operation::Cast { .. }, args) => {
+                let (from, trend) = (args[0].ty, self.trend(&args[0]));
+                let keeps_order = from == expr.ty
+                    || expr.ty.is_number() && from.is_number() && source_column(expr).is_some()
+                    || trend == Monotonicity::Count && expr.ty == SqlType::Int;
+                if keeps_order || trend == Monotonicity::Constant {
+                    trend
+                } else {
+                    Monotonicity::Unknown
+                }
+            }
+            _ => Monotonicity::Unknown,
+        }
+    }
+
+    /// Whether a condition is a bound that a value cannot cross again, as `COUNT(*) > 1` is.
+    fn stays_true(&self, condition: &Expression) -> bool {
+        use Monotonicity::{Count, Decreasing, Increasing};
+        let Node::Call(Operation::Compare(holds_if), args) = &condition.node else { return false };
+        args[1].is_deterministic()
+            && !args[1].reads_column(&|_| true)
+            && matches!(
+                (self.trend(&args[0]), holds_if),
+                (Count | Increasing, [false, _, true]) | (Decreasing, [true, _, false])
+            )
+    }
+
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
         let changes = |at: usize| {
             self.monotonicity.get(at).is_some_and(|trend| *trend != Monotonicity::Constant)
         };
-        let can_change = condition.reads_column(&changes);
+        let parts = condition.clone().conjuncts();
+        let can_change =
+            parts.iter().any(|part| part.reads_column(&changes) && !self.stays_true(part));
         let is_key = |at| self.key.as_ref().is_some_and(|key| key.contains(&at));
         let splits_updates = condition.reads_column(&|at| changes(at) && !is_key(at));
         self.has_deletes |= self.has_updates && can_change;
@@ -83,9 +120,11 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
             Step::Filter(condition) => changes.apply_filter(condition),
             Step::Extend(more) => {
-                changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))
+                let trends = Vec::from_iter(more.iter().map(|expr| changes.trend(expr)));
+                changes.monotonicity.extend(trends);
             }
-            Step::Windows(..) => {
+            Step::Windows(_, windows) => {
+                changes.follows_watermark |= windows.in_group_by;
                 changes.pairs_updates = false;
                 changes.monotonicity.extend([Monotonicity::Unknown; 3]);
             }
@@ -100,13 +139,9 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             }
             Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
-                let trend = |expr: &Expression| {
-                    let kept = expr.as_column().and_then(|at| changes.monotonicity.get(at));
-                    kept.copied().unwrap_or(Monotonicity::Unknown)
-                };
-                let monotonicity = row.iter().map(trend).collect();
+                let monotonicity = row.iter().map(|expr| changes.trend(expr)).collect();
                 let projected_index =
-                    |at: &usize| row.iter().position(|expr| expr.as_column() == Some(*at));
+                    |at: &usize| row.iter().position(|expr| source_column(expr) == Some(*at));
                 let key =
                     changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
                 changes = ChangelogTraits { monotonicity, key, ..changes };

@@ -44,6 +44,11 @@ impl Relation {
             Operator::Join { join_type, as_of: None, .. } if join_type.has_right_columns() => {
                 self.push_into_join(conditions)
             }
+            Operator::Join { as_of: None, .. } => {
+                let left = self.inputs.remove(0).filter(conditions);
+                self.inputs.insert(0, left);
+                self
+            }
             Operator::Over { .. } => self.rewrite_as_top_n(conditions),
             _ => self.add_filter(conditions),
         }
@@ -54,6 +59,23 @@ impl Relation {
         match Expression::conjunction(conditions) {
             Some(condition) => self.step(Step::Filter(condition), columns),
             None => self,
+        }
+    }
+
+    /// Moves the conditions of `ON` that read one side to that side, unless the join keeps its rows.
+    pub(crate) fn push_join_conditions(&mut self) {
+        let Operator::Join { join_type, on, .. } = &mut self.operator else { return };
+        let width = self.inputs[0].width();
+        for side in (0..2).filter(|side| !join_type.keeps(*side)) {
+            let is_pushed = |condition: &mut Expression| {
+                let reads =
+                    |side: usize| condition.reads_column(&|at| usize::from(at >= width) == side);
+                condition.is_deterministic() && reads(side) && !reads(1 - side)
+            };
+            let pushed = on.extract_if(.., is_pushed);
+            let pushed = pushed.map(|condition| condition.remap_columns(&|at| at - side * width));
+            let input = self.inputs.remove(side).filter(pushed.collect());
+            self.inputs.insert(side, input);
         }
     }
 
@@ -111,14 +133,16 @@ impl Relation {
             }
             return self.add_filter(residual);
         }
-        let operator = Operator::top_n(
-            partition.clone(),
-            order.clone(),
+        let operator = Operator::Rank {
+            partition: partition.clone(),
+            order: order.clone(),
             from,
             to,
-            location.clone(),
-            view_path.clone(),
-        );
+            needs_row_number: true,
+            is_limit: false,
+            location: location.clone(),
+            view_path: view_path.clone(),
+        };
         Relation { operator, ..self }.add_filter(residual)
     }
 }

@@ -1,17 +1,39 @@
 //! Finds the columns that a query does not read.
 
 use stormglass_api::value::Value;
+use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_operators::stateless::Step;
 
+use super::redundancy::{remove_trivial_group, remove_unread_calls, remove_unread_over};
 use super::upsert_keys::columns_read;
 use super::{Operator, Relation};
 
+/// Flink prunes twice.
+#[derive(Clone, Copy)]
+pub(crate) enum Pruning<'a> {
+    /// Removes aggregates, too. A ranking keeps all columns of its input.
+    Logical(&'a [Table]),
+    /// Finds the columns that can change the result.
+    Physical,
+}
+
 /// Prunes unused columns, given the output columns that are `needed`. Decides which top-Ns must
 /// output row numbers, and marks the columns read from each table in `tables`.
-pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<bool>]) {
+pub(crate) fn prune_columns(
+    relation: &mut Relation,
+    needed: &[bool],
+    pass: Pruning<'_>,
+    tables: &mut [Vec<bool>],
+) {
+    if let Pruning::Logical(declared) = pass {
+        remove_unread_calls(relation, needed);
+        remove_trivial_group(relation, declared);
+        remove_unread_over(relation, &(0..relation.width()).collect());
+    }
+    let is_logical = matches!(pass, Pruning::Logical(_));
     let width = relation.inputs.first().map_or(0, Relation::width);
     let all_columns = |input: &Relation| vec![true; input.width()];
     let input_needed = match &mut relation.operator {
@@ -25,6 +47,10 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             let mut wanted = vec![false; width];
             keys.iter().for_each(|at| wanted[*at] = true);
             mark_read(&mut wanted, calls.iter().flat_map(AggregateCall::expressions));
+            remove_unread_over(
+                &mut relation.inputs[0],
+                &(0..width).filter(|at| wanted[*at]).collect(),
+            );
             vec![wanted]
         }
         Operator::Sessions { partition, time, .. } => {
@@ -32,14 +58,28 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             partition.iter().chain([&*time]).for_each(|at| wanted[*at] = true);
             vec![wanted]
         }
-        Operator::Rank { needs_row_number, .. } => {
+        Operator::Rank { partition, order, needs_row_number, is_limit, .. } => {
             *needs_row_number = needed[width];
-            vec![vec![true; width]]
+            let is_key = |at| partition.contains(&at) || order.iter().any(|by| by.column == at);
+            vec![(0..width).map(|at| is_logical || *is_limit || needed[at] || is_key(at)).collect()]
         }
-        Operator::Join { on, .. } => {
+        Operator::Over { partition, order, calls, .. } if !is_logical => {
+            let mut wanted = needed[..width].to_vec();
+            partition
+                .iter()
+                .chain(order.iter().map(|by| &by.column))
+                .for_each(|at| wanted[*at] = true);
+            mark_read(&mut wanted, calls.iter().flat_map(AggregateCall::expressions));
+            vec![wanted]
+        }
+        Operator::Join { on, as_of, .. } => {
             // The join strategy can depend on time and window columns.
             let columns = relation.inputs.iter().flat_map(|input| &input.columns);
-            let mut wanted: Vec<bool> = columns.map(|column| column.role != Role::Plain).collect();
+            let mut wanted: Vec<bool> =
+                columns.map(|column| is_logical && column.role != Role::Plain).collect();
+            if let Some(as_of) = as_of {
+                (wanted[as_of.times[0]], wanted[width + as_of.times[1]]) = (true, true);
+            }
             wanted.iter_mut().zip(needed).for_each(|(wanted, needed)| *wanted |= needed);
             mark_read(&mut wanted, &*on);
             vec![wanted[..width].to_vec(), wanted[width..].to_vec()]
@@ -47,7 +87,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
         _ => relation.inputs.iter().map(all_columns).collect(),
     };
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
-        prune_columns(input, needed, tables);
+        prune_columns(input, needed, pass, tables);
     }
 }
 
@@ -72,7 +112,10 @@ fn prune_step(step: &mut Step, width: usize, needed: &[bool]) -> Vec<bool> {
             }
         }
         Step::Windows(time, _) => wanted[*time] = true,
-        Step::LookUp { .. } => wanted.fill(true),
+        Step::LookUp { on, .. } => {
+            let read = on.iter().flat_map(columns_read).filter(|at| *at < width);
+            read.for_each(|at| wanted[at] = true);
+        }
         Step::Unnest(unnest) => {
             wanted.resize(width + unnest.width, false);
             mark_read(&mut wanted, unnest.on.iter().chain([&unnest.collection]));

@@ -24,8 +24,8 @@ const MAX_KEYS: usize = 32;
 #[derive(Clone, Copy, Debug)]
 pub struct UpsertKeys<'a> {
     pub tables: &'a [Table],
-    /// Whether a numbered top-N keeps the keys of its input, as in Flink. A row that changes its
-    /// rank can then be retracted after its new version, so only refusals may rely on these.
+    /// Whether the keys are exactly Flink's. It misses some, and takes others wrongly: a row that
+    /// changes its rank can be retracted after its new version. Only refusals may rely on these.
     /// Also whether `-U` is left out where that is a defect of Flink.
     pub is_lenient: bool,
 }
@@ -54,7 +54,7 @@ fn is_injective(from: SqlType, to: SqlType) -> bool {
 }
 
 /// Returns the column whose values an expression maps one to one.
-fn source_column(expr: &Expression) -> Option<usize> {
+pub(super) fn source_column(expr: &Expression) -> Option<usize> {
     match &expr.node {
         Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) => match &args[..] {
             [arg] if is_injective(arg.ty, expr.ty) => source_column(arg),
@@ -82,6 +82,13 @@ pub fn is_constant(relation: &Relation, column: usize) -> bool {
     at.is_some_and(|at| more[at].as_literal().is_some())
 }
 
+/// Whether a column is a literal of the projections directly below.
+fn is_literal(relation: &Relation, column: usize) -> bool {
+    let mut exprs =
+        relation.lineage(column).map_while(|(part, at)| Some(projection(part)?.swap_remove(at)));
+    exprs.any(|expr| expr.as_literal().is_some())
+}
+
 /// Returns the columns by which an input is shuffled.
 fn distribution(input: &Relation, columns: &[usize]) -> ColumnSet {
     columns.iter().copied().filter(|at| !is_constant(input, *at)).collect()
@@ -89,7 +96,7 @@ fn distribution(input: &Relation, columns: &[usize]) -> ColumnSet {
 
 /// Returns the columns of each side that a join compares for equality. A computed key counts as
 /// a column that no upsert key has.
-fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 2] {
+pub(super) fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 2] {
     let mut columns = [ColumnSet::new(), ColumnSet::new()];
     for (left, right, _) in on.iter().filter_map(|condition| as_equi_join(condition, left_width)) {
         columns[0].insert(source_column(&left).unwrap_or(usize::MAX));
@@ -132,26 +139,19 @@ impl UpsertKeys<'_> {
                 vec![self.tables[*at].key.iter().copied().collect()]
             }
             Operator::Step(Step::Filter(_)) | Operator::Sort(_) => self.of(&inputs[0]),
-            Operator::Group { keys, .. } => {
-                let columns = &relation.columns[..keys.len()];
-                // The time of a window follows from its end.
-                let is_implied = |at: usize| {
-                    is_constant(&inputs[0], keys[at])
-                        || columns[at].role == Role::Rowtime && has_window(columns)
-                };
-                vec![(0..keys.len()).filter(|at| !is_implied(*at)).collect()]
-            }
+            Operator::Group { keys, .. } => self.of_group(relation, keys),
+            Operator::Rank { .. } if self.is_lenient => self.of_ranking_in_flink(relation),
             Operator::Over { partition, .. } => {
                 after_shuffle(&self.of(&inputs[0]), &distribution(&inputs[0], partition))
             }
             Operator::Rank { partition, from, to, needs_row_number, .. } => {
                 let partition = distribution(&inputs[0], partition);
                 let mut keys = after_shuffle(&self.of(&inputs[0]), &partition);
-                if !self.is_lenient && (*needs_row_number || *from > 1 || *to == 1) {
+                if *needs_row_number || *from > 1 || *to == 1 {
                     keys.clear();
                 }
                 // A row number that nobody reads is emitted as null.
-                if *needs_row_number || self.is_lenient {
+                if *needs_row_number {
                     let row_number = relation.width() - 1;
                     keys.push(&partition | &[row_number].into());
                 }
@@ -170,6 +170,58 @@ impl UpsertKeys<'_> {
             }
             _ => Vec::new(),
         }
+    }
+
+    fn of_group(self, group: &Relation, keys: &[usize]) -> Vec<ColumnSet> {
+        let (input, columns) = (&group.inputs[0], &group.columns[..keys.len()]);
+        let variable = (0..keys.len()).filter(|at| !is_literal(input, keys[*at]));
+        let (plain, bounds): (ColumnSet, ColumnSet) =
+            variable.partition(|at| columns[*at].role == Role::Plain || !has_window(columns));
+        match group.windowing(self.tables) {
+            Some(windows) if windows.in_group_by && self.is_lenient => {
+                bounds.iter().map(|at| &plain | &[*at].into()).collect()
+            }
+            Some(_) if self.is_lenient => Vec::new(),
+            // The time of a window follows from its end.
+            _ => {
+                let bounds = bounds.into_iter().filter(|at| columns[*at].role != Role::Rowtime);
+                vec![bounds.chain(plain).collect()]
+            }
+        }
+    }
+
+    fn of_ranking_in_flink(self, ranking: &Relation) -> Vec<ColumnSet> {
+        let Operator::Rank { partition, order, from, to, is_limit, .. } = &ranking.operator else {
+            unreachable!("the relation is a ranking");
+        };
+        let input = &ranking.inputs[0];
+        if *is_limit {
+            return after_shuffle(&self.of(input), &order.iter().map(|by| by.column).collect());
+        }
+        let mut partition = distribution(input, partition);
+        if ranking.windowing(self.tables).is_some() {
+            if ranking.is_deduplication() {
+                return Vec::new();
+            }
+            partition.retain(|at| {
+                !matches!(input.columns[*at].role, Role::WindowStart | Role::WindowEnd)
+            });
+        }
+        if *to == 1 {
+            return vec![partition];
+        }
+        let mut keys = after_shuffle(&self.of(input), &partition);
+        // The number of a single rank is a constant.
+        keys.extend((from != to).then(|| &partition | &[input.width()].into()));
+        keys
+    }
+
+    /// Whether only stateless steps lie between tables of inserts and this relation.
+    fn copies_inserts(self, relation: &Relation) -> bool {
+        !relation.any(&|part| match part.operator {
+            Operator::Table(at) => self.tables[at].mode != ChangelogMode::Insert,
+            _ => !matches!(part.operator, Operator::Step(_) | Operator::Union),
+        })
     }
 
     fn of_join(self, sides: &[Relation], join_type: JoinType, on: &[Expression]) -> Vec<ColumnSet> {
@@ -201,7 +253,10 @@ impl UpsertKeys<'_> {
     pub fn can_omit_update_before(self, relation: &Relation) -> bool {
         let inputs = &relation.inputs;
         match &relation.operator {
-            Operator::Table(_) | Operator::Group { .. } | Operator::Rank { .. } => true,
+            Operator::Table(_)
+            | Operator::Group { .. }
+            | Operator::Rank { .. }
+            | Operator::Over { .. } => true,
             Operator::Step(Step::Project(_) | Step::Extend(_)) => {
                 self.can_omit_update_before(&inputs[0])
             }
@@ -220,11 +275,12 @@ impl UpsertKeys<'_> {
                         && self.can_omit_update_before(&inputs[0])
                 }
             },
-            Operator::Join { join_type, on, as_of: None, .. } if join_type.has_right_columns() => {
+            Operator::Join { join_type, on, as_of: None, .. } => {
                 let width = inputs[0].width();
                 let is_keyed = |(input, columns): (&Relation, ColumnSet)| {
-                    !after_shuffle(&self.of(input), &columns).is_empty()
-                        && self.can_omit_update_before(input)
+                    !join_type.has_right_columns() && self.copies_inserts(input)
+                        || !after_shuffle(&self.of(input), &columns).is_empty()
+                            && self.can_omit_update_before(input)
                 };
                 on.iter()
                     .all(|condition| self.is_lenient || as_equi_join(condition, width).is_some())

@@ -117,8 +117,9 @@ impl InsertRules<'_> {
         // A mini-batch before an operator in event time would make its rows late.
         let is_exempt = operator.batch.is_none() && self.insert.relation.uses_event_time();
         let result = match &operator.kind {
+            _ if is_exempt => return None,
             SqlOperator::GroupAggregate(group) if group.window_end.is_none() => one_row,
-            SqlOperator::KeepLastRow(_) if !is_exempt => one_row,
+            SqlOperator::KeepLastRow(_) => one_row,
             SqlOperator::RegularJoin(join) if !join.takes_upserts => KeyResult::Rows,
             // The buffer of a sink is checked with its sink.
             _ => return operator.batch.filter(|batch| batch.result == KeyResult::LastChange),

@@ -49,7 +49,11 @@ impl Model for LastRow {
         let new = exists.then(|| Row::from(input.row));
         let replaces = match (&self.0, &new, keep.time) {
             (Some(old), Some(new), Some(time)) => new[time] >= old[time],
-            (old, new, _) => keep.repeats || old != new,
+            (Some(old), Some(new), None) => {
+                let mut compared = (0..new.len()).filter(|at| !keep.ignored.contains(at));
+                keep.repeats || compared.any(|at| old[at] != new[at])
+            }
+            _ => true,
         };
         if replaces {
             cx.replace(std::mem::replace(&mut self.0, new.clone()), new);

@@ -174,7 +174,7 @@ impl Ranking {
             return;
         }
         if top.needs_row_number || top.from > 1 {
-            return self.expect_places(top, left, entered, cx);
+            return self.expect_places(top, left, entered, is_update, cx);
         }
         let row = |moved: Move| with_number(top, &moved.entry.row, moved.index);
         if is_update {
@@ -191,6 +191,7 @@ impl Ranking {
         top: &TopN,
         left: Option<Move>,
         entered: Option<Move>,
+        is_update: bool,
         cx: &mut Expectation<'_>,
     ) {
         let moves = left.iter().chain(&entered);
@@ -208,6 +209,15 @@ impl Ranking {
                 let row = |entry: &Arc<Ranked>| with_number(top, &entry.row, index);
                 cx.replace(old.map(row), new.map(row));
             }
+        }
+        // The old version of a row that moves up is retracted before any row is added.
+        if is_update
+            && let (Some(left), Some(entered)) = (left, entered)
+            && entered.index < left.index
+            && left.index >= offset(top)
+        {
+            let old_version = cx.changes.remove(cx.changes.len() - 2);
+            cx.changes.insert(usize::from(entered.index >= offset(top)), old_version);
         }
     }
 

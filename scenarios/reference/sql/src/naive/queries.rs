@@ -14,7 +14,9 @@ use super::names::{Names, constant, has_over, parts};
 use super::order::{SortColumn, SortedLines};
 use super::sets::distinct;
 use super::subqueries::add_watermarks;
+use super::tables::FOREVER;
 use super::windows::Windowed;
+use crate::cell::OpenCause;
 
 /// A column of a result.
 struct Selected {
@@ -121,6 +123,14 @@ impl Context<'_> {
 
     pub(super) fn select(&self, select: &Select, query: Option<&Query>) -> Evaluated<Grid> {
         let block = self.block(select, query);
+        // The versions of a group are its intermediate results, which depend on the order of rows.
+        if self.moment == Moment::Versions && (block.is_grouped() || select.distinct) {
+            let mut grid = Context { moment: Moment::AnyTime, ..*self }.select(select, query)?;
+            let origin = OpenCause::ArrivalOrder.at(&select.location);
+            let lines = grid.lines.into_iter();
+            grid.lines = lines.map(|line| line.doubted(&origin).valid(i64::MIN..FOREVER)).collect();
+            return Ok(grid);
+        }
         let rows_at = |moment| {
             Context { moment, ..*self }.filtered(select, None).map(|filtered| filtered.rows)
         };

@@ -189,7 +189,10 @@ impl<'a> TableReader<'a> {
         let last = BTreeMap::from_iter(changes.iter().map(|at| (self.arrival(*at).lane, *at)));
         let mut line = self.one_of(&Vec::from_iter(last.into_values()), &self.race())?;
         // An upsert that changes nothing need not be passed on.
-        if matches!(changes, [.., a, b] if self.look_equal(*a, *b)) {
+        let mut relevant = (0..line.cells.len()).filter(|at| !self.table.irrelevant.contains(at));
+        if let [.., a, b] = changes
+            && relevant.all(|at| self.changes[*a].row[at] == self.changes[*b].row[at])
+        {
             line.arrival = None;
         }
         Some(line)
@@ -243,9 +246,21 @@ impl<'a> TableReader<'a> {
         let time = self.table.columns.iter().position(|column| column.role == Role::Rowtime);
         let time = time.expect("a versioned table has an event time");
         let mut by_time = BTreeMap::<i64, Vec<usize>>::new();
+        // A normalized delete has the time of the row that it deletes.
+        let is_normalized =
+            self.context.insert.is_some_and(|insert| insert.must_normalize(self.table));
+        let lane = |at: &usize| self.arrival(*at).lane;
+        let can_race = is_normalized
+            && !changes.iter().all(|at| self.adds(*at))
+            && changes.iter().any(|at| lane(at) != lane(&changes[0]));
+        let mut timed = changes[0];
         for at in changes.iter().filter(|at| self.changes[**at].kind != RowKind::UpdateBefore) {
-            let since = &self.line(*at).cells[time];
+            if self.adds(*at) || !is_normalized {
+                timed = *at;
+            }
+            let since = &self.line(timed).cells[time];
             let gap = self.uncertain.contains(at).then(|| self.gap());
+            let gap = gap.or_else(|| can_race.then(|| self.race()));
             if let Some(origin) = since.origin().or(gap.as_ref()) {
                 let line = self.one_of(changes, origin);
                 return Vec::from_iter(

@@ -265,6 +265,7 @@ impl ScriptReader<'_> {
             on_conflict,
             is_keyed: false,
             settings: self.session.settings.clone(),
+            version: self.session.version,
             statement: parsed.number,
             location: parsed.location.clone(),
         };

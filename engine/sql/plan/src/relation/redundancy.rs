@@ -1,0 +1,104 @@
+//! Removes the aggregates that Flink's planner removes. The final table stays the same, but the
+//! changes on the way and their times do not.
+
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::stateless::Step;
+
+use super::upsert_keys::{ColumnSet, columns_read, is_constant, join_columns, projection};
+use super::{Operator, Relation};
+
+/// Whether Flink knows that no two rows are equal in these columns (`FlinkRelMdColumnUniqueness`).
+/// Only upserts enforce a primary key, and a watermark hides it.
+fn is_unique(relation: &Relation, columns: &ColumnSet, tables: &[Table]) -> bool {
+    let inputs = &relation.inputs;
+    if let Some(row) = projection(relation) {
+        let copied: ColumnSet = columns.iter().filter_map(|at| row[*at].as_column()).collect();
+        return !copied.is_empty() && is_unique(&inputs[0], &copied, tables);
+    }
+    let of_first = || columns.range(..inputs[0].width()).copied().collect::<ColumnSet>();
+    match &relation.operator {
+        Operator::Table(at) => {
+            let table = &tables[*at];
+            table.mode == ChangelogMode::Upsert
+                && table.description.watermark.is_none()
+                && table.key.iter().all(|at| columns.contains(at))
+        }
+        Operator::Group { keys, .. } => {
+            (0..keys.len()).all(|at| columns.contains(&at) || is_constant(&inputs[0], keys[at]))
+        }
+        Operator::Join { join_type, on, as_of: None, .. } if join_type.has_right_columns() => {
+            let width = inputs[0].width();
+            let own = [of_first(), columns.range(width..).map(|at| at - width).collect()];
+            let keys = join_columns(on, width);
+            // Padded rows can be equal if a key is null.
+            !(join_type.keeps_left() && join_type.keeps_right())
+                && (0..2).all(|side| match own[side].is_empty() {
+                    true if join_type.keeps(side) || keys[side].contains(&usize::MAX) => false,
+                    true => is_unique(&inputs[side], &keys[side], tables),
+                    false => is_unique(&inputs[side], &own[side], tables),
+                })
+                && !columns.is_empty()
+        }
+        Operator::Step(Step::Filter(_))
+        | Operator::Join { as_of: None, .. }
+        | Operator::Rank { .. }
+        | Operator::Over { .. } => is_unique(&inputs[0], &of_first(), tables),
+        _ => false,
+    }
+}
+
+/// Replaces an aggregate whose groups have one row each by a projection.
+pub(super) fn remove_trivial_group(relation: &mut Relation, tables: &[Table]) {
+    let Operator::Group { keys, calls, .. } = &relation.operator else { return };
+    let input = &relation.inputs[0];
+    let is_identity = |call: &AggregateCall| {
+        matches!(call.function, Aggregate::Sum | Aggregate::Minimum | Aggregate::Maximum)
+            && call.filter.is_none()
+    };
+    if calls.iter().all(is_identity) && is_unique(input, &keys.iter().copied().collect(), tables) {
+        let keys = keys.iter().map(|at| Expression::column(*at, input.columns[*at].ty));
+        let results = calls.iter().map(|call| call.args[0].clone().cast(call.ty));
+        relation.operator = Operator::Step(Step::Project(keys.chain(results).collect()));
+    }
+}
+
+/// Replaces the calls of an aggregate whose results are not `needed` by nulls.
+pub(super) fn remove_unread_calls(relation: &mut Relation, needed: &[bool]) {
+    let Operator::Group { keys, calls, .. } = &mut relation.operator else { return };
+    let mut is_kept = needed.to_vec();
+    is_kept[..keys.len()].fill(true);
+    // An aggregate without keys keeps one call.
+    if is_constant(&relation.inputs[0], keys[0]) && !needed[keys.len()..].contains(&true) {
+        is_kept.iter_mut().take(keys.len() + 1).for_each(|is_kept| *is_kept = true);
+    }
+    if !is_kept.contains(&false) {
+        return;
+    }
+    let mut kept_calls = is_kept[keys.len()..].iter();
+    calls.retain(|_| kept_calls.next() == Some(&true));
+    let (columns, mut row) = (std::mem::take(&mut relation.columns), Vec::new());
+    for (column, is_kept) in columns.iter().zip(is_kept) {
+        row.push(match is_kept {
+            true => Expression::column(relation.width(), column.ty),
+            false => Expression::null(column.ty),
+        });
+        relation.columns.extend(is_kept.then(|| column.clone()));
+    }
+    *relation = std::mem::replace(relation, Relation::one_row()).step(Step::Project(row), columns);
+}
+
+/// Removes an `OVER` if the projections directly above it drop all of its results.
+pub(super) fn remove_unread_over(relation: &mut Relation, read: &ColumnSet) {
+    if let Some(row) = projection(relation) {
+        let read = read.iter().flat_map(|at| columns_read(&row[*at])).collect();
+        remove_unread_over(&mut relation.inputs[0], &read);
+    } else if let Operator::Over { calls, .. } = &relation.operator
+        && read.last() < Some(&relation.inputs[0].width())
+    {
+        let nulls = calls.iter().map(|call| Expression::null(call.ty)).collect();
+        relation.operator = Operator::Step(Step::Extend(nulls));
+    }
+}

@@ -1,0 +1,146 @@
+//! The origins of time columns, and the windows that Flink's planner knows of a relation.
+//!
+//! Only known windows make an aggregate, a ranking or a join wait for the watermark. Otherwise
+//! their bounds are ordinary keys. Follows `FlinkRelMdWindowProperties`.
+
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::column::{Role, has_window};
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::window::WindowAssigner;
+
+use super::upsert_keys::is_constant;
+use super::{Operator, Relation, as_equi_join};
+
+/// The call of a window function.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Windowing {
+    shape: WindowShape,
+    /// Whether the query has the older syntax.
+    pub in_group_by: bool,
+    /// Whether the type of the time is `NOT NULL`. Flink joins windows only by equal types.
+    is_time_required: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum WindowShape {
+    Fixed(WindowAssigner),
+    Sessions { gap: i64, partition_columns: usize },
+}
+
+impl Relation {
+    /// Returns the input and its column that a column copies. For a union, that is the first input.
+    fn copied_column(&self, at: usize) -> Option<(&Relation, usize)> {
+        let input = self.inputs.first()?;
+        let column = match (&self.operator, at.checked_sub(input.width())) {
+            (Operator::Step(Step::Project(exprs)), _) => exprs[at].as_column()?,
+            (Operator::Group { keys, .. }, _) => *keys.get(at)?,
+            (Operator::Match(pattern, _), _) => *pattern.partition.get(at)?,
+            (Operator::Join { .. }, Some(right)) => return Some((&self.inputs[1], right)),
+            (_, Some(_)) => return None,
+            (_, None) => at,
+        };
+        Some((input, column))
+    }
+
+    /// Returns a column, followed by the columns further down of which it is a copy.
+    pub(crate) fn lineage(&self, at: usize) -> impl Iterator<Item = (&Relation, usize)> {
+        std::iter::successors(Some((self, at)), |&(part, at)| part.copied_column(at))
+    }
+
+    /// Whether a column has the type of an event time while Flink validates the query. Windows in
+    /// `GROUP BY` and versioned views ask for no more.
+    pub(crate) fn stems_from_rowtime(&self, at: usize) -> bool {
+        self.lineage(at).any(|(part, at)| match &part.operator {
+            Operator::Group { keys, calls, .. } if at >= keys.len() => {
+                let call = &calls[at - keys.len()];
+                matches!(call.function, Aggregate::Minimum | Aggregate::Maximum)
+                    && call.args[0]
+                        .as_column()
+                        .is_some_and(|at| part.inputs[0].stems_from_rowtime(at))
+            }
+            _ => part.columns[at].role == Role::Rowtime,
+        })
+    }
+
+    /// Whether a column is the `window_time` of the nearest windows.
+    pub(crate) fn is_window_time(&self, at: usize) -> bool {
+        let assigned = self.lineage(at).find(|(part, _)| {
+            matches!(part.operator, Operator::Step(Step::Windows(..)) | Operator::Sessions { .. })
+        });
+        assigned.is_some_and(|(part, at)| at + 1 == part.width())
+    }
+
+    fn is_time_required(&self, at: usize, tables: &[Table]) -> bool {
+        self.lineage(at).all(|(part, at)| match &part.operator {
+            Operator::Table(table) => tables[*table].description.columns[at].is_not_null,
+            Operator::Join { join_type, .. } => {
+                !join_type.keeps(usize::from(at < part.inputs[0].width()))
+            }
+            Operator::Union => part.inputs[1].is_time_required(at, tables),
+            _ => true,
+        })
+    }
+
+    /// Returns the windows that this operator assigns, passes on or waits for.
+    pub fn windowing(&self, tables: &[Table]) -> Option<Windowing> {
+        let input = self.inputs.first()?;
+        let assigned = |shape, time, in_group_by| {
+            let is_time_required = input.is_time_required(time, tables);
+            Some(Windowing { shape, in_group_by, is_time_required })
+        };
+        let of_input = |at: usize| {
+            let is_group = matches!(self.inputs[at].operator, Operator::Group { .. });
+            self.inputs[at].windowing(tables).filter(|windows| !(is_group && windows.in_group_by))
+        };
+        let of_both = || of_input(0).filter(|left| Some(*left) == of_input(1));
+        let has_bounds = |among: &[usize]| {
+            has_window(&Vec::from_iter(among.iter().map(|at| input.columns[*at].clone())))
+        };
+        match &self.operator {
+            Operator::Step(Step::Windows(time, windows)) => {
+                assigned(WindowShape::Fixed(*windows), *time, windows.in_group_by)
+            }
+            Operator::Sessions { partition, time, gap, in_group_by, .. } => {
+                let partition_columns =
+                    partition.iter().filter(|at| !is_constant(input, **at)).count();
+                assigned(
+                    WindowShape::Sessions { gap: *gap, partition_columns },
+                    *time,
+                    *in_group_by,
+                )
+            }
+            Operator::Step(_) | Operator::CurrentWatermark => of_input(0),
+            Operator::Union => of_both(),
+            Operator::Group { keys, .. } if has_bounds(keys) => {
+                let others =
+                    keys.iter().filter(|at| input.columns[**at].role == Role::Plain).count();
+                of_input(0).filter(|windows| match windows.shape {
+                    WindowShape::Sessions { partition_columns, .. } => {
+                        windows.in_group_by || partition_columns == others
+                    }
+                    WindowShape::Fixed(_) => true,
+                })
+            }
+            Operator::Rank { partition, .. } if has_bounds(partition) => of_input(0),
+            Operator::Join { on, as_of: None, .. } => {
+                let keys = on.iter().filter_map(|condition| {
+                    let (left, right, _) = as_equi_join(condition, input.width())?;
+                    let role = self.inputs[1].columns[right.as_column()?].role;
+                    left.as_column().filter(|at| input.columns[*at].role == role)
+                });
+                has_bounds(&Vec::from_iter(keys)).then(of_both)?
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether this is a top-1 by one time attribute.
+    pub(crate) fn is_deduplication(&self) -> bool {
+        let Operator::Rank { order, from: 1, to: 1, is_limit: false, .. } = &self.operator else {
+            return false;
+        };
+        matches!(order[..], [by]
+            if matches!(self.inputs[0].columns[by.column].role, Role::Rowtime | Role::Proctime))
+    }
+}
