@@ -158,11 +158,6 @@ impl Session {
         with_jvm(&self.jobs, |jvm| self.catch_up(jvm).and_then(|()| jvm.ask(request)))
     }
 
-    /// Takes a turn. An error ends the session.
-    pub(crate) fn call(&mut self, call: TaskCall) -> Result<Arc<Turn>, HostFailure> {
-        Ok(Arc::clone(&self.call_some(&[call])?[0]))
-    }
-
     /// Takes a turn for each call, also after an exception. An error ends the session.
     pub(crate) fn call_all(&mut self, mut calls: &[TaskCall]) -> Result<(), HostFailure> {
         while !calls.is_empty() {

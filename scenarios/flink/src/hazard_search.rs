@@ -4,6 +4,9 @@
 //! `subject` runs it with the audited operators of a real run, and compares the sink with its
 //! `reference`. A wrong case is shrunk to a `finding`, on which `remedies` are tried, and which
 //! `replay` runs again. `state` measures operators. `verdict` judges the script by all sinks.
+//!
+//! `on_flink` repeats the search with a `hosted_sink`. If the meaning of a query is unknown, it
+//! compares with the `undisturbed` run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,8 +18,8 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
 use self::case::Case;
 pub use self::case::CaseInput;
-use self::finding::Blame;
-pub use self::finding::{CheckCase, CheckFinding, TriedRemedy};
+pub use self::finding::{Blame, CheckCase, CheckFinding, TriedRemedy};
+pub use self::on_flink::{CheckBasis, FlinkScript};
 pub use self::recording::{recorded_case, text_of};
 use self::reference::depends_on_order;
 pub use self::replay::StepEffects;
@@ -27,6 +30,8 @@ pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 
 mod case;
 mod finding;
+mod hosted_sink;
+mod on_flink;
 mod recording;
 mod reference;
 mod remedies;
@@ -35,20 +40,52 @@ mod search;
 mod state;
 mod subject;
 mod trial;
+mod undisturbed;
 mod verdict;
 
 /// Number of wrong cases of a trial and a cause that are shrunk, in search of the smallest.
 const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
+/// Work before which a trial does not end unless it has compared a case.
+const LEAST_WORK: usize = 8_000;
 /// Maximum number of further seeds for a trial that has compared no case.
 const EXTRA_SEEDS: usize = 1_000;
 /// Number of seeds for which one case of replays in another order stands, with its several crashes.
 const SEEDS_PER_REPLAY_CASE: usize = 3;
 
+/// The limits of a trial. Work is counted as in [`Subject::work`].
+struct Effort {
+    first_seed: u64,
+    cases: usize,
+    work: usize,
+    /// Maximum number of wrong cases of one cause that are shrunk.
+    shrunk_cases: usize,
+    shrinking_work: usize,
+}
+
+impl Effort {
+    fn new(trial: CheckTrial, seeds: &Range<u64>) -> Effort {
+        let (count, _) = seeds.size_hint();
+        let work = WORK_PER_SEED.saturating_mul(count.max(100));
+        let cases = match trial {
+            CheckTrial::ReplayOrder => count.div_ceil(SEEDS_PER_REPLAY_CASE),
+            _ => count,
+        };
+        Effort {
+            first_seed: seeds.start,
+            cases,
+            work,
+            shrunk_cases: SHRUNK_CASES,
+            shrinking_work: work,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct SinkCheck {
     pub sink: String,
+    pub basis: CheckBasis,
     /// At most one finding for each kind of cause.
     pub findings: Vec<CheckFinding>,
     /// The trials that were made, each with the number of cases that were compared and had rows.
@@ -63,6 +100,12 @@ pub struct SinkCheck {
     pub unshown: Vec<PlanHazard>,
     /// The reasons why the query left values of undisturbed cases open, with the number of cases.
     pub open: BTreeMap<OpenCause, u64>,
+    /// The hazards that our engine has shown, and Flink has not.
+    pub unconfirmed: Vec<PlanHazard>,
+    /// The reason why the search on Flink has ended early.
+    pub obstacle: Option<String>,
+    /// The case of each finding.
+    shrunk: Vec<Case>,
     /// The first operator that left a result to the order of its rows.
     order_dependence: Option<OpenPart>,
 }
@@ -84,15 +127,11 @@ pub fn search_hazards(
         let is_new = checks.iter().all(|check| check.sink != insert.sink);
         let Some(script) = script.only(&insert.sink).filter(|_| is_new) else { continue };
         let subject = Subject::new(&script)?;
-        let mut check = SinkCheck { sink: insert.sink.clone(), ..SinkCheck::default() };
-        for (trial, is_default) in subject.trials() {
-            if is_default || trial.hazard().is_some_and(|kind| asked.contains(&kind)) {
-                on_trial(&insert.sink, trial);
-                check.add_trial(&subject, text, trial, seeds);
-            } else {
-                check.assumed.push(trial);
-            }
-        }
+        let mut check = SinkCheck::of(&insert.sink);
+        check.add_trials(&subject, text, asked, &|trial| {
+            on_trial(&insert.sink, trial);
+            Effort::new(trial, seeds)
+        });
         let shown: Vec<_> = check.findings.iter().filter_map(CheckFinding::kind).collect();
         let is_resolved = |hazard: &PlanHazard| {
             hazard.is_lookup
@@ -113,8 +152,9 @@ fn try_seed(
     trial: CheckTrial,
     seed: u64,
 ) -> Option<(Result<Comparison, Void>, Case)> {
-    let mut cases =
-        subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
+    let cases = subject.draw(trial, seed);
+    cases.first().filter(|case| subject.is_promising(case))?;
+    let mut cases = cases.into_iter().map(|case| (subject.compare(&case), case));
     let (result, case) = cases.next()?;
     // Histories with ties are rare, so each of their events is moved in turn.
     let has_ties =
@@ -127,29 +167,45 @@ fn try_seed(
 }
 
 impl SinkCheck {
+    fn of(sink: &str) -> SinkCheck {
+        SinkCheck { sink: sink.into(), ..SinkCheck::default() }
+    }
+
     /// Returns the number of cases that were compared and had rows.
     pub fn cases(&self) -> u64 {
         self.tried.iter().map(|(_, cases)| cases).sum()
     }
 
-    fn add_trial(
+    fn is_mostly_undetermined(&self) -> bool {
+        self.undetermined.values().sum::<u64>() > self.cases()
+    }
+
+    /// Makes the trials that apply. `begin` is called before each.
+    fn add_trials(
         &mut self,
         subject: &Subject<'_>,
         text: &str,
-        trial: CheckTrial,
-        seeds: &Range<u64>,
+        asked: &[HazardKind],
+        begin: &dyn Fn(CheckTrial) -> Effort,
     ) {
-        let (seed_count, _) = seeds.size_hint();
-        let budget = WORK_PER_SEED.saturating_mul(seed_count.max(100));
+        for (trial, is_default) in subject.trials() {
+            if !is_default && trial.hazard().is_none_or(|kind| !asked.contains(&kind)) {
+                self.assumed.push(trial);
+            } else if subject.can_judge(trial) {
+                self.add_trial(subject, text, trial, &begin(trial));
+            }
+        }
+    }
+
+    fn add_trial(&mut self, subject: &Subject<'_>, text: &str, trial: CheckTrial, effort: &Effort) {
         let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
-        let wanted = match trial {
-            CheckTrial::ReplayOrder => seed_count.div_ceil(SEEDS_PER_REPLAY_CASE),
-            _ => seed_count,
-        };
-        for (drawn, seed) in (seeds.start..u64::MAX).enumerate() {
-            let extra = if compared == 0 && self.can_compare() { EXTRA_SEEDS } else { 0 };
-            if drawn >= wanted.saturating_add(extra) || subject.work.get() >= budget {
+        for (drawn, seed) in (effort.first_seed..u64::MAX).enumerate() {
+            // On Flink, a seed without rows costs little and is replaced.
+            let least = if subject.hosted.is_some() { effort.cases as u64 / 2 } else { 1 };
+            let extra = if compared < least && self.can_compare() { EXTRA_SEEDS } else { 0 };
+            let work = if compared == 0 { effort.work.max(LEAST_WORK) } else { effort.work };
+            if drawn >= effort.cases.saturating_add(extra) || subject.work.get() >= work {
                 break;
             }
             let Some((result, case)) = try_seed(subject, trial, seed) else { continue };
@@ -159,7 +215,9 @@ impl SinkCheck {
                     self.note_openings(trial, &comparison.openings);
                     let blame = comparison.is_wrong().then(|| subject.blame(&case, &comparison));
                     let alike = blames.iter().filter(|other| **other == blame).count();
-                    if blame.is_some() && alike < SHRUNK_CASES {
+                    let is_settled =
+                        subject.hosted.is_some() && blame.is_some_and(|blame| self.has(blame));
+                    if blame.is_some() && alike < effort.shrunk_cases && !is_settled {
                         blames.push(blame);
                         wrong.push((case, comparison));
                     }
@@ -168,7 +226,7 @@ impl SinkCheck {
             }
         }
         self.tried.push((trial, compared));
-        self.add_findings(subject, text, wrong, budget);
+        self.add_findings(subject, text, wrong, effort.shrinking_work);
     }
 
     /// Whether an earlier trial has compared a case, or the first has met no obstacle so far.
@@ -186,6 +244,7 @@ impl SinkCheck {
                 Some((CheckTrial::Changes, ..)) => {} // It fails even without a disturbance.
                 _ => self.failures.push((trial, error.0, 1)),
             },
+            Void::Obstacle(_) => {}
             _ if trial != CheckTrial::Changes => {}
             Void::NoMeaning(why) => *self.undetermined.entry(why.to_string()).or_default() += 1,
             Void::Unfit => *self.undetermined.entry("rows were late".into()).or_default() += 1,
@@ -222,12 +281,20 @@ impl SinkCheck {
             .collect();
         shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
         for (case, comparison) in shrunk {
-            let is_new = |new| self.findings.iter().all(|old| old.blame() != new);
-            if is_new(subject.blame(&case, &comparison)) {
-                let finding = Some(subject.explain(text, &case, comparison))
-                    .filter(|finding| is_new(finding.blame()));
-                self.findings.extend(finding);
+            if !self.has(subject.blame(&case, &comparison)) {
+                self.add_finding(subject.explain(text, &case, comparison), case);
             }
+        }
+    }
+
+    fn has(&self, blame: Blame) -> bool {
+        self.findings.iter().any(|finding| finding.blame == blame)
+    }
+
+    fn add_finding(&mut self, finding: CheckFinding, case: Case) {
+        if !self.has(finding.blame) {
+            self.findings.push(finding);
+            self.shrunk.push(case);
         }
     }
 }

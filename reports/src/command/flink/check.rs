@@ -1,7 +1,7 @@
 //! `check`: the hazards of a Flink SQL script, and the growth of its state.
 //!
 //! `report` puts the results into words, for `page`, JSON and JUnit. `figure` plots the state.
-//! `saved` writes and replays the case of a finding.
+//! `saved` writes and replays the case of a finding. `job` knows the engine.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use stormglass_multilang::Programs;
 use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
 
+use self::job::CheckedJob;
 use self::report::{CheckReport, Load, trial_words};
 use super::saved_job::{default_path, with_script, write_case};
 use crate::cli::script::{self, ScriptArgs};
@@ -27,6 +28,7 @@ use crate::plot::{png, svg};
 use crate::summary::script_notes::NoteKind;
 
 mod figure;
+mod job;
 mod page;
 mod report;
 pub(super) mod saved;
@@ -94,12 +96,13 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings, registry)?;
-    let (scenario, _) = files::load_scenario(&args.file, &settings)?;
+    let (scenario, _) = files::load_job(&args.file, &settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::script::is_script(&args.file);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };
     let scenario = with_script(scenario)?.with_programs(programs, 0)?;
-    let parsed = scenario.origin.script().expect("`with_script` has checked it");
+    let job = CheckedJob::load(&scenario, &registry.clone().with_programs(programs.clone()))?;
+    let parsed = job.parsed;
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
@@ -107,18 +110,28 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     let allowed = hazards_named(&scenario.allow_hazards);
     let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
-    let sinks = search_hazards(script, parsed.text(), &args.seeds, &asked, &on_trial)
-        .map_err(|error| parsed.locate(error))?;
-    let sizes = state_sizes(script).map_err(|error| parsed.locate(error))?;
+    let sinks = match &job.flink {
+        Some(flink) => flink.search(&args.seeds, &asked, &on_trial),
+        None => search_hazards(script, job.text, &args.seeds, &asked, &on_trial),
+    };
+    let sinks = sinks.map_err(|error| parsed.locate(error))?;
+    let sizes = match parsed.unplanned {
+        Some(_) => Vec::new(),
+        None => state_sizes(script).map_err(|error| parsed.locate(error))?,
+    };
     drop(status);
     let load = Load { rate: args.rate, keys: args.keys };
-    let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &allowed);
+    let mut report = CheckReport::new(&job, &sinks, &sizes, load, &allowed);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));
-    for text in untried.map(|name| format!("--try {name}: the job cannot have this hazard")) {
+    let reason = match job.lack_of_meaning {
+        Some(_) => "this needs the meaning of the script",
+        None => "the job cannot have this hazard",
+    };
+    for text in untried.map(|name| format!("--try {name}: {reason}")) {
         report.brief.push((NoteKind::Warning, text.clone()));
         report.notes.push(("passed over", text));
     }

@@ -506,6 +506,20 @@ impl<'a> Analysis<'a> {
         }
     }
 
+    pub(super) fn guess_comparison(&mut self, column: &str, operand: &str) {
+        let named = |path: &str| {
+            let name = path.rsplit('.').next().map(|name| name.trim_matches('`'));
+            let has_name = |at: &usize| self.slots[*at].path.rsplit('.').next() == name;
+            Lineage::of((0..self.slots.len()).filter(has_name).collect())
+        };
+        let (column, mut other, number) = (named(column), named(operand), operand.parse().ok());
+        let text = operand.starts_with('\'').then(|| (operand.trim_matches('\'').into(), STRING));
+        other
+            .literals
+            .extend(text.or(number.map(|number| (Value::Float(number), SqlType::Double))));
+        self.compare(&column, &other, STRING, number.is_none());
+    }
+
     /// Records that `a` is compared with `b`, as values of type `ty`.
     fn compare(&mut self, a: &Lineage, b: &Lineage, ty: SqlType, is_equality: bool) {
         for &slot in &a.slots {

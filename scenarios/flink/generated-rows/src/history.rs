@@ -51,6 +51,12 @@ impl<'a> HistorySource<'a> {
         })
     }
 
+    /// Fits the rows to a query that is not planned, but whose text compares the columns of a name
+    /// with an `operand`: a literal or another column.
+    pub fn guess_comparison(&mut self, column: &str, operand: &str) {
+        self.analysis.guess_comparison(column, operand);
+    }
+
     /// Returns the length of the job's windows or intervals in milliseconds.
     pub fn period(&self) -> i64 {
         self.timeline.period
@@ -86,9 +92,17 @@ impl<'a> HistorySource<'a> {
             .filter(move |at| uses[*at].is_scanned && uses[*at].original == uses[table].original)
     }
 
-    /// Draws the first rows, and at most one event after each gap, which is in milliseconds.
-    pub fn draw(&self, seed: u64, entities: u64, gaps: &[i64]) -> Vec<TableEvent> {
+    /// Draws the first rows, and at most one event after each gap, which is in milliseconds. A
+    /// crowded history has few different values and many nulls.
+    pub fn draw(
+        &self,
+        seed: u64,
+        entities: u64,
+        gaps: &[i64],
+        is_crowded: bool,
+    ) -> Vec<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), seed);
+        values.is_crowded = is_crowded;
         let tables: Vec<usize> =
             (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at)).collect();
         let (mut events, mut time) = (Vec::new(), self.timeline.start);

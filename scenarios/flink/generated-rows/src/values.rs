@@ -13,6 +13,9 @@ use crate::slots::{Access, Slots};
 
 /// Number of different values of a grouping key, and of a text without demands.
 const GROUPS: u64 = 6;
+/// Number of different values of a column in a crowded history.
+const CROWDED_VALUES: u64 = 3;
+const CROWDED_NULL_PERCENT: u64 = 20;
 /// Maximum number of databases or tables that match the pattern of a source.
 const SHARDS: u64 = 3;
 
@@ -49,6 +52,8 @@ pub(super) struct ValueSource<'a> {
     /// Per class: the lowest number that the options of all its slots allow.
     lowest: Vec<Option<i64>>,
     pub(super) random: Dice,
+    /// Whether many values are equal or null.
+    pub(super) is_crowded: bool,
 }
 
 /// Converts a value to the type of a slot. Returns null if that is not possible.
@@ -83,7 +88,8 @@ impl<'a> ValueSource<'a> {
             lowest[slots.class(slot)] = lowest[slots.class(slot)].max(min);
         }
         let random = Dice::new(seed, &[]);
-        let mut source = ValueSource { slots, options, choices: Vec::new(), lowest, random };
+        let mut source =
+            ValueSource { slots, options, choices: Vec::new(), lowest, random, is_crowded: false };
         source.choices = (0..slots.len()).map(|slot| source.choices_of(slot, seed)).collect();
         source
     }
@@ -183,7 +189,11 @@ impl<'a> ValueSource<'a> {
         let may_be_null = !row.is_required && !slots.any(slot, &|at| slots[at].is_required);
         let is_null = match &self.options[slot] {
             Some(options) => (self.random.below(1_000) as f64) < options.null_rate * 1_000.0,
-            None if row.passes => self.choices[slot].passing == [Value::Null],
+            None if row.passes => match self.choices[slot].passing[..] {
+                [] => self.is_crowded && self.chance(CROWDED_NULL_PERCENT),
+                [Value::Null] => true,
+                _ => false,
+            },
             None => self.chance(8),
         };
         if is_null && may_be_null {
@@ -248,6 +258,10 @@ impl<'a> ValueSource<'a> {
             _ if demands.is_identifier => {
                 let other = if self.chance(20) { self.random.below(4) } else { 0 };
                 self.identifier(slot, row.entity + other)
+            }
+            _ if self.is_crowded => {
+                let number = self.random.below(CROWDED_VALUES);
+                self.numbered(slot, number)
             }
             ty if demands.is_grouped || !ty.is_number() => {
                 let number = self.random.below(GROUPS);

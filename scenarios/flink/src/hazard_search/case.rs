@@ -121,7 +121,8 @@ impl Case {
     /// Returns the events in the order of their arrival. The changes of one row stay in order.
     fn arrivals(&self) -> Vec<&(TableEvent, bool)> {
         let mut events: Vec<_> = self.events.iter().collect();
-        if let Some(HazardKind::ArrivalOrder | HazardKind::LateRows) = self.trial.hazard()
+        use CheckTrial::{FaultyRecord, LateRow, Reordering};
+        if let Reordering | LateRow | FaultyRecord(HazardKind::LateRows) = self.trial
             && let Some(TableEvent { table, id, time, .. }) = self.marked()
         {
             // The stable sort moves the marked event, and later ones of its row, to the end.
@@ -147,8 +148,21 @@ impl Case {
         let mut steps = vec![InputStep { clock: start, ..InputStep::default() }];
         let mut origins = Vec::new();
         for (index, (event, is_marked)) in arrivals.iter().enumerate() {
+            if *is_marked && self.trial == CheckTrial::Restart {
+                let clock = steps[steps.len() - 1].clock;
+                steps.push(InputStep {
+                    clock,
+                    holds_watermarks: true,
+                    end: StepEnd::Crash,
+                    ..InputStep::default()
+                });
+            }
             let crashes = *is_marked && self.trial == CheckTrial::Crash;
-            let end = if crashes { StepEnd::Crash } else { StepEnd::Checkpoint };
+            let end = match self.trial {
+                _ if crashes => StepEnd::Crash,
+                CheckTrial::Bursts if *is_marked => StepEnd::Nothing,
+                _ => StepEnd::Checkpoint,
+            };
             let fault =
                 self.trial.hazard().filter(|kind| *is_marked && *kind != HazardKind::Recovery);
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
@@ -168,7 +182,7 @@ impl Case {
                     batches[number].push(record);
                 }
             }
-            let holds_watermarks = is_within_tie(job, &arrivals, index);
+            let holds_watermarks = end == StepEnd::Nothing || is_within_tie(job, &arrivals, index);
             for records in batches {
                 let next = steps[steps.len() - 1].clock + 1;
                 let clock = if self.is_paced { event.time.max(next) } else { next };

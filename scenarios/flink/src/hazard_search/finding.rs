@@ -12,6 +12,7 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts};
 use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
 
 use super::case::{Case, CaseInput, stamped};
+use super::on_flink::CheckBasis;
 use super::subject::{Comparison, Subject, is_lateness};
 use super::trial::CheckTrial;
 
@@ -20,6 +21,8 @@ use super::trial::CheckTrial;
 #[serde(deny_unknown_fields)]
 pub struct CheckCase {
     pub sink: String,
+    #[serde(default)]
+    pub basis: CheckBasis,
     pub trial: CheckTrial,
     /// The index of the table that the disturbance strikes.
     struck_table: Option<usize>,
@@ -35,12 +38,15 @@ pub struct CheckCase {
 #[derive(Clone, Debug)]
 pub struct CheckFinding {
     pub case: CheckCase,
-    /// `None` if no hazard explains the rows, which points to a defect of Stormglass.
+    pub blame: Blame,
+    /// `None` if no hazard explains the rows.
     pub cause: Option<PlanHazard>,
     /// The first operator at which a rule of this hazard has acted.
     pub operator: Option<StateGrowth>,
     /// A defect of Stormglass, in words.
     pub violation: Option<String>,
+    /// The exception with which the job fails on Flink.
+    pub failure: Option<String>,
     /// Name of each column, with whether its values are left out because each run has others.
     pub columns: Vec<(String, bool)>,
     /// The rows that the sink has too often (above 0) or lacks (below 0).
@@ -66,21 +72,44 @@ pub struct TriedRemedy {
 }
 
 /// The blame for a wrong case.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Blame {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blame {
     Hazard(HazardKind),
     Unknown,
+    /// A defect of Stormglass.
     Defect,
+    /// Flink's rows differ from the meaning and from our engine's, and no hazard explains them.
+    FlinkDefect,
+    /// The job fails on Flink although it has a result.
+    FlinkFailure,
 }
 
-impl CheckFinding {
-    pub(super) fn blame(&self) -> Blame {
-        match self.violation {
-            Some(_) => Blame::Defect,
-            None => self.kind().map_or(Blame::Unknown, Blame::Hazard),
+impl Blame {
+    fn of(cause: Option<&PlanHazard>, comparison: &Comparison) -> Blame {
+        match cause {
+            _ if comparison.violation.is_some() => Blame::Defect,
+            _ if comparison.failure.is_some() => Blame::FlinkFailure,
+            Some(cause) => Blame::Hazard(cause.kind),
+            None if comparison.deviates => Blame::FlinkDefect,
+            None => Blame::Unknown,
         }
     }
 
+    pub fn name(self) -> &'static str {
+        match self {
+            Blame::Hazard(kind) => kind.name(),
+            Blame::Unknown | Blame::Defect => "unexplained",
+            Blame::FlinkDefect => "wrong-rows",
+            Blame::FlinkFailure => "failure",
+        }
+    }
+
+    pub fn is_on_flink(self) -> bool {
+        matches!(self, Blame::FlinkDefect | Blame::FlinkFailure)
+    }
+}
+
+impl CheckFinding {
     pub fn kind(&self) -> Option<HazardKind> {
         self.cause.as_ref().map(|cause| cause.kind)
     }
@@ -147,10 +176,13 @@ impl Subject<'_> {
                 PlanHazard::of_table(kind, &self.sink.name, &table.description)
             }))
         };
-        match trial {
-            _ if comparison.violation.is_some() => Vec::new(),
+        let mut causes = match trial {
+            _ if comparison.violation.is_some() || comparison.failure.is_some() => {
+                return Vec::new();
+            }
+            LateRow => Vec::new(),
             _ if let Some(part) = &comparison.order_dependence => vec![self.order_hazard(part)],
-            Changes | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
+            Changes | Bursts | Restart | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
             Races => planned(&[Disorder]),
             LookupChanges => planned(&[NonDeterministic]),
             Reordering => planned(&[NonDeterministic, Disorder]),
@@ -162,15 +194,19 @@ impl Subject<'_> {
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
             QuietTable(at) => in_table(Some(at)),
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),
+        };
+        if causes.is_empty() && self.hosted.is_some() && trial == Pauses {
+            // State of Flink can expire where ours does not.
+            causes.extend(self.hazards.iter().find(|hazard| hazard.kind == Ttl).cloned());
         }
+        if causes.is_empty() && self.basis == CheckBasis::FlinkUndisturbed {
+            causes.push(self.hazard_of_difference(trial));
+        }
+        causes
     }
 
     pub(super) fn blame(&self, case: &Case, comparison: &Comparison) -> Blame {
-        match self.causes(case.trial, case.struck_table(), comparison).first() {
-            _ if comparison.violation.is_some() => Blame::Defect,
-            Some(cause) => Blame::Hazard(cause.kind),
-            None => Blame::Unknown,
-        }
+        Blame::of(self.causes(case.trial, case.struck_table(), comparison).first(), comparison)
     }
 
     fn operator(
@@ -209,6 +245,7 @@ impl Subject<'_> {
         let steps = &comparison.input.schedule.steps;
         CheckCase {
             sink: self.sink.name.clone(),
+            basis: self.basis,
             trial: case.trial,
             struck_table: case.struck_table(),
             is_paced: case.is_paced,
@@ -227,7 +264,9 @@ impl Subject<'_> {
     ) -> CheckFinding {
         let causes = self.causes(case.trial, case.struck_table, &comparison);
         let cause = causes.into_iter().min_by_key(|cause| Some(cause.kind) != preferred);
-        let Comparison { result, violation, found, wrong, order_dependence, .. } = comparison;
+        let blame = Blame::of(cause.as_ref(), &comparison);
+        let Comparison { result, violation, failure, found, wrong, order_dependence, .. } =
+            comparison;
         let unstable = &self.reference.unstable;
         let copies = |(row, times): (&Row, &i64)| {
             let surplus = wrong.get(row).map_or(0, |surplus| *surplus.max(&0));
@@ -240,6 +279,8 @@ impl Subject<'_> {
                 .as_ref()
                 .and_then(|cause| self.operator(cause, case.trial, &result.rules)),
             violation,
+            blame,
+            failure,
             columns: columns
                 .map(|(at, column)| (column.name.clone(), unstable.contains(&at)))
                 .collect(),

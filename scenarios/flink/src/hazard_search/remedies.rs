@@ -10,6 +10,7 @@ use stormglass_sql_formats::table::description::{
 
 use super::case::Case;
 use super::finding::{CheckFinding, TriedRemedy};
+use super::hosted_sink::HostedSink;
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
 
@@ -156,24 +157,36 @@ impl Subject<'_> {
     }
 
     /// Returns `None` unless a changed script gets `case` right. The meaning stays that of the
-    /// user's script.
-    fn try_remedy(&self, remedy: TriedRemedy, case: &Case, others: &[Case]) -> Option<TriedRemedy> {
+    /// user's script. `hosted` is the changed script on Flink.
+    pub(super) fn try_remedy(
+        &self,
+        remedy: TriedRemedy,
+        hosted: Option<&HostedSink>,
+        case: &Case,
+        others: &[Case],
+    ) -> Option<TriedRemedy> {
         let script =
             Script::parse(&remedy.script, &self.script.options).ok()?.only(&self.sink.name)?;
-        let changed = Subject { reference: self.reference.clone(), ..Subject::new(&script).ok()? };
+        let changed = Subject {
+            hosted,
+            basis: self.basis,
+            reference: self.reference.clone(),
+            ..Subject::new(&script).ok()?
+        };
         let is_right = |case| changed.compare(case).is_ok_and(|comparison| !comparison.is_wrong());
         is_right(case).then(|| TriedRemedy { holds: others.iter().all(is_right), ..remedy })
     }
 
     /// Returns a change of the script with which the case is right, if possible one that holds.
     fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
-        self.candidates(text, kind, 0).first()?;
+        // Remedies take too many runs to be searched on Flink.
+        self.candidates(text, kind, 0).first().filter(|_| self.hosted.is_none())?;
         let others = self.other_cases(case.trial, kind);
         let paced = others.iter().filter(|other| other.is_paced);
         let duration = paced.map(Case::duration).fold(case.duration(), i64::max);
         let candidates = self.candidates(text, kind, duration).into_iter();
         let mut cures =
-            candidates.filter_map(|remedy| self.try_remedy(remedy, case, &others)).peekable();
+            candidates.filter_map(|remedy| self.try_remedy(remedy, None, case, &others)).peekable();
         let first = cures.peek().cloned();
         cures.find(|remedy| remedy.holds).or(first)
     }

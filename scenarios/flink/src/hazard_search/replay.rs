@@ -7,6 +7,7 @@ use stormglass_sql_reference::meaning::Row;
 use stormglass_sql_reference::schedule::{BoltRule, Schedule, ScheduleDriver};
 
 use super::finding::{CheckCase, CheckFinding};
+use super::on_flink::FlinkScript;
 use super::subject::{Subject, Void};
 
 /// The effects of one step of a case.
@@ -20,6 +21,11 @@ pub struct StepEffects {
 
 impl Subject<'_> {
     fn effects(&self, schedule: &Schedule) -> Vec<StepEffects> {
+        if let Some(hosted) = self.hosted {
+            let steps = self.run_hosted(hosted, schedule).unwrap_or_default().changes.into_iter();
+            let changes = steps.map(|step| step.into_values().flatten().collect());
+            return changes.map(|changes| StepEffects { rules: Vec::new(), changes }).collect();
+        }
         let mut driver = ScheduleDriver::new(&self.script.job, &self.topology);
         schedule.race.inspect(|seed| driver.harness.race(*seed));
         let at_operator = |rule: BoltRule| {
@@ -49,13 +55,36 @@ impl CheckCase {
         let sink = &self.sink;
         let script = script.only(sink).ok_or(format!("the script has no sink `{sink}`"))?;
         let subject = Subject::new(&script).map_err(|error| error.message)?;
+        self.replay_with(&subject, kind)
+    }
+
+    /// Does on Flink as [`CheckCase::replay`] does.
+    ///
+    /// # Errors
+    /// The reason why the case has no finding now.
+    pub fn replay_on_flink(
+        &self,
+        flink: &FlinkScript<'_>,
+        kind: Option<HazardKind>,
+    ) -> Result<(CheckFinding, Vec<StepEffects>), String> {
+        let (script, hosted) = flink.part(&self.sink)?;
+        let subject = flink.subject(&script, &hosted, self.basis).map_err(|error| error.message)?;
+        self.replay_with(&subject, kind)
+    }
+
+    fn replay_with(
+        &self,
+        subject: &Subject<'_>,
+        kind: Option<HazardKind>,
+    ) -> Result<(CheckFinding, Vec<StepEffects>), String> {
         let undisturbed = || Ok(self.undisturbed.clone());
         match subject.compare_inputs(self.trial, self.disturbed.clone(), &undisturbed) {
             Ok(comparison) if comparison.is_wrong() => {
                 let finding = subject.finding(self.clone(), comparison, kind);
                 Ok((finding, subject.effects(&self.disturbed.schedule)))
             }
-            Ok(_) => Err(format!("the rows of `{sink}` are right")),
+            Ok(_) => Err(format!("the rows of `{}` are right", self.sink)),
+            Err(Void::Obstacle(why)) => Err(why),
             Err(Void::Unfit) => Err("rows are late, or wrong without the disturbance".into()),
             Err(Void::Fails(error)) => Err(format!("the job fails: {error}")),
             Err(Void::NoMeaning(why)) => Err(why.to_string()),

@@ -9,6 +9,7 @@ use stormglass_sql_functions::dice::Dice;
 
 use super::case::{Case, versioned_tables};
 use super::finding::Blame;
+use super::on_flink::CheckBasis;
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
 
@@ -18,9 +19,11 @@ const MAX_EVENTS: u64 = 16;
 const EVENTS_READ_AHEAD: usize = 6;
 /// A distance between events at which dates differ and caches expire.
 const LONG_GAP: i64 = DAY / 2;
+/// Flink runs one of this number of cases in which our engine writes nothing.
+const SEEDS_PER_SILENT_CASE: u64 = 16;
 
 impl Subject<'_> {
-    fn has_lookup_hazard(&self, kind: HazardKind) -> bool {
+    pub(super) fn has_lookup_hazard(&self, kind: HazardKind) -> bool {
         self.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup)
     }
 
@@ -38,6 +41,13 @@ impl Subject<'_> {
         use HazardKind::*;
         let (insert, tables) = (self.insert(), &self.script.job.tables);
         let mut trials = vec![(Changes, true)];
+        let is_keyed = self.sink.upsert_key.is_some();
+        let hides_replays = is_keyed || self.is_transactional();
+        if let Some(hosted) = self.hosted.filter(|_| !self.is_planned) {
+            trials.extend(hosted.has_exchange().then_some((Races, true)));
+            trials.extend([(Restart, true), (Crash, hides_replays)]);
+            return trials;
+        }
         trials.extend(self.source.streams_several_rows().then_some((Reordering, true)));
         trials.extend(self.can_lose_rows_by_key().then_some((SharedKeys, true)));
         if insert.settings.is_batch {
@@ -48,18 +58,22 @@ impl Subject<'_> {
         };
         let read = self.sink.relation.scanned_tables();
         let versioned = versioned_tables(&self.sink.relation);
-        let is_keyed = self.sink.upsert_key.is_some();
         add(self.plans(Ttl) || self.plans(NonDeterministic), Pauses, true);
         let is_ranking = |part: &Relation| matches!(part.operator, Operator::Rank { .. });
         let can_race = is_keyed || self.operators.len() > 1 && self.sink.relation.any(&is_ranking);
         add(can_race && insert.settings.parallelism != Some(1), Races, true);
-        add(true, Crash, is_keyed || self.is_transactional());
+        add(self.hosted.is_some() && !hides_replays, Restart, true);
+        add(true, Crash, hides_replays);
         add(self.depends_on_replay_order(), ReplayOrder, true);
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
         let has_deletes = versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert);
         add(has_deletes, VersionDeletes, true);
         let timed: Vec<usize> =
             read.iter().copied().filter(|at| tables[*at].watermark.is_some()).collect();
+        if self.hosted.is_some() {
+            add(!timed.is_empty() || insert.settings.mini_batch().is_some(), Bursts, true);
+            add(timed.iter().any(|at| tables[*at].mode == ChangelogMode::Insert), LateRow, true);
+        }
         for at in &timed {
             add(timed.len() > 1, QuietTable(*at), versioned.contains(at));
         }
@@ -134,18 +148,29 @@ impl Subject<'_> {
             CheckTrial::ReplayOrder => *dice.pick(&[1, 2, 2, 5]),
             _ => dice.between(1, 5),
         };
-        let history = self.source.draw(history_seed, entities, &gaps);
+        let is_crowded = self.hosted.is_some() && dice.below(2) == 0;
+        let mut history = self.source.draw(history_seed, entities, &gaps, is_crowded);
         let (tables, versioned) = (&self.script.job.tables, versioned_tables(&self.sink.relation));
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
         let replays_lookups =
             trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
         let mut events = Vec::new();
-        let strikes_scans =
-            matches!(trial, CheckTrial::Crash | CheckTrial::ReplayOrder | CheckTrial::Reordering)
-                && self.source.streams_only_databases();
+        let strikes_scans = matches!(
+            trial,
+            CheckTrial::Restart
+                | CheckTrial::Crash
+                | CheckTrial::ReplayOrder
+                | CheckTrial::Reordering
+        ) && self.source.streams_only_databases();
+        // Of a query that we have not planned, only Flink knows the look-ups.
+        let unplanned = self.hosted.filter(|_| !self.is_planned);
+        let unchanging =
+            unplanned.map(|hosted| hosted.tables(|table| table.is_looked_up)).unwrap_or_default();
+        history.retain(|event| self.is_planned || !tables[event.table].description.is_internal);
         for mut event in history {
             // A scan reads its rows one by one, in any order.
             event.is_initial &= !strikes_scans || is_looked_up(&event);
+            event.is_initial |= unchanging.contains(tables[event.table].name.as_str());
             // Some events are the disturbance of one trial. All other trials leave them out.
             let own_trial = match event.deletes && versioned.contains(&event.table) {
                 true => Some(CheckTrial::VersionDeletes),
@@ -156,7 +181,10 @@ impl Subject<'_> {
                 events.push((event, own_trial.is_some()));
             }
         }
-        let case = Case { trial, seed, events, is_paced };
+        let mut case = Case { trial, seed, events, is_paced };
+        if trial == CheckTrial::Bursts {
+            case.events.iter_mut().for_each(|(_, is_marked)| *is_marked = dice.below(4) > 0);
+        }
         let can_be_struck = |event: &TableEvent| {
             let table = &tables[event.table];
             let mut others = case.events.iter().filter(|(other, _)| other.table == event.table);
@@ -169,6 +197,7 @@ impl Subject<'_> {
                     !is_late_at_the_end
                         && case.events.last().is_some_and(|(last, _)| !std::ptr::eq(last, event))
                 }
+                CheckTrial::LateRow => is_late_at_the_end && table.mode == ChangelogMode::Insert,
                 CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
                 CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),
                 CheckTrial::FaultyRecord(_) => table.mode == ChangelogMode::All,
@@ -185,7 +214,11 @@ impl Subject<'_> {
             Some(case)
         };
         match trial {
-            CheckTrial::Crash | CheckTrial::Reordering | CheckTrial::FaultyRecord(_) => {
+            CheckTrial::Crash
+            | CheckTrial::Restart
+            | CheckTrial::Reordering
+            | CheckTrial::LateRow
+            | CheckTrial::FaultyRecord(_) => {
                 let mut places: Vec<usize> = (0..case.events.len())
                     .filter(|at| can_be_struck(&case.events[*at].0))
                     .collect();
@@ -204,6 +237,15 @@ impl Subject<'_> {
             }
             _ => vec![case],
         }
+    }
+
+    /// Whether a case is worth a run on Flink. Few are of those in which our engine writes nothing.
+    pub(super) fn is_promising(&self, case: &Case) -> bool {
+        if self.basis != CheckBasis::Flink || case.seed.is_multiple_of(SEEDS_PER_SILENT_CASE) {
+            return true;
+        }
+        let own = self.render(case).and_then(|input| self.run_own(&input.schedule));
+        own.ok().is_none_or(|own| own.changes.iter().flatten().any(|(_, rows)| !rows.is_empty()))
     }
 
     /// Removes crashes, then one or two events, while the rows stay wrong and `has_time` holds.

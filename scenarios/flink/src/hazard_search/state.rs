@@ -48,7 +48,9 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
     }
     let (planned, source) = (script.job.plan("state")?, HistorySource::new(&script.job)?);
     let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
-    let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
+    let is_crowded = false;
+    let events =
+        source.draw(0, 30, &gaps, is_crowded).into_iter().map(|event| (event, false)).collect();
     let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
     let input = case.render(script, &source, script.processing_window(), &BTreeSet::new());
     let steps = input.unwrap_or_default().schedule.steps;

@@ -14,23 +14,33 @@ use stormglass_sim::time::Span;
 use stormglass_sql::Script;
 use stormglass_sql::job::Insert;
 use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql::relation::upsert_keys::ColumnSet;
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, RowCounts};
 use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::schedule::{BoltRule, ScheduleResult};
+use stormglass_sql_reference::schedule::{BoltRule, Schedule, ScheduleResult};
 use stormglass_sql_reference::with_reference;
 
 use super::case::{Case, CaseInput};
+use super::hosted_sink::HostedSink;
+use super::on_flink::CheckBasis;
 use super::reference::{SinkReference, depends_on_order, surplus};
 use super::trial::CheckTrial;
 use crate::defects;
 
 /// Number of orders of racing tasks in which a case runs.
 const RACES: u64 = 8;
+/// Time in which the windows in processing time of an unknown query are taken to end.
+const UNKNOWN_TIMER_WAIT: Span = Span::secs(86_400);
 
 /// The inserts of a script into one sink, ready to run.
 pub(super) struct Subject<'a> {
     pub(super) script: &'a Script,
+    /// Otherwise the script is a stand-in that gives rows to Flink.
+    pub(super) is_planned: bool,
+    pub(super) basis: CheckBasis,
+    /// Present if the cases run on Flink.
+    pub(super) hosted: Option<&'a HostedSink>,
     pub(super) source: HistorySource<'a>,
     pub(super) reference: SinkReference<'a>,
     pub(super) sink: PlannedSink,
@@ -42,27 +52,37 @@ pub(super) struct Subject<'a> {
     pub(super) work: Cell<usize>,
 }
 
+#[derive(Default)]
 pub(super) struct Comparison {
     pub(super) input: CaseInput,
     pub(super) result: ScheduleResult,
     /// A defect of Stormglass, in words.
     pub(super) violation: Option<String>,
+    /// The exception of a job that fails on Flink although it has a result.
+    pub(super) failure: Option<String>,
+    /// Whether Flink ends with another table than our engine.
+    pub(super) deviates: bool,
     /// The table of the sink in the end.
     pub(super) found: RowCounts,
     /// The rows that the sink has too often (above 0) or lacks (below 0).
     pub(super) wrong: RowCounts,
     /// Whether these are more than retractions that differ from their rows in the clock.
-    has_wrong_values: bool,
+    pub(super) has_wrong_values: bool,
     /// The rows of the meaning that have lost their key in the sink to another row.
-    displaced: RowCounts,
+    pub(super) displaced: RowCounts,
     pub(super) openings: Vec<OpenPart>,
     /// The operator because of which another order of the records gives the expected rows.
     pub(super) order_dependence: Option<OpenPart>,
 }
 
 impl Comparison {
+    pub(super) fn failed(input: CaseInput, error: ComponentError, expected: &RowCounts) -> Self {
+        let wrong = surplus(&RowCounts::new(), expected, &ColumnSet::new());
+        Comparison { input, wrong, failure: Some(error.0), ..Comparison::default() }
+    }
+
     pub(super) fn is_wrong(&self) -> bool {
-        !self.wrong.is_empty() || self.violation.is_some()
+        !self.wrong.is_empty() || self.violation.is_some() || self.failure.is_some()
     }
 }
 
@@ -72,6 +92,8 @@ pub(super) enum Void {
     Unfit,
     Fails(ComponentError),
     NoMeaning(NoMeaning),
+    /// The host of Flink has failed.
+    Obstacle(String),
 }
 
 pub(super) fn is_lateness(rule: &BoltRule) -> bool {
@@ -83,6 +105,9 @@ impl<'a> Subject<'a> {
         let planned = script.job.plan("check")?;
         Ok(Subject {
             script,
+            is_planned: true,
+            basis: CheckBasis::Stormglass,
+            hosted: None,
             source: HistorySource::new(&script.job)?,
             reference: SinkReference::new(&script.job, &planned),
             sink: planned.sinks[0].clone(),
@@ -128,12 +153,28 @@ impl<'a> Subject<'a> {
     }
 
     pub(super) fn render(&self, case: &Case) -> Result<CaseInput, Void> {
-        case.render(self.script, &self.source, self.timer_wait(), &self.ordered_tables())
-            .map_err(Void::Fails)
+        let mut input = case
+            .render(self.script, &self.source, self.timer_wait(), &self.ordered_tables())
+            .map_err(Void::Fails)?;
+        if let Some((hosted, last)) = self.hosted.zip(input.schedule.steps.last_mut()) {
+            // Flink's plan can wait for a watermark that ours does without.
+            let mut timed = hosted.tables(|table| table.is_streamed && table.watermark.is_some());
+            timed.retain(|name| last.ended.iter().all(|ended| ended != name));
+            let untimed = self.script.job.tables.iter().filter(|table| table.watermark.is_none());
+            last.ended.extend(
+                untimed
+                    .map(|table| table.name.clone())
+                    .filter(|name| timed.contains(name.as_str())),
+            );
+        }
+        Ok(input)
     }
 
     /// Returns the time in which windows, joins and patterns in processing time emit their rows.
-    fn timer_wait(&self) -> Option<Span> {
+    pub(super) fn timer_wait(&self) -> Option<Span> {
+        if !self.is_planned {
+            return Some(UNKNOWN_TIMER_WAIT);
+        }
         let waits = self.operators.iter().filter_map(|state| {
             let timing = self.topology.find(&state.component)?.timing;
             let horizon = state.horizon.filter(|_| !state.expires).unwrap_or_default();
@@ -142,24 +183,54 @@ impl<'a> Subject<'a> {
         self.script.processing_window().or(waits.max())
     }
 
+    pub(super) fn run_own(&self, schedule: &Schedule) -> Result<ScheduleResult, Void> {
+        schedule.run(&self.script.job, &self.topology).map_err(Void::Fails)
+    }
+
+    /// Returns the table of the sink in the end.
+    pub(super) fn table(&self, result: &ScheduleResult) -> RowCounts {
+        result.table(&self.sink.name, self.sink.upsert_key.as_deref())
+    }
+
     /// Runs an input, and compares the sink with its meaning.
     fn run(&self, trial: CheckTrial, input: CaseInput) -> Result<Comparison, Void> {
-        let result = input.schedule.run(&self.script.job, &self.topology).map_err(Void::Fails)?;
+        let result = match (self.run_own(&input.schedule), self.hosted) {
+            (Err(Void::Fails(error)), Some(hosted)) => {
+                self.run_hosted(hosted, &input.schedule)?;
+                return Err(Void::NoMeaning(NoMeaning::Fails(error)));
+            }
+            (result, _) => result?,
+        };
         let changes = result.changes.iter().flat_map(|step| step.values()).flatten().count();
         self.work.set(self.work.get() + result.changes.len() + changes);
         let has_other_cause = !trial.has_late_rows() && result.rules.iter().any(is_lateness);
         if has_other_cause && result.violation.is_none() {
             return Err(Void::Unfit);
         }
-        let found = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
+        if let Some(hosted) = self.hosted.filter(|_| result.violation.is_none()) {
+            return self.run_beside(hosted, trial, input, result);
+        }
         let meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
+        let deviates = false;
+        self.judge(input, result, &meaning, deviates)
+    }
+
+    pub(super) fn judge(
+        &self,
+        input: CaseInput,
+        result: ScheduleResult,
+        meaning: &Meaning,
+        deviates: bool,
+    ) -> Result<Comparison, Void> {
+        let found = self.table(&result);
         // In processing time, a meaning has a row for each window that a record might be in.
         let meant_rows = meaning.cell_count() as usize / self.sink.relation.width().max(1);
+        let changes = result.changes.iter().flat_map(|step| step.values()).flatten().count();
         self.work.set(self.work.get() + meant_rows.saturating_sub(changes));
-        let mut wrong = self.reference.wrong_values(&meaning, &found);
+        let mut wrong = self.reference.wrong_values(meaning, &found);
         let has_expired = result.rules.iter().any(|acted| acted.applied.rule == Rule::Expiry);
-        if has_expired && wrong.is_empty() && !meaning.is_exact() {
-            wrong = self.changed_by_expiry(&input, &meaning, &found)?;
+        if has_expired && wrong.is_empty() && !meaning.is_exact() && !deviates {
+            wrong = self.changed_by_expiry(&input, meaning, &found)?;
         }
         let displaced = meaning.key_conflicts().into_iter().flat_map(|mut rivals| {
             rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
@@ -172,6 +243,8 @@ impl<'a> Subject<'a> {
             displaced,
             openings: meaning.openings(),
             order_dependence: None,
+            failure: None,
+            deviates,
             violation: result
                 .violation
                 .as_ref()
@@ -192,12 +265,20 @@ impl<'a> Subject<'a> {
         let oracle = JobOracle::of(&self.topology).expect("the topology has a reference");
         let topology = self.without_expiry.get_or_init(|| oracle.without_expiry(&self.topology));
         let result = input.schedule.run(&self.script.job, topology).map_err(Void::Fails)?;
-        let lasting = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
+        Ok(surplus(
+            found,
+            &self.table(&self.with_sorted_maps(result)),
+            &self.inexact_columns(meaning),
+        ))
+    }
+
+    /// Returns the columns in which two right runs differ by the clock, by chance or by rounding.
+    pub(super) fn inexact_columns(&self, meaning: &Meaning) -> ColumnSet {
         let rounded =
             meaning.openings().into_iter().filter(|part| part.cause == OpenCause::Rounding);
         let mut ignored = self.reference.unstable.clone();
         ignored.extend(rounded.filter_map(|part| part.column));
-        Ok(surplus(found, &lasting, &ignored))
+        ignored
     }
 
     /// Returns the rows that a step wrote after it had deleted their keys.
@@ -239,10 +320,13 @@ impl<'a> Subject<'a> {
         input: CaseInput,
         undisturbed: &dyn Fn() -> Result<CaseInput, Void>,
     ) -> Result<Comparison, Void> {
+        if let Some(hosted) = self.hosted.filter(|_| self.basis == CheckBasis::FlinkUndisturbed) {
+            return self.compare_with_undisturbed(hosted, trial, input, &undisturbed()?.schedule);
+        }
         let mut own = self.run(trial, input)?;
         match trial {
-            _ if own.violation.is_some() => return Ok(own),
-            CheckTrial::Changes if own.has_wrong_values => {
+            _ if own.violation.is_some() || own.failure.is_some() => return Ok(own),
+            CheckTrial::Changes if own.has_wrong_values && self.hosted.is_none() => {
                 let (job, steps) = (&self.script.job, &own.input.schedule.steps);
                 own.violation = defects::in_plan(job, &self.topology, &self.sink.name, steps);
                 return Ok(own);

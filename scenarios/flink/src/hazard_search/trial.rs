@@ -10,12 +10,18 @@ use stormglass_flink_rules::HazardKind;
 pub enum CheckTrial {
     /// Inserts, updates and deletes in quick succession, without a disturbance.
     Changes,
+    /// Several records come between two watermarks and checkpoints, and share a mini-batch.
+    Bursts,
+    /// A row is behind the watermark. Flink may take it, drop it, or do as our engine does.
+    LateRow,
     /// Processing time passes as event time does.
     Pauses,
     /// Parallel tasks have different speeds.
     Races,
     /// A row arrives after later or simultaneous ones, but not behind the watermark.
     Reordering,
+    /// The job dies right after a checkpoint, so it writes no row twice.
+    Restart,
     /// The job dies before a checkpoint.
     Crash,
     /// The job dies after it has read a record ahead of other sources or partitions.
@@ -49,7 +55,11 @@ impl CheckTrial {
     /// Returns the hazard that the trial shows, unless that depends on the plan.
     pub fn hazard(self) -> Option<HazardKind> {
         Some(match self {
-            CheckTrial::Changes | CheckTrial::Pauses => return None,
+            CheckTrial::Changes
+            | CheckTrial::Bursts
+            | CheckTrial::LateRow
+            | CheckTrial::Pauses
+            | CheckTrial::Restart => return None,
             CheckTrial::Races => HazardKind::Disorder,
             CheckTrial::Reordering => HazardKind::ArrivalOrder,
             CheckTrial::Crash | CheckTrial::ReplayOrder => HazardKind::Recovery,
@@ -65,6 +75,7 @@ impl CheckTrial {
     /// Whether late rows are the subject of the trial. In all others they void a case.
     pub(super) fn has_late_rows(self) -> bool {
         use HazardKind::{LateRows, VersionTime, Watermark};
-        matches!(self.hazard(), Some(LateRows | VersionTime | Watermark))
+        self == CheckTrial::LateRow
+            || matches!(self.hazard(), Some(LateRows | VersionTime | Watermark))
     }
 }

@@ -10,10 +10,14 @@ use super::{CheckTrial, SinkCheck};
 pub enum CheckVerdict {
     /// An operator or a plan of Stormglass differs from its reference.
     Broken,
+    /// Flink has wrong rows or fails, and no hazard explains it.
+    Defect,
     /// A case shows a hazard that is not allowed.
     Hazard,
     /// Rows are wrong, and no hazard explains them.
     Unexplained,
+    /// The search on Flink has ended early, for this reason.
+    Obstacle(String),
     /// No case had rows in this sink that could be compared.
     NoRows(String),
     /// More cases failed, or had no expected rows, than were compared.
@@ -33,6 +37,8 @@ pub enum CheckVerdict {
 pub enum CheckWarning {
     Defect(FlinkDefect),
     Unshown(PlanHazard),
+    /// Our engine has shown the hazard, and Flink has not.
+    Unconfirmed(PlanHazard),
     /// The job's checkpoints are at least once, but those of the cases are exact.
     AtLeastOnce,
 }
@@ -47,6 +53,9 @@ pub fn judge(
     let unshown = sinks.iter().flat_map(|sink| &sink.unshown);
     let unshown = unshown.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
     let mut warnings = Vec::from_iter(defects.chain(unshown.map(CheckWarning::Unshown)));
+    let unconfirmed = sinks.iter().flat_map(|sink| &sink.unconfirmed);
+    let unconfirmed = unconfirmed.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
+    warnings.extend(unconfirmed.map(CheckWarning::Unconfirmed));
     if script.options.is_at_least_once() && !allowed.contains(&HazardKind::Recovery) {
         warnings.push(CheckWarning::AtLeastOnce);
     }
@@ -54,16 +63,20 @@ pub fn judge(
     let causes = || findings().map(|finding| finding.kind());
     let mostly_fails =
         |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
-    let is_mostly_void = |sink: &SinkCheck| sink.undetermined.values().sum::<u64>() > sink.cases();
     let verdict = if findings().any(|finding| finding.violation.is_some()) {
         CheckVerdict::Broken
+    } else if findings().any(|finding| finding.blame.is_on_flink()) {
+        CheckVerdict::Defect
     } else if causes().flatten().any(|kind| !allowed.contains(&kind)) {
         CheckVerdict::Hazard
     } else if causes().any(|kind| kind.is_none()) {
         CheckVerdict::Unexplained
+    } else if let Some(why) = sinks.iter().find_map(|sink| sink.obstacle.clone()) {
+        CheckVerdict::Obstacle(why)
     } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
         CheckVerdict::NoRows(empty.sink.clone())
-    } else if sinks.iter().any(mostly_fails) || sinks.iter().any(is_mostly_void) {
+    } else if sinks.iter().any(mostly_fails) || sinks.iter().any(SinkCheck::is_mostly_undetermined)
+    {
         CheckVerdict::TooFewCases
     } else if let Some(verdict) = sinks.iter().find_map(|sink| empty_trial(sink, allowed)) {
         verdict
@@ -76,7 +89,10 @@ pub fn judge(
 }
 
 fn empty_trial(check: &SinkCheck, allowed: &[HazardKind]) -> Option<CheckVerdict> {
-    let is_allowed = |trial: CheckTrial| trial.hazard().is_some_and(|kind| allowed.contains(&kind));
+    // A verdict assumes that no row is late.
+    let is_allowed = |trial: CheckTrial| {
+        trial == CheckTrial::LateRow || trial.hazard().is_some_and(|kind| allowed.contains(&kind))
+    };
     let &(trial, _) =
         check.tried.iter().find(|&&(trial, cases)| cases == 0 && !is_allowed(trial))?;
     Some(CheckVerdict::EmptyTrial { sink: check.sink.clone(), trial })

@@ -86,7 +86,7 @@ pub struct BoltRule {
     pub applied: AppliedRule,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ScheduleResult {
     /// One entry for each step.
     pub changes: Vec<SinkChanges>,

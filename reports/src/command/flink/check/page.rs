@@ -29,8 +29,9 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     for finding in &open {
         out.push('\n');
         if open.len() > 1 || report.exit != ExitStatus::Broken {
+            let class = if finding.is_defect { "Defect" } else { "Hazard" };
             out +=
-                &terminal.heading(&format!("Hazard {} in {}", finding.hazard, finding.sink_title));
+                &terminal.heading(&format!("{class} {} in {}", finding.hazard, finding.sink_title));
         }
         out += &hazard(&report.script, finding, terminal);
     }
@@ -92,7 +93,14 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
     let view = finding.view.as_ref().map_or(String::new(), |view| format!(", in the view {view}"));
     let operator = finding.operator.filter(|_| terminal.is_verbose());
     let operator = operator.map_or(String::new(), |name| format!(" (operator: {name})"));
-    let cause = format!("{script}{line}{view}: {}{operator}.", finding.cause);
+    let confirmation = match finding.confirmed.filter(|_| !finding.is_defect) {
+        Some(true) => " Confirmed on Flink.",
+        Some(false) => {
+            " Shown only on the built-in engine: there is no reference for Flink's rows."
+        }
+        None => "",
+    };
+    let cause = format!("{script}{line}{view}: {}{operator}.{confirmation}", finding.cause);
     let mut out = terminal.paragraph(&cause) + "\n";
     let width = finding.input.iter().map(|(table, _)| columns(table)).max().unwrap_or(0);
     // Records are not wrapped, so that they can be copied.

@@ -7,8 +7,8 @@ use serde_json::Value as Json;
 use stormglass_api::value::Value;
 use stormglass_audit::specification::Rule;
 use stormglass_flink::hazard_search::{
-    CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize, SinkCheck, StepEffects,
-    judge, recorded_case, text_of,
+    Blame, CheckBasis, CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize,
+    SinkCheck, StepEffects, judge, recorded_case, text_of,
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::{Scenario, ScenarioScript};
@@ -16,6 +16,7 @@ use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
+use super::job::CheckedJob;
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes::{self, NoteKind};
 use crate::text::script::{binary, sink_title};
@@ -47,7 +48,9 @@ impl Load {
 #[derive(Serialize)]
 pub(super) struct CheckReport {
     pub(super) script: String,
-    /// `clear`, `warning`, `hazard`, `broken` or `not judged`.
+    /// The engine that the verdict is about.
+    engine: String,
+    /// `clear`, `warning`, `hazard`, `defect`, `broken` or `not judged`.
     pub(super) verdict: &'static str,
     pub(super) summary: String,
     #[serde(skip)]
@@ -73,6 +76,10 @@ pub(super) struct ReportedHazard {
     #[serde(skip)]
     pub(super) sink_title: String,
     pub(super) allowed: bool,
+    /// Whether Flink is to blame, and no hazard of the script.
+    pub(super) is_defect: bool,
+    /// With `--flink`: whether the rows are those of Flink.
+    pub(super) confirmed: Option<bool>,
     pub(super) line: Option<usize>,
     /// The view that contains the line.
     pub(super) view: Option<String>,
@@ -115,6 +122,9 @@ pub(super) struct ReportedState {
 pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
     match trial {
         CheckTrial::Changes => "plain input",
+        CheckTrial::Bursts => "bursts",
+        CheckTrial::LateRow => "a late row",
+        CheckTrial::Restart => "restarts",
         CheckTrial::Pauses => "pauses",
         CheckTrial::Races => "racing tasks",
         CheckTrial::Reordering => "other orders",
@@ -193,10 +203,22 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         if number == 0 && !step.records.is_empty() {
             lines.push(event("the job starts"));
         }
-        if step.end.is_crash() {
+        if finding.case.trial == CheckTrial::Bursts
+            && step.end == StepEnd::Checkpoint
+            && number > 0
+            && !step.records.is_empty()
+        {
+            lines.push(event("watermarks move, and buffers are flushed"));
+        }
+        if step.end.is_crash() && step.records.is_empty() {
+            lines.push(event("the job fails right after a checkpoint, and restarts"));
+        } else if step.end.is_crash() {
             lines.push(event("the job writes its output, and fails before the next checkpoint"));
         }
-        if number > 0 && steps[number - 1].end == StepEnd::Crash {
+        if number > 0
+            && steps[number - 1].end == StepEnd::Crash
+            && finding.case.trial != CheckTrial::Restart
+        {
             lines.push(event("the job restarts, and reads all since its checkpoint"));
         }
         if !step.ended.is_empty() {
@@ -212,6 +234,9 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         CheckTrial::Reordering if finding.depends_on_order => {
             Some("another order of these records gives the expected rows")
         }
+        CheckTrial::LateRow => {
+            Some("the last record is late; the result neither has it nor lacks it")
+        }
         CheckTrial::BriefDeletes => Some("the expected row is deleted, and then written again"),
         _ => None,
     };
@@ -223,6 +248,13 @@ fn cause_text(finding: &CheckFinding) -> String {
     match (&finding.violation, &finding.cause) {
         (Some(violation), ..) => format!("a defect of Stormglass in {violation}"),
         (_, Some(cause)) => cause.message.clone(),
+        _ if let Some(error) = &finding.failure => format!(
+            "the query has a result, but the job fails on Flink: {}",
+            error.lines().next().unwrap_or_default().trim_end_matches('.')
+        ),
+        _ if finding.blame == Blame::FlinkDefect => {
+            "Flink ends with other rows than the query means, and no hazard explains it".into()
+        }
         _ => "no known hazard fits, so this may be a defect of Stormglass".into(),
     }
 }
@@ -230,7 +262,14 @@ fn cause_text(finding: &CheckFinding) -> String {
 /// Returns the label and the text of the remedy.
 fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
     const TRIED: &str = "Remedy, tried on this and other cases";
-    let advice = finding.cause.as_ref().map_or("please report it", |cause| &cause.remedy);
+    let general = match finding.blame.is_on_flink() {
+        true => {
+            "write the query in another way, or try another release. If Flink is right, \
+             please report this case to Stormglass"
+        }
+        false => "please report it",
+    };
+    let advice = finding.cause.as_ref().map_or(general, |cause| &cause.remedy);
     let Some(tried) = &finding.remedy else { return ("Advice, not tried", advice.into()) };
     let changes = tried.changes.join(", and ");
     match finding.kind() {
@@ -243,11 +282,20 @@ fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
 
 impl ReportedHazard {
     pub(super) fn new(
-        parsed: &ScenarioScript,
+        job: &CheckedJob<'_>,
         finding: &CheckFinding,
         allowed: &[HazardKind],
     ) -> ReportedHazard {
-        let cause = finding.cause.as_ref();
+        let parsed = job.parsed;
+        let mut inserts =
+            parsed.script().job.inserts.iter().filter(|_| finding.blame.is_on_flink());
+        let insert = inserts.find(|insert| insert.sink == finding.case.sink);
+        let location = finding
+            .cause
+            .as_ref()
+            .map(|cause| &cause.location)
+            .or(insert.map(|insert| &insert.location))
+            .filter(|_| parsed.unplanned.is_none());
         let cell = |(value, (_, is_unstable)): (&Value, &(String, bool))| {
             if *is_unstable && finding.actual.values().all(|times| *times > 0) {
                 "*".to_string()
@@ -269,14 +317,14 @@ impl ReportedHazard {
         let (label, remedy) = remedy_text(finding);
         let offered = finding.remedy.as_ref().filter(|remedy| remedy.holds);
         ReportedHazard {
-            hazard: finding.kind().map_or("unexplained", HazardKind::name),
+            hazard: finding.blame.name(),
             sink: finding.case.sink.clone(),
             sink_title: sink_title(parsed, &finding.case.sink),
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
-            line: cause.map(|cause| parsed.line(&cause.location)),
-            view: cause
-                .and_then(|cause| parsed.script().view_at(cause.location.start))
-                .map(String::from),
+            is_defect: finding.blame.is_on_flink(),
+            confirmed: job.flink.as_ref().map(|_| finding.case.basis != CheckBasis::Stormglass),
+            line: location.map(|location| parsed.line(location)),
+            view: location.and_then(|at| parsed.script().view_at(at.start)).map(String::from),
             operator: finding.operator.as_ref().map(|state| state.operator),
             cause: cause_text(finding),
             input: story(finding, &[]),
@@ -289,7 +337,7 @@ impl ReportedHazard {
             remedy,
             remedy_tried: offered.is_some(),
             cured_script: offered.map(|remedy| remedy.script.clone()),
-            case: recorded_case(parsed.script(), parsed.text(), &finding.case),
+            case: recorded_case(parsed.script(), job.text, &finding.case),
         }
     }
 }
@@ -411,6 +459,14 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
                 );
                 located.push((text, parsed.line(location)));
             }
+            CheckWarning::Unconfirmed(PlanHazard { location, message, kind, .. }) => {
+                let text = format!(
+                    "{message}. The built-in engine shows this hazard ({}), but no case confirmed \
+                     it on Flink.",
+                    kind.name()
+                );
+                located.push((text, parsed.line(location)));
+            }
             CheckWarning::AtLeastOnce => general.push(String::from(
                 "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
                  (recovery). The cases here have exact checkpoints.",
@@ -431,13 +487,14 @@ fn summary(
     for finding in sinks.iter().flat_map(|sink| &sink.findings) {
         let is_allowed = finding.kind().is_some_and(|kind| allowed.contains(&kind));
         let list = if is_allowed { &mut accepted } else { &mut open };
-        let name = finding.kind().map_or("unexplained", HazardKind::name);
+        let name = finding.blame.name();
         list.push(format!("{name} in {}", sink_title(parsed, &finding.case.sink)));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
     let mut text = match verdict {
         CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
-        CheckVerdict::Hazard => open.join(", "),
+        CheckVerdict::Defect | CheckVerdict::Hazard => open.join(", "),
+        CheckVerdict::Obstacle(why) => why.clone(),
         CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
         CheckVerdict::NoRows(sink) => {
             format!("no case had rows in {} that could be compared", sink_title(parsed, sink))
@@ -456,6 +513,9 @@ fn summary(
     if !accepted.is_empty() {
         text += &format!("; allowed: {}", accepted.join(", "));
     }
+    if sinks.iter().any(|sink| sink.basis == CheckBasis::FlinkUndisturbed) {
+        text += "; compared only with the undisturbed run";
+    }
     if open.is_empty() && sinks.iter().any(|sink| !sink.open.is_empty()) {
         text += "; the script leaves some values open";
     }
@@ -466,7 +526,7 @@ fn summary(
 }
 
 impl CheckReport {
-    /// Withdraws the verdict if the checked job lacks an input of the user's.
+    /// Withdraws the verdict if the checked job lacks an input of the user's, and names the engine.
     pub(super) fn account_for_inputs(&mut self, scenario: &Scenario) {
         if let Some(reason) = scenario.unsimulated_reason() {
             (self.verdict, self.summary) = ("not judged", reason);
@@ -474,15 +534,17 @@ impl CheckReport {
         } else if let Some(caveat) = scenario.input_caveat() {
             self.summary += &format!("; {caveat}");
         }
+        self.summary += &format!("; on {}", self.engine);
     }
 
     pub(super) fn new(
-        parsed: &ScenarioScript,
+        job: &CheckedJob<'_>,
         sinks: &[SinkCheck],
         sizes: &[OperatorSize],
         load: Load,
         allowed: &[HazardKind],
     ) -> CheckReport {
+        let parsed = job.parsed;
         let (verdict, warnings) = judge(parsed, sinks, allowed);
         let warnings = warning_texts(parsed, &warnings);
         let mut summary = summary(parsed, &verdict, sinks, allowed);
@@ -491,22 +553,32 @@ impl CheckReport {
         }
         let (name, exit) = match verdict {
             CheckVerdict::Broken => ("broken", ExitStatus::Broken),
+            CheckVerdict::Defect => ("defect", ExitStatus::Broken),
             CheckVerdict::Hazard => ("hazard", ExitStatus::Broken),
             CheckVerdict::Warning => ("warning", ExitStatus::Holds),
             CheckVerdict::Clear => ("clear", ExitStatus::Holds),
             _ => ("not judged", ExitStatus::CouldNotJudge),
         };
         let findings = sinks.iter().flat_map(|sink| &sink.findings);
+        let unknown =
+            job.lack_of_meaning.iter().map(|why| format!("the meaning is unknown: {why}"));
         CheckReport {
             script: parsed.file.clone(),
+            engine: job.engine(),
             verdict: name,
             summary,
             exit,
             is_clear: verdict == CheckVerdict::Clear,
-            findings: findings.map(|found| ReportedHazard::new(parsed, found, allowed)).collect(),
+            findings: findings.map(|found| ReportedHazard::new(job, found, allowed)).collect(),
             warnings,
-            notes: notes(parsed, sinks),
-            brief: brief(parsed, sinks),
+            notes: notes(parsed, sinks)
+                .into_iter()
+                .chain(unknown.clone().map(|text| ("limit", text)))
+                .collect(),
+            brief: unknown
+                .map(|text| (NoteKind::Limit, text))
+                .chain(brief(parsed, sinks))
+                .collect(),
             load: load.words(),
             state: sizes.iter().map(|size| ReportedState::new(parsed, size, load)).collect(),
         }

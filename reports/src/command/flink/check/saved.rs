@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
-use stormglass_flink::hazard_search::{CheckCase, CheckFinding};
+use stormglass_flink::hazard_search::{CheckBasis, CheckCase, CheckFinding};
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::Registry;
 
+use super::job::CheckedJob;
 use super::page;
 use super::report::{ReportedHazard, story};
 use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
@@ -52,10 +53,15 @@ impl SavedHazard {
         registry: &Registry,
     ) -> Result<Rerun, Diagnostic> {
         let scenario = self.job.load()?.with_programs(registry.programs(), 0)?;
-        let parsed = scenario.origin.script().expect("`load` has checked it");
+        let job = CheckedJob::load(&scenario, registry)?;
         let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == self.hazard);
         let exit = ExitStatus::Broken;
-        let (finding, effects) = match self.case.replay(parsed.script(), kind) {
+        let replayed =
+            match job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass) {
+                Some(flink) => self.case.replay_on_flink(flink, kind),
+                None => self.case.replay(job.parsed.script(), kind),
+            };
+        let (finding, effects) = match replayed {
             Ok(replayed) => replayed,
             Err(why) => {
                 return Ok(Rerun {
@@ -66,16 +72,17 @@ impl SavedHazard {
                 });
             }
         };
-        let mut now = ReportedHazard::new(parsed, &finding, &[]);
+        let mut now = ReportedHazard::new(&job, &finding, &[]);
         now.remedy_sentence.clone_from(&self.remedy);
         if detail == Detail::AllSteps {
             now.input = story(&finding, &effects);
         }
         let is_same =
             now.hazard == self.hazard && now.expected == self.expected && now.actual == self.actual;
-        let body = page::hazard(&parsed.file, &now, Terminal::of_stdout());
+        let body = page::hazard(&job.parsed.file, &now, Terminal::of_stdout());
+        let verdict = if now.is_defect { "defect" } else { "hazard" };
         Ok(Rerun {
-            page: format!("hazard: {} in {}\n\n{body}", now.hazard, now.sink_title),
+            page: format!("{verdict}: {} in {}\n\n{body}", now.hazard, now.sink_title),
             json: json!(now),
             exit,
             difference: (!is_same)

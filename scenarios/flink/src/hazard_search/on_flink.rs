@@ -1,0 +1,270 @@
+//! The search on the user's Flink.
+//!
+//! Flink first runs the cases with which our engine has shown hazards, and then cases of its own.
+//! Our engine runs beside it, because its audit tells whether a row was late or state has expired.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_host::protocol::HostFailure;
+use stormglass_flink_rules::HazardKind;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql::Script;
+use stormglass_sql::job::Insert;
+use stormglass_sql_reference::hosted::target_name;
+use stormglass_sql_reference::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
+use stormglass_sql_reference::schedule::{Schedule, ScheduleResult, SinkChanges};
+
+use super::case::{Case, CaseInput};
+use super::finding::{Blame, CheckFinding, TriedRemedy};
+use super::hosted_sink::{HostedSink, written_tables};
+use super::reference::surplus;
+use super::subject::{Comparison, Subject, Void};
+use super::trial::CheckTrial;
+use super::{Effort, SinkCheck, search_hazards};
+
+/// Steps of tasks per case after which a trial on Flink ends early.
+const WORK_PER_CASE: usize = 100;
+/// Steps of tasks in which the wrong cases of a trial are shrunk.
+const WORK_OF_SHRINKING: usize = 40_000;
+/// Minimum number of cases of a trial, however many sinks share the seeds.
+const LEAST_CASES: usize = 8;
+
+/// The engine that runs a case, and the source of the expected rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckBasis {
+    /// Our engine, against the meaning of the query.
+    #[default]
+    Stormglass,
+    /// Flink, against the meaning of the query.
+    Flink,
+    /// Flink, against its own run without the disturbance.
+    FlinkUndisturbed,
+}
+
+/// A script that the user's Flink has planned.
+#[derive(Debug)]
+pub struct FlinkScript<'a> {
+    pub job: Arc<LoadedJob>,
+    pub text: &'a str,
+    /// Unless `is_planned`, a stand-in that reads and writes the same tables.
+    pub script: &'a Script,
+    /// Whether our engine has planned the queries, too.
+    pub is_planned: bool,
+    /// Whether the reference knows all queries, functions and settings.
+    pub has_meaning: bool,
+}
+
+impl FlinkScript<'_> {
+    /// Checks each sink as [`search_hazards`] does. Flink runs only a share of the seeds.
+    ///
+    /// # Errors
+    /// If rows cannot be generated.
+    pub fn search(
+        &self,
+        seeds: &Range<u64>,
+        asked: &[HazardKind],
+        on_trial: &dyn Fn(&str, CheckTrial),
+    ) -> Result<Vec<SinkCheck>, SettingsError> {
+        let own = match self.is_planned {
+            true => search_hazards(self.script, self.text, seeds, asked, on_trial)?,
+            false => {
+                let inserts =
+                    self.script.job.inserts.iter().filter(|insert| self.is_on_flink(insert));
+                inserts.map(|insert| SinkCheck::of(&insert.sink)).collect()
+            }
+        };
+        let (seeds_per_sink, mut checks) = (seeds.size_hint().0 / own.len().max(1), Vec::new());
+        for own in own {
+            let mut check = SinkCheck { basis: self.basis(&own), ..SinkCheck::of(&own.sink) };
+            match self.part(&own.sink) {
+                Err(obstacle) => check.obstacle = Some(obstacle),
+                Ok((script, hosted)) => {
+                    let subject = self.subject(&script, &hosted, check.basis)?;
+                    let title = format!("{} on Flink", own.sink);
+                    check.confirm(&subject, own);
+                    let effort = |trial| {
+                        on_trial(&title, trial);
+                        effort(trial, seeds.start, seeds_per_sink)
+                    };
+                    check.add_trials(&subject, self.text, asked, &effort);
+                    check.obstacle = hosted.obstacle.get().map(HostFailure::to_string);
+                }
+            }
+            let shown = Vec::from_iter(check.findings.iter().filter_map(CheckFinding::kind));
+            check.unshown.retain(|hazard| !shown.contains(&hazard.kind));
+            check.unconfirmed.retain(|hazard| !shown.contains(&hazard.kind));
+            checks.push(check);
+        }
+        Ok(checks)
+    }
+
+    fn basis(&self, own: &SinkCheck) -> CheckBasis {
+        let has_meaning = self.has_meaning && !own.is_mostly_undetermined();
+        if has_meaning { CheckBasis::Flink } else { CheckBasis::FlinkUndisturbed }
+    }
+
+    /// Whether Flink has the sink of an insert. The other queries of a stand-in only read a table.
+    fn is_on_flink(&self, insert: &Insert) -> bool {
+        let name = target_name(&self.script.job, insert);
+        written_tables(&self.job.graph).any(|table| table.name == name)
+    }
+
+    /// Returns the part of the script for one sink, on both engines.
+    pub(super) fn part(&self, sink: &str) -> Result<(Script, HostedSink), String> {
+        let mut script =
+            self.script.only(sink).ok_or(format!("the script has no sink `{sink}`"))?;
+        let (job, table) = (&self.script.job, target_name(&script.job, &script.job.inserts[0]));
+        let hosted = HostedSink::load(&self.job, table).map_err(|why| why.to_string())?;
+        let read = hosted.tables(|table| table.is_streamed || table.is_looked_up);
+        let gives_rows = |query: &&Insert| {
+            let is_read = |at: &usize| read.contains(job.tables[*at].name.as_str());
+            !self.is_planned && query.relation.scanned_tables().iter().any(is_read)
+        };
+        script.job.inserts.extend(job.inserts.iter().filter(gives_rows).cloned());
+        let unknown =
+            read.into_iter().find(|name| script.sources().iter().all(|own| own.name != *name));
+        match unknown {
+            Some(name) => Err(format!("rows for the table `{name}` cannot be generated")),
+            None => Ok((script, hosted)),
+        }
+    }
+
+    pub(super) fn subject<'a>(
+        &self,
+        script: &'a Script,
+        hosted: &'a HostedSink,
+        basis: CheckBasis,
+    ) -> Result<Subject<'a>, SettingsError> {
+        let is_planned = self.is_planned;
+        let mut subject =
+            Subject { hosted: Some(hosted), basis, is_planned, ..Subject::new(script)? };
+        if !is_planned {
+            subject.guess_demands(self.text);
+        }
+        Ok(subject)
+    }
+}
+
+/// Most defects need no disturbance, so the trials without one get most of the seeds.
+fn effort(trial: CheckTrial, first_seed: u64, seeds: usize) -> Effort {
+    let seeds_per_case = match trial {
+        CheckTrial::Changes => 2,
+        CheckTrial::Bursts | CheckTrial::LateRow => 4,
+        _ => 12,
+    };
+    let cases = (seeds / seeds_per_case).max(LEAST_CASES);
+    let work = cases.saturating_mul(WORK_PER_CASE);
+    Effort { first_seed, cases, work, shrunk_cases: 3, shrinking_work: WORK_OF_SHRINKING }
+}
+
+impl SinkCheck {
+    /// Runs the findings of our engine on Flink.
+    fn confirm(&mut self, subject: &Subject<'_>, own: SinkCheck) {
+        self.unshown = own.unshown;
+        for (finding, case) in own.findings.into_iter().zip(own.shrunk) {
+            let result = subject.can_judge(case.trial).then(|| subject.compare(&case));
+            let finding = match (finding.blame, result) {
+                (Blame::Defect, _) | (_, None) => finding,
+                (_, Some(Ok(comparison))) if comparison.is_wrong() => {
+                    let saved = subject.save(&case, &comparison);
+                    let confirmed = subject.finding(saved, comparison, finding.kind());
+                    let is_cure = |remedy: &TriedRemedy| {
+                        confirmed.blame == finding.blame && subject.is_cured(remedy, &case)
+                    };
+                    CheckFinding { remedy: finding.remedy.filter(is_cure), ..confirmed }
+                }
+                _ => {
+                    self.unconfirmed.extend(finding.cause);
+                    continue;
+                }
+            };
+            self.add_finding(finding, case);
+        }
+    }
+}
+
+impl Subject<'_> {
+    /// Whether Flink takes a remedy, and gets a case right with it.
+    fn is_cured(&self, remedy: &TriedRemedy, case: &Case) -> bool {
+        let changed = self.hosted.and_then(|hosted| hosted.with_text(&remedy.script).ok());
+        changed.is_some_and(|hosted| {
+            self.try_remedy(remedy.clone(), Some(&hosted), case, &[]).is_some()
+        })
+    }
+
+    /// Runs a schedule on Flink.
+    pub(super) fn run_hosted(
+        &self,
+        hosted: &HostedSink,
+        schedule: &Schedule,
+    ) -> Result<ScheduleResult, Void> {
+        self.work.set(self.work.get() + hosted.work(schedule));
+        let mut changes = Vec::new();
+        for (step, written) in schedule.steps.iter().zip(hosted.changes(schedule)?) {
+            let is_visible = !step.end.is_crash() || !self.is_transactional();
+            changes.push(SinkChanges::from_iter(
+                is_visible.then(|| (self.sink.name.clone(), written)),
+            ));
+        }
+        Ok(self.with_sorted_maps(ScheduleResult { changes, violation: None, rules: Vec::new() }))
+    }
+
+    /// Sorts the entries of maps if two engines are compared.
+    pub(super) fn with_sorted_maps(&self, mut result: ScheduleResult) -> ScheduleResult {
+        let changes = result.changes.iter_mut().flat_map(|step| step.values_mut()).flatten();
+        for change in changes.filter(|_| self.hosted.is_some()) {
+            for (value, column) in change[1..].iter_mut().zip(&self.sink.relation.columns) {
+                *value = sorted_maps(value, column.ty);
+            }
+        }
+        result
+    }
+
+    /// Runs an input on Flink, and compares the sink with its meaning. `own` is the result of our
+    /// engine.
+    pub(super) fn run_beside(
+        &self,
+        hosted: &HostedSink,
+        trial: CheckTrial,
+        input: CaseInput,
+        own: ScheduleResult,
+    ) -> Result<Comparison, Void> {
+        let own = self.with_sorted_maps(own);
+        let own_table = self.table(&own);
+        let mut meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
+        meaning.sort_maps();
+        let result = match self.run_hosted(hosted, &input.schedule) {
+            Err(Void::Fails(error)) if !matches!(trial, CheckTrial::FaultyRecord(_)) => {
+                return Ok(Comparison::failed(input, error, &own_table));
+            }
+            result => ScheduleResult { rules: own.rules, ..result? },
+        };
+        let deviation = surplus(&self.table(&result), &own_table, &self.inexact_columns(&meaning));
+        let mut comparison = self.judge(input, result, &meaning, !deviation.is_empty())?;
+        if trial == CheckTrial::LateRow {
+            let is_wrong =
+                comparison.is_wrong() && self.has_wrong_late_row(&comparison, &meaning)?;
+            comparison.wrong = if is_wrong { deviation } else { RowCounts::new() };
+        }
+        Ok(comparison)
+    }
+
+    /// Whether a table is wrong also if the last record, which is late, counts as dropped.
+    fn has_wrong_late_row(&self, comparison: &Comparison, meaning: &Meaning) -> Result<bool, Void> {
+        use OpenCause::{Clock, Random, Rounding};
+        // The engines can differ in other open values, whatever they do with the record.
+        if meaning.openings().iter().any(|part| !matches!(part.cause, Clock | Random | Rounding)) {
+            return Err(Void::Unfit);
+        }
+        let mut truth = comparison.input.truth.clone();
+        let last = truth.iter().map(|change| change.arrival).max();
+        truth.retain(|change| Some(change.arrival) != last);
+        let mut dropped = self.reference.meaning(&truth).map_err(Void::NoMeaning)?;
+        dropped.sort_maps();
+        Ok(!self.reference.wrong_values(&dropped, &comparison.found).is_empty())
+    }
+}
