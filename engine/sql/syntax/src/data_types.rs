@@ -3,7 +3,7 @@
 use stormglass_sql_functions::types::SqlType;
 
 use crate::tokens::{Parser, Token};
-use crate::{SqlResult, error_at, fail_at};
+use crate::{Ident, SqlResult, error_at, fail_at};
 
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, BYTES, DATE, TIME, TIMESTAMP(3), \
@@ -97,6 +97,10 @@ impl Parser<'_> {
             self.next();
         }
         let ty = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
+        if ty.is_some_and(SqlType::is_opaque) {
+            let name = Ident::new(&type_text, &self.range_from(start));
+            self.findings.new_types.push(name);
+        }
         ty.ok_or_else(|| {
             let message = format!("the type {type_text} is not supported");
             error_at(&self.range_from(start), message, TYPES_HELP)

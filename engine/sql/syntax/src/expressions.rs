@@ -267,7 +267,8 @@ impl Parser<'_> {
             return self.case();
         }
         if matches!(self.peek_second(), Token::Symbol("["))
-            && let Some(name) = ["ARRAY", "MAP"].into_iter().find(|name| self.at_keyword(name))
+            && let Some(name) =
+                ["ARRAY", "MAP", "MULTISET"].into_iter().find(|name| self.at_keyword(name))
         {
             let location = self.next().1;
             self.next();
@@ -419,6 +420,10 @@ impl Parser<'_> {
                 };
                 plain_call(&function, &unit.location, vec![self.expr()?])
             }
+            "ANY" | "SOME" if self.at_query() => {
+                let query = ExprKind::Query(Box::new(self.query()?));
+                plain_call(&upper, &location, vec![self.finish_expr(location.start, query)])
+            }
             "POSITION" => {
                 let needle = self.sum()?;
                 self.expect_keyword("IN")?;
@@ -493,6 +498,7 @@ impl Parser<'_> {
             self.expect_symbol(")")?;
         }
         function.over = self.clause("OVER", Self::over)?;
+        self.findings.calls.push(function.clone());
         Ok(ExprKind::Call(Box::new(function)))
     }
 

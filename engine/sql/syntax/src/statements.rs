@@ -101,6 +101,10 @@ pub struct ParserFindings {
     pub read: Vec<ObjectName>,
     /// The user-defined functions that are called without a declaration, in lower case.
     pub undeclared: Vec<String>,
+    /// The calls of built-in functions that have no syntax of their own.
+    pub calls: Vec<crate::FunctionCall>,
+    /// The types `VARIANT` and `BITMAP`, which Flink 1.20 lacks.
+    pub new_types: Vec<Ident>,
     /// Parts that have no effect.
     pub passed_over: Vec<(TextRange, String)>,
     /// Mistakes that only Flink's parser refuses.

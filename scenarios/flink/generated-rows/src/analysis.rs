@@ -316,6 +316,9 @@ impl<'a> Analysis<'a> {
         let args = call.args.iter().chain(&call.filter);
         let args: Vec<Lineage> = args.map(|arg| self.trace(arg, row)).collect();
         match args.into_iter().next() {
+            Some(_) if call.function.counts_values() && call.ty != call.args[0].ty => {
+                Lineage::default()
+            }
             Some(first) if call.function != Aggregate::Count => first,
             _ => Lineage::default(),
         }

@@ -179,7 +179,9 @@ fn is_list(call: &AggregateCall) -> bool {
 /// Whether each different value, or each row that can be retracted, counts as a key.
 fn keeps_values(call: &AggregateCall, retracts: bool) -> bool {
     use Aggregate::{Average, Count, Sum, Variance};
-    call.distinct || retracts && !matches!(call.function, Count | Sum | Average | Variance { .. })
+    call.distinct
+        || call.function.counts_values()
+        || retracts && !matches!(call.function, Count | Sum | Average | Variance { .. })
 }
 
 /// As [`windows`], if these columns of the operator's input include the bounds of a window.

@@ -1,7 +1,6 @@
 //! Binds calls of built-in functions.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::datetime::{DAY, Unit};
@@ -51,6 +50,7 @@ impl Binder<'_> {
         location: &TextRange,
     ) -> SqlResult<Expression> {
         let name = &call.name.name.to_ascii_uppercase();
+        crate::built_in::check_supported(&call.name)?;
         check_scalar(name, call, location)?;
         let unit = |expr, message| {
             as_unit(expr).map_or_else(|| refuse(name, location, message, UNITS_HELP), Ok)
@@ -150,18 +150,10 @@ impl Binder<'_> {
             let help = match name {
                 "TUMBLE" | "HOP" | "SESSION" | "CUMULATE" => {
                     "write FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))"
-                        .into()
                 }
-                _ if crate::built_in::is_built_in(name) => {
-                    "Flink has it; replace it, or supply it with CREATE FUNCTION and --functions"
-                        .into()
-                }
-                _ => {
-                    let known = suggest(name, scalar::names(), "functions");
-                    format!("{known} (a user-defined function needs CREATE FUNCTION)")
-                }
+                _ => "check its arguments and its place, or let Flink take the script: --flink DIR",
             };
-            return fail_at(location, format!("the function {name} is not supported"), help);
+            return fail_at(location, format!("the function {name} is not supported here"), help);
         };
         self.build_function(function, args, location)
     }

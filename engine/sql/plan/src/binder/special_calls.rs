@@ -133,6 +133,42 @@ impl Binder<'_> {
         }))
     }
 
+    /// Converts the arguments of `PERCENTILE` to the two that its accumulator takes.
+    pub(crate) fn percentile_arguments(
+        &self,
+        mut args: Vec<Expression>,
+        location: &TextRange,
+    ) -> SqlResult<Vec<Expression>> {
+        let given = args.remove(1);
+        let ty = match given.ty {
+            SqlType::Array(element) if element.is_number() => SqlType::array(SqlType::Double),
+            ty if ty.is_number() => SqlType::Double,
+            ty => return fail_at(location, format!("a percentage cannot be {ty}"), CAST_HELP),
+        };
+        let fractions = fold_constants(given.cast(ty), location)?;
+        let is_fraction = |value: &Value| matches!(value, Value::Float(0.0..=1.0));
+        let is_valid = fractions.as_literal().is_some_and(|value| match value {
+            Value::List(all) => all.iter().all(is_fraction),
+            one => is_fraction(one),
+        });
+        if !is_valid {
+            let help = "write PERCENTILE(column, 0.95) or PERCENTILE(column, ARRAY[0.5, 0.95])";
+            return fail_at(location, "PERCENTILE takes fixed percentages from 0 to 1", help);
+        }
+        let value = match args.get(1).map(|frequency| frequency.ty) {
+            None => args.remove(0),
+            Some(ty) if ty.is_integer() => self.build_scalar_call("ROW", args, location)?,
+            Some(ty) => {
+                return fail_at(
+                    location,
+                    format!("a frequency is an integer, not {ty}"),
+                    CAST_HELP,
+                );
+            }
+        };
+        Ok(vec![value, fractions])
+    }
+
     /// Builds `array[position]`, `map[key]` or `row['field']`.
     fn build_item(
         &self,

@@ -358,12 +358,23 @@ pub fn bind_aggregate(
             return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
         };
         function = Aggregate::Lag(offset as usize);
-        args.truncate(1);
+        args.remove(1);
+        if let [value, default] = &mut args[..] {
+            if value.ty.common_type(default.ty).is_none() {
+                let message = format!("of {} cannot have a default of {}", value.ty, default.ty);
+                return refuse(&message, "cast the default to the type of the value");
+            }
+            *default = default.clone().cast(value.ty);
+        }
     }
-    let Some(ty) = function.result_type(args.first().map(|arg| arg.ty)) else {
+    let Some(mut ty) = function.result_type(args.first().map(|arg| arg.ty)) else {
         let ty = args.first().map_or(SqlType::Null, |arg| arg.ty);
-        return refuse(&format!("cannot take {ty}"), "cast it to DOUBLE");
+        return refuse(&format!("cannot take {ty}"), "use CAST(... AS ...)");
     };
+    if function == Aggregate::Percentile {
+        args = binder.percentile_arguments(args, &call.name.location)?;
+        ty = args[1].ty;
+    }
     let filter = call.filter.as_ref().map(|filter| binder.bind_condition(filter)).transpose()?;
     args.iter()
         .chain(&filter)

@@ -152,6 +152,7 @@ fn bind_over_call(
 ) -> SqlResult<(OverWindow, AggregateCall)> {
     let name = call.name.name.to_ascii_uppercase();
     let refuse = |message: String, help: &str| fail_at(&call.name.location, message, help);
+    crate::built_in::check_supported(&call.name)?;
     let Some(function) = Aggregate::find(&name) else {
         let help = "use an aggregate, ROW_NUMBER, RANK, DENSE_RANK or LAG";
         return refuse(format!("{name} is not supported with OVER"), help);

@@ -135,6 +135,13 @@ impl<'a> ScriptReader<'a> {
         for error in parsed.findings.refused_by_flink.iter().chain(&parsed.findings.tolerated) {
             self.notes.push(self.session.version.tolerate(error.clone())?);
         }
+        if self.session.version == crate::FlinkVersion::V1_20 {
+            parsed.findings.calls.iter().try_for_each(crate::built_in::check_in_1_20)?;
+            if let Some(ty) = parsed.findings.new_types.first() {
+                let message = format!("Flink 1.20 has no type {}", ty.name);
+                return Err(error_at(&ty.location, message, "choose Flink 2.3").into());
+            }
+        }
         for (location, text) in &parsed.findings.passed_over {
             self.pass_over(location, text.clone())?;
         }

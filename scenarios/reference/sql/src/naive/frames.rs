@@ -6,7 +6,7 @@ use stormglass_sql_functions::aggregate::Aggregate;
 
 use super::fold::{Aggregator, Fold};
 use super::order::{Block, SortedLines};
-use crate::cell::{Cell, MAX_CHOICES, NULL, Origin};
+use crate::cell::{Cell, MAX_CHOICES, Origin};
 use crate::line::{Line, Truth};
 
 /// Maximum number of optional lines in a partition whose frames are told apart. Each can be in all
