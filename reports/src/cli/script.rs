@@ -43,7 +43,8 @@ pub struct ScriptArgs {
     pub flink_config: Option<PathBuf>,
     /// Accept a hazard, e.g. ttl; may be repeated
     ///
-    /// NAME can also be an input that is not simulated, or unaudited:SINK.
+    /// NAME can also be an input that is not simulated, or unaudited:SINK. The name of a known
+    /// defect of Flink turns its warning off, and flink-defects all of these.
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
     #[arg(help_heading = heading::VERDICT)]
     pub allowed: Vec<String>,

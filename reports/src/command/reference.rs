@@ -12,8 +12,8 @@ mod sql;
 use std::path::PathBuf;
 
 use clap::Args;
-use stormglass_flink_rules::HazardKind;
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
+use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
@@ -84,6 +84,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "sql-connectors" => sql::connectors(),
         "sql-connector-options" => sql::options_of_connectors(),
         "sql-formats" => sql::formats(),
+        "flink-defects" => flink_defects(),
         "flink-options" => sql::flink_options(),
         "unsimulated-settings" => sql::unsimulated(SETTINGS),
         "unsimulated-table-options" => sql::unsimulated(TABLE_OPTIONS),
@@ -97,6 +98,15 @@ fn glossary(noun: &str, names: &[&str], docs: &[&str]) -> Result<String, String>
         Some((name, _)) => Err(format!("the {noun} `{name}` needs a documentation comment")),
         None => Ok(table([noun, "meaning"], entries.map(|(name, doc)| [code(name), escaped(doc)]))),
     }
+}
+
+fn flink_defects() -> String {
+    let row = |kind: &DefectKind| {
+        let issue = kind.issue.map_or(String::new(), |issue| format!(" ({issue})"));
+        let message = escaped(kind.message) + &issue;
+        [code(kind.name), kind.releases().into(), message, escaped(kind.remedy)]
+    };
+    table(["name", "releases", "defect", "remedy"], DefectKind::all().map(row))
 }
 
 fn exit_codes() -> String {

@@ -94,7 +94,9 @@ impl Report<'_> {
     fn result_claim(&self) -> Option<&'static str> {
         let RunOutcome { results, duplicates, .. } = self.outcome;
         if self.is_hosted() {
-            let is_assumption = |it: &Warning| matches!(it, Warning::SettingAssumed { .. });
+            let is_assumption = |it: &Warning| {
+                matches!(it, Warning::SettingAssumed { .. } | Warning::FlinkDefect { .. })
+            };
             let is_compared = self.outcome.checked(CheckKind::SameRows)
                 && self.outcome.warnings.iter().all(is_assumption);
             return is_compared

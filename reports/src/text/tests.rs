@@ -753,6 +753,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             why: UserText("only its input was compared".into()),
         },
         Warning::SettingAssumed { condition: UserText("your cluster enables checkpoints".into()) },
+        Warning::FlinkDefect { place: name("line 6"), defect: UserText("a defect".into()) },
         Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
         Warning::RowsTolerated {
             sink: sink.clone(),

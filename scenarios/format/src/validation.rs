@@ -5,8 +5,8 @@
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings).
 
-use stormglass_flink_rules::HazardKind;
 use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
+use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
@@ -262,9 +262,11 @@ fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     let has_sql = scenario.origin.script().is_some() || scenario.topology.sql.is_some();
     let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade());
+    let defects = DefectKind::all().map(|kind| kind.name).chain([DefectKind::ANY]);
     let hazards = HazardKind::ALL.iter().map(|kind| kind.name());
+    let known = Vec::from_iter(hazards.clone().chain(defects));
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
-        let is_hazard = hazards.clone().any(|known| known == name);
+        let is_hazard = known.contains(&name.as_str());
         if is_hazard && !has_sql {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);

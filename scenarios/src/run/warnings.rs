@@ -1,5 +1,5 @@
 //! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
-//! effect, columns in the wrong case, and planted bugs that break no invariant.
+//! effect, columns in the wrong case, defects of Flink, and planted bugs that break no invariant.
 
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
@@ -12,13 +12,16 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
+use stormglass_flink_rules::flink_defects;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Span;
-use stormglass_sql::timestamp_text;
+use stormglass_sql::{SCRIPT_EPOCH, timestamp_text};
+use stormglass_sql_reference::flink_defects::defects_on;
+use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
@@ -30,6 +33,8 @@ use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
+/// Maximum number of records per file that are searched for the causes of defects of Flink.
+const SEARCHED_RECORDS: usize = 1_000;
 
 fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
@@ -64,12 +69,48 @@ pub(super) fn of_run(
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
     warnings.extend(ignored_input(setup));
+    warnings.extend(known_defects(setup));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
     warnings
+}
+
+/// Warns of the defects of Flink that the files of a script can set off. With generated rows or
+/// large files, the shape of the script is enough.
+fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
+    let Some(parsed) = scenario.origin.script() else { return Vec::new() };
+    let (script, mut records, mut is_known) = (parsed.script(), Vec::new(), true);
+    let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));
+    for table in &tables {
+        let input = table_input(scenario, topology, log, table);
+        let Some((_, own)) = input.filter(|(source, _)| source.file().is_some()) else {
+            is_known = false;
+            continue;
+        };
+        let mut own =
+            own.map(|(record, position)| StepRecord { table: table.clone(), position, record });
+        records.extend(own.by_ref().take(SEARCHED_RECORDS));
+        is_known &= own.next().is_none();
+    }
+    let mut defects = if is_known { Vec::new() } else { flink_defects(script) };
+    if is_known || !records.is_empty() {
+        records.sort_by_key(|placed| placed.record.arrival);
+        let empty = InputStep { clock: SCRIPT_EPOCH.as_millis(), ..InputStep::default() };
+        let step = |record| InputStep { records: vec![record], ..empty.clone() };
+        let last = InputStep { ended: tables, ..empty.clone() };
+        let steps = Vec::from_iter(records.into_iter().map(step).chain([last]));
+        defects.extend(defects_on(script, &steps));
+    }
+    defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
+    let texts = defects.iter().map(|found| (parsed.line(&found.location), found.kind.to_string()));
+    let warning = |(line, text)| Warning::FlinkDefect {
+        place: Name(format!("line {line}")),
+        defect: UserText(text),
+    };
+    SortedSet::from_iter(texts).into_iter().map(warning).collect()
 }
 
 /// Warns about the records and fields in files that the tables of a script pass over.

@@ -140,6 +140,8 @@ named! {
     /// A Java job has run with safer settings than its own.
     SettingAssumed { condition: UserText } = "setting-assumed":
         "on Flink the guarantee holds only if {condition}",
+    /// The script has the shape of a known defect of Flink.
+    FlinkDefect { place: Name, defect: UserText } = "flink-defect": "{place}: {defect}",
     /// The child of a spout has emitted all its tuples before the first fault.
     SpoutRanDry { spout: Name, tuples: u64 } = "spout-ran-dry":
         "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \

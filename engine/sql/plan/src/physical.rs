@@ -23,9 +23,10 @@ use self::explain::PlanText;
 use self::facts::{
     Caveat, CaveatKind, EmittedRelation, Origin, OverCallSite, StatefulBolt, TracedOperator,
 };
+pub use self::rankings::rank_strategy;
 use self::state_types::state_types;
 pub use self::upserts::upsert_columns;
-pub use self::whole_job::{build_job, explain};
+pub use self::whole_job::{build_job, build_part, explain};
 use crate::job::{Insert, Job};
 use crate::relation::changelog_mode::{ChangelogTraits, traits_after};
 use crate::relation::clock_windows::ClockWindows;

@@ -58,6 +58,8 @@ pub struct Subquery {
     width: usize,
     /// Conditions that correlate the rows with those of the outer query.
     on: Vec<Expression>,
+    /// Whether the query itself has such conditions, without the one that `IN` adds.
+    is_correlated: bool,
     order: Vec<usize>,
     /// Whether there is at most one row per outer row.
     is_single_row: bool,
@@ -87,7 +89,15 @@ impl Subquery {
     /// Wraps a relation that does not depend on the outer query.
     fn uncorrelated(relation: Relation) -> Subquery {
         let (width, on, order) = (relation.width(), Vec::new(), Vec::new());
-        Subquery { relation, width, on, order, is_single_row: false, empty: None }
+        Subquery {
+            relation,
+            width,
+            on,
+            is_correlated: false,
+            order,
+            is_single_row: false,
+            empty: None,
+        }
     }
 }
 

@@ -62,6 +62,8 @@ pub enum Operator {
         /// Conditions over the columns of both sides.
         on: Vec<Expression>,
         as_of: Option<AsOf>,
+        /// Whether the right side is written as a subquery that reads columns of the left.
+        is_correlated: bool,
         /// Time to live of each side's state, from the hint `STATE_TTL`. Zero is for ever.
         ttl: [Option<Span>; 2],
         location: TextRange,

@@ -81,6 +81,8 @@ pub struct Script {
     /// The classes of user-defined functions, by name.
     pub functions: std::collections::BTreeMap<String, String>,
     pub job: Job,
+    /// Each `QUALIFY` whose call is not selected, with the number of selected columns.
+    pub qualify_clauses: Vec<(std::ops::Range<usize>, usize)>,
     /// The options with which a changed script can be parsed.
     pub options: ScriptOptions,
     notes: Vec<ScriptNote>,
@@ -155,7 +157,20 @@ impl Script {
         explanations.sort_by_key(|explanation| explanation.statement);
         let job = Job::new(&tables, inserts, version);
         let (options, functions, origins) = (options.clone(), session.functions, Vec::new());
-        (Script { job, options, functions, notes, explanations, views, origins }, errors)
+        let qualify_clauses = session.qualify_clauses.into_inner();
+        (
+            Script {
+                job,
+                qualify_clauses,
+                options,
+                functions,
+                notes,
+                explanations,
+                views,
+                origins,
+            },
+            errors,
+        )
     }
 
     /// The settings at the last `INSERT` or query.

@@ -1,10 +1,11 @@
 //! The state of a script that its queries are planned in.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_sim::time::Span;
-use stormglass_sql_syntax::{Ident, SqlResult};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange};
 
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
@@ -21,6 +22,8 @@ pub struct Session {
     /// Whether a note can take the place of a mistake: notes are shown, and no release is chosen.
     pub is_lenient: bool,
     pub settings: ScriptSettings,
+    /// See [`crate::Script::qualify_clauses`].
+    pub qualify_clauses: RefCell<Vec<(TextRange, usize)>>,
     /// Classes of the user-defined functions, by lower-case name.
     pub functions: BTreeMap<String, String>,
     /// The names of tables and views in the current statement, by their offset.

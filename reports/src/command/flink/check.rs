@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_flink::hazard_search::{search_hazards, state_sizes};
-use stormglass_flink_rules::{HazardKind, script_hazards};
+use stormglass_flink_rules::{HazardKind, flink_defects, script_hazards};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
@@ -121,7 +121,9 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     };
     drop(status);
     let load = Load { rate: args.rate, keys: args.keys };
-    let mut report = CheckReport::new(&job, &sinks, &sizes, load, &allowed);
+    let mut defects = flink_defects(script);
+    defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
+    let mut report = CheckReport::new(&job, &sinks, &sizes, load, &allowed, defects);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();

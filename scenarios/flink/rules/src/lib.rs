@@ -6,7 +6,9 @@
 //! * `defects` are known bugs of Flink that a job can meet.
 //! * `growth` tells the limits of each operator's state.
 
-pub use crate::defects::{FlinkDefect, flink_defects};
+pub use crate::defects::{
+    DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, flink_defects,
+};
 pub use crate::growth::{StateGrowth, state_growth};
 pub use crate::hazards::{HazardKind, PlanHazard, explanations, script_hazards, sink_hazards};
 

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 
 use serde_json::Value as Json;
-use stormglass_flink_rules::flink_defects;
+use stormglass_flink_rules::{DefectEffect, DefectKind};
+use stormglass_sql_reference::flink_defects::defects_on;
 
-use super::case::{JobResult, difference, list, parse, parsed, run_script};
+use super::case::{JobResult, difference, list, parse, parsed, run_script, steps};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Agreement {
@@ -69,10 +70,25 @@ impl CaseComparison {
 
 fn compare(case: &Json) -> CaseComparison {
     let (agreement, difference) = classify(case, &run_script(case));
-    let defects = parse(case).map(|script| flink_defects(&script)).unwrap_or_default();
-    let is_predicted = agreement == Agreement::OtherTable && !defects.is_empty();
-    let warnings = defects.iter().map(|defect| defect.message).collect();
+    let defects = parse(case).map(|script| defects_on(&script, &steps(case, &script)));
+    let kinds = Vec::from_iter(defects.iter().flatten().map(|defect| defect.kind));
+    let is_predicted = kinds.iter().any(|kind| predicts(kind, agreement, case));
+    let warnings = kinds.iter().map(|kind| kind.name).collect();
     CaseComparison { agreement, difference, warnings, is_predicted }
+}
+
+/// Whether a defect has the effect that a case has recorded.
+pub fn predicts(defect: &DefectKind, agreement: Agreement, case: &Json) -> bool {
+    let error = case["error"]["message"].as_str().unwrap_or_default();
+    match defect.effect {
+        DefectEffect::Refusal => {
+            agreement == Agreement::OnlyFlinkRefuses && error.contains(defect.error)
+        }
+        DefectEffect::Failure => agreement == Agreement::FlinkFailsFirst,
+        DefectEffect::Rows => {
+            matches!(agreement, Agreement::OtherTable | Agreement::FlinkFailsFirst)
+        }
+    }
 }
 
 fn classify(case: &Json, (outputs, error): &JobResult) -> (Agreement, String) {

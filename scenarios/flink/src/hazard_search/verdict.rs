@@ -1,6 +1,6 @@
 //! The verdict on a script, from the checks of its sinks.
 
-use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, flink_defects};
+use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::ScenarioScript;
 
 use super::{CheckTrial, SinkCheck};
@@ -43,13 +43,15 @@ pub enum CheckWarning {
     AtLeastOnce,
 }
 
-/// Judges a script, for which the user accepts the `allowed` hazards.
+/// Judges a script, for which the user accepts the `allowed` hazards. `defects` are those of Flink
+/// that deserve a warning.
 pub fn judge(
     script: &ScenarioScript,
     sinks: &[SinkCheck],
     allowed: &[HazardKind],
+    defects: Vec<FlinkDefect>,
 ) -> (CheckVerdict, Vec<CheckWarning>) {
-    let defects = flink_defects(script.script()).into_iter().map(CheckWarning::Defect);
+    let defects = defects.into_iter().map(CheckWarning::Defect);
     let unshown = sinks.iter().flat_map(|sink| &sink.unshown);
     let unshown = unshown.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
     let mut warnings = Vec::from_iter(defects.chain(unshown.map(CheckWarning::Unshown)));

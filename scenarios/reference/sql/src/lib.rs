@@ -6,12 +6,14 @@
 //!   [`meaning`], in which a `cell` or a `line` is open where the query does not determine it.
 //! * [`run_oracle`] compares the sinks of a run with their meanings.
 //! * [`schedule`] runs a job without a cluster, and [`hosted`] does so on the user's Flink.
+//! * [`flink_defects`] runs parts of a job, to find the defects of Flink that an input sets off.
 //! * [`select`](fn@select) runs a query over static tables.
 
 pub use crate::run_oracle::with_reference;
 pub use crate::select::{StaticTable, select};
 
 mod cell;
+pub mod flink_defects;
 pub mod hosted;
 mod line;
 pub mod meaning;

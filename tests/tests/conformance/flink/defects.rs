@@ -1,16 +1,24 @@
 //! Defects of Flink that Stormglass does not imitate. Each rule looks at the script and its input.
 //!
-//! A rule demands two things: the defect explains all of the difference from the recording, and our
-//! result is the right one. Most rules run two variants of the case, which both avoid the defect.
-//! The first spells out Flink's reading and must give the recording. The second spells out the
-//! right reading and must give our result.
+//! A case needs the warning that `run` gives, and the right result. The rules for records and calls
+//! run two variants of the case, which both avoid the defect. The first spells out Flink's reading
+//! and must give the recording. The second spells out the right reading and must give our result.
+//! For the defects of operators and of the planner, the meaning of the query judges our plan.
 
 use std::collections::BTreeMap;
 
 use regex_lite::Regex;
 use serde_json::{Value as Json, json};
+use stormglass_api::topology::ReadPartition;
+use stormglass_flink::differential::case::steps;
+use stormglass_flink::differential::comparison::{CaseComparison, predicts};
+use stormglass_flink_rules::DefectKind;
 use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
 use stormglass_sql_formats::SqlType;
+use stormglass_sql_reference::flink_defects::defects_on;
+use stormglass_sql_reference::run_oracle::comparison::InputComparison;
+use stormglass_sql_reference::run_oracle::{JobOracle, with_reference};
+use stormglass_sql_reference::table_input::ReadOrder;
 
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 
@@ -20,24 +28,21 @@ type RecordReadings = fn(&TableDescription, &Json) -> Option<[Vec<Json>; 2]>;
 /// Returns Flink's reading and the right reading of a call with these arguments, in SQL.
 type CallReadings = fn(&[&str]) -> Option<[String; 2]>;
 
-const RECORD_DEFECTS: [(RecordReadings, &str); 2] = [
-    (canal_update, "each row of a Canal event has its own old values"),
-    (missing_key, "a Kafka record without a key has null in the key's columns"),
-];
+const RECORD_DEFECTS: [(RecordReadings, &str); 2] =
+    [(canal_update, "canal-old-values"), (missing_key, "record-without-key")];
 
 const CALL_DEFECTS: [(&str, CallReadings, &str); 4] = [
-    ("EXTRACT", epoch, "the epoch of an instant is the same in all zones"),
-    ("FLOOR", floor_to_day, "a day begins at midnight, also in summer time"),
-    ("TO_TIMESTAMP_LTZ", text_with_offset, "the offset in a text counts"),
-    ("COALESCE", coalesce, "COALESCE evaluates no argument after the first that has a value"),
+    ("EXTRACT", epoch, "epoch-in-zone"),
+    ("FLOOR", floor_to_day, "floor-across-summer-time"),
+    ("TO_TIMESTAMP_LTZ", text_with_offset, "parsed-offset"),
+    ("COALESCE", coalesce, "coalesce-is-eager"),
 ];
 
-const OTHER_DEFECTS: [(Rule, &str); 5] = [
-    (shape_spoils_the_row, "an object or an array in the wrong place spoils only its own field"),
-    (required_value_is_invented, "a missing value of a NOT NULL column is an error, not -1"),
-    (tombstone_is_refused, "a tombstone needs no values for NOT NULL columns"),
-    (sum_starts_again, "a sum that has overflowed stays null"),
-    (join_leaves_stale_rows, "a join keeps an upsert sink equal to the result of the final input"),
+const OTHER_DEFECTS: [(Rule, &str); 4] = [
+    (shape_spoils_the_row, "json-wrong-nesting"),
+    (required_value_is_invented, "missing-not-null"),
+    (tombstone_is_refused, "tombstone-not-null"),
+    (sum_starts_again, "sum-after-overflow"),
 ];
 
 fn with(object: &Json, name: &str, value: impl Into<Json>) -> Json {
@@ -282,82 +287,64 @@ fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
         && script.outputs().iter().all(|output| output.target.is_some_and(is_right))
 }
 
-/// Returns the case with only inserts: one for each row that its tables have at the end.
-fn with_final_rows(case: &Json, script: &Script) -> Json {
-    let mut case = case.clone();
-    for table in script.sources().into_iter().filter(|source| source.mode != ChangelogMode::Insert)
+/// Whether the result is that of audited operators, in a plan that gives the meaning of the query
+/// for these records. The meaning has neither late rows nor open windows, so a control run shows it.
+fn is_meaning(case: &Json, script: &Script, result: &JobResult) -> bool {
+    let topology = with_reference(script.plan("case").unwrap()).build().unwrap();
+    let steps = steps(case, script);
+    let input = script.job.tables.iter().map(|table| {
+        let records = steps.iter().flat_map(|step| &step.records);
+        let own = records.filter(|placed| placed.table == table.name);
+        ReadPartition::only(&table.name, own.map(|placed| placed.record.clone()))
+    });
+    let oracle = JobOracle::of(&topology).unwrap();
+    let whole = InputComparison::new(oracle, &topology, input.collect(), ReadOrder::ByPartition);
+    let mut checks = oracle.sinks.iter().map(|sink| whole.check_plan(sink, &whole.meaning(sink)?));
+    result.1.is_null()
+        && *result == run_script(case)
+        && checks.all(|check| check.is_ok_and(|check| check.holds()))
+}
+
+fn explains(defect: &DefectKind, case: &Json, script: &Script, result: &JobResult) -> bool {
+    let are_readings = |[flink, right]: [Json; 2]| {
+        is_recorded(case, &run_script(&flink)) && run_script(&right) == *result
+    };
+    if let Some((readings, _)) = RECORD_DEFECTS.iter().find(|rule| rule.1 == defect.name) {
+        are_readings(with_records(case, script, *readings))
+    } else if let Some((call, readings, _)) = CALL_DEFECTS.iter().find(|rule| rule.2 == defect.name)
     {
-        let mut live: Vec<Json> = Vec::new();
-        for record in list(&case["inputs"][&table.place]) {
-            let (event, mut record) = (parsed(&record["value"]), record.clone());
-            let is_replaced = |old: &Json| match table.mode {
-                ChangelogMode::Upsert => old["key"] == record["key"],
-                _ => parsed(&old["value"])["after"] == event["before"],
-            };
-            live.retain(|old| !is_replaced(old));
-            if table.mode == ChangelogMode::All {
-                let insert = json!({ "after": event["after"], "op": "c" }).to_string();
-                record["value"] = event["after"].is_object().then_some(insert).into();
-            }
-            live.extend(record["value"].is_string().then_some(record));
+        are_readings(with_calls(case, call, *readings))
+    } else if let Some((holds, _)) = OTHER_DEFECTS.iter().find(|rule| rule.1 == defect.name) {
+        holds(case, script, result)
+    } else {
+        // A table can be wrong for a while, and right in the end.
+        let mut until = (0..steps(case, script).len() as u64).rev().map(|step| up_to(case, step));
+        until.any(|case| predicts(defect, CaseComparison::new(&case).agreement, &case))
+            && is_meaning(case, script, result)
+    }
+}
+
+/// Returns the case without the steps after `last`, if its outputs have steps.
+fn up_to(case: &Json, last: u64) -> Json {
+    let mut case = case.clone();
+    let has_steps = case["order"] != "final-table"
+        && case["bounded"] != true
+        && case["database"].is_null()
+        && case["crash_after_step"].as_u64().is_none_or(|step| step < last);
+    for side in ["inputs", "outputs"].into_iter().filter(|_| has_steps) {
+        let places = case[side].as_object_mut().into_iter().flat_map(|all| all.values_mut());
+        for records in places.filter_map(Json::as_array_mut) {
+            records.retain(|record| step_of(record) <= last);
         }
-        case["inputs"][&table.place] = live.into();
     }
     case
 }
 
-/// Returns the rows that an upsert sink has at the end.
-fn final_table(case: &Json, place: &str, records: &[Json]) -> Vec<String> {
-    let key = |record: &Json| record[if record["key"].is_null() { "value" } else { "key" }].clone();
-    let last: BTreeMap<_, _> =
-        records.iter().map(|record| (key(record).to_string(), record)).collect();
-    let live = last.into_values().filter(|record| !record["value"].is_null());
-    let live: Vec<Json> =
-        live.map(|record| json!({ "key": record["key"], "value": record["value"] })).collect();
-    lines(case, place, &live, u64::MAX)
-}
-
-/// Whether Flink's join leaves an upsert sink with other rows than the final input gives, and ours
-/// does not. Flink's plan leaves out the old versions of rows that the join needs.
-fn join_leaves_stale_rows(case: &Json, script: &Script, result: &JobResult) -> bool {
-    let has_join =
-        list(&case["operators"]).iter().any(|name| name == "Join" || name == "LookupJoin");
-    let is_constant = |table: &&TableDescription| {
-        table.connector != TableConnector::Jdbc
-            || list(&case["inputs"][&table.place]).iter().all(|row| step_of(row) == 0)
-    };
-    let is_timeless = case["step_at_ms"].is_null() && case["crash_after_step"].is_null();
-    if !(has_join
-        && has_no_error(case, result)
-        && is_timeless
-        && script.sources().iter().all(is_constant))
-    {
-        return false;
-    }
-    let (right, _) = run_script(&with_final_rows(case, script));
-    let is_right = |place: &String, records: &[Json]| {
-        final_table(case, place, records) == final_table(case, place, &right[place])
-    };
-    script
-        .outputs()
-        .iter()
-        .all(|output| output.target.is_some_and(|table| table.accepts == ChangelogMode::Upsert))
-        && result.0.iter().all(|(place, records)| is_right(place, records))
-        && right.keys().any(|place| !is_right(place, list(&case["outputs"][place])))
-}
-
-/// Returns the rule by which the result of a case differs from Flink's, if there is one.
+/// Returns the defect of which `run` warns, and by which the result differs from Flink's.
 pub(super) fn rule_for(case: &Json, result: &JobResult) -> Option<&'static str> {
-    let has_run = case["error"].is_null() || case["error"]["phase"] == "run";
-    let script = parse(case).ok().filter(|script| has_run && !script.outputs().is_empty())?;
-    let records = RECORD_DEFECTS.map(|(repair, rule)| (with_records(case, &script, repair), rule));
-    let calls = CALL_DEFECTS.map(|(name, repair, rule)| (with_calls(case, name, repair), rule));
-    for ([flink, right], rule) in records.into_iter().chain(calls) {
-        if is_recorded(case, &run_script(&flink)) && run_script(&right) == *result {
-            return Some(rule);
-        }
-    }
-    OTHER_DEFECTS.iter().find(|(holds, _)| holds(case, &script, result)).map(|(_, rule)| *rule)
+    let script = parse(case).ok().filter(|script| !script.outputs().is_empty())?;
+    let mut warned = defects_on(&script, &steps(case, &script)).into_iter().map(|found| found.kind);
+    warned.find(|defect| explains(defect, case, &script, result)).map(|defect| defect.name)
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn hides_monotonicity(relation: &Relation) -> bool {
 }
 
 /// Chooses the rows that a top-N must store, given the changes of its input.
-fn rank_strategy(
+pub fn rank_strategy(
     child: &Relation,
     input: &ChangelogTraits,
     partition: &[usize],

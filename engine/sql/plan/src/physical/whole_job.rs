@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_api::topology::Topology;
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::PhysicalPlanner;
@@ -9,6 +10,7 @@ use super::explain::{PlanText, name_list};
 use super::facts::{Caveat, PlannedJob};
 use super::sinks::SinkInput;
 use crate::job::{Insert, Job};
+use crate::relation::Relation;
 
 /// Builds the one topology that runs all inserts of a job.
 pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
@@ -55,6 +57,18 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         stateful_bolts,
         event_time_calls,
     })
+}
+
+/// Builds a topology in which the sink of an insert gets the changes of a `part` of its query, as
+/// they pass between operators.
+pub fn build_part(job: &Job, insert: &Insert, part: &Relation) -> Option<Topology> {
+    let mut planner = PhysicalPlanner::new("part", job, insert);
+    let stream = planner.plan(part, &[]).ok()?;
+    let sink = planner.topology.sink(&insert.sink, 1);
+    for from in &stream.emitters {
+        sink.shuffle(from);
+    }
+    planner.topology.build().ok()
 }
 
 /// Returns the operator tree of each insert, and the caveats.

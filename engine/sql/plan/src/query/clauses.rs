@@ -3,7 +3,9 @@
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_syntax::{Query, QueryBody, Select, SortKey, SqlResult, fail_at};
+use stormglass_sql_syntax::{
+    ExprKind, Query, QueryBody, Select, SelectItem, SortKey, SqlResult, fail_at,
+};
 
 use super::aggregation::is_aggregation;
 use super::selection::resolve_order;
@@ -11,6 +13,11 @@ use super::subqueries::split_correlation;
 use super::{Planner, SelectBlock, Subquery, check_comparable, rename_columns, to_order};
 use crate::binder::Scope;
 use crate::relation::{Operator, Relation};
+
+fn is_over_call(item: &SelectItem) -> bool {
+    let SelectItem::Expr(expr, _) = item else { return false };
+    matches!(&expr.kind, ExprKind::Call(call) if call.over.is_some())
+}
 
 impl Planner<'_> {
     /// Plans an uncorrelated query.
@@ -40,7 +47,7 @@ impl Planner<'_> {
             subquery = inner.plan_sort(query, subquery)?;
         }
         super::size::check_size(&subquery.relation, &query.location)?;
-        Ok(subquery)
+        Ok(Subquery { is_correlated: !subquery.on.is_empty(), ..subquery })
     }
 
     /// Plans `ORDER BY`, `LIMIT` and `OFFSET`.
@@ -113,6 +120,12 @@ impl Planner<'_> {
             true => self.plan_aggregation(&block, relation, &on)?,
             false => self.plan_projection(&block, relation, on)?,
         };
+        if let Some(condition) = &select.qualify
+            && !select.items.iter().any(is_over_call)
+        {
+            let clause = (condition.location.clone(), subquery.width);
+            self.session.qualify_clauses.borrow_mut().push(clause);
+        }
         if !select.distinct {
             return Ok(subquery);
         }

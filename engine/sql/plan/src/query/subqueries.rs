@@ -212,7 +212,15 @@ pub(super) fn join_subquery(left: Relation, right: Subquery, join_type: JoinType
     if join_type.has_right_columns() {
         columns.extend(right.relation.columns.clone());
     }
-    let operator = Operator::Join { join_type, on, as_of: None, ttl: [None; 2], location: 0..0 };
+    let is_correlated = right.is_correlated;
+    let operator = Operator::Join {
+        join_type,
+        on,
+        as_of: None,
+        is_correlated,
+        ttl: [None; 2],
+        location: 0..0,
+    };
     Relation { operator, inputs: vec![left, right.relation], columns }
 }
 

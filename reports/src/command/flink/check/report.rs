@@ -444,13 +444,8 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
     let (mut located, mut general) = (Vec::new(), Vec::new());
     for warning in warnings {
         match warning {
-            CheckWarning::Defect(FlinkDefect { sink, location, release, issue, message }) => {
-                let text = format!(
-                    "{message}. This known defect of Flink{}, recorded on {release}, affects `{}`.",
-                    issue.map_or(String::new(), |issue| format!(" ({issue})")),
-                    sink_title(parsed, sink)
-                );
-                located.push((text, parsed.line(location)));
+            CheckWarning::Defect(FlinkDefect { kind, location, .. }) => {
+                located.push((kind.to_string(), parsed.line(location)));
             }
             CheckWarning::Unshown(PlanHazard { location, message, kind, .. }) => {
                 let text = format!(
@@ -543,9 +538,10 @@ impl CheckReport {
         sizes: &[OperatorSize],
         load: Load,
         allowed: &[HazardKind],
+        defects: Vec<FlinkDefect>,
     ) -> CheckReport {
         let parsed = job.parsed;
-        let (verdict, warnings) = judge(parsed, sinks, allowed);
+        let (verdict, warnings) = judge(parsed, sinks, allowed, defects);
         let warnings = warning_texts(parsed, &warnings);
         let mut summary = summary(parsed, &verdict, sinks, allowed);
         if !warnings.is_empty() {

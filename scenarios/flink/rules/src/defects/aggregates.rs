@@ -1,0 +1,165 @@
+//! Defects of aggregates.
+
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sql::relation::Operator;
+use stormglass_sql::relation::upsert_keys::projection;
+use stormglass_sql::{ChangelogMode, SqlType};
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::sort::{Order, compare_rows};
+use stormglass_sql_operators::stateless::Step;
+
+use super::rankings::is_taken_for_first_row;
+use super::site::Site;
+use super::{DefectKind, WRONG_ROWS};
+
+pub(super) const DEFECTS: &[DefectKind] = &[
+    DefectKind {
+        name: "min-max-without-retraction",
+        message: "MIN and MAX keep the values of retracted rows after an outer join of tables \
+                  that only get inserts, and in 2.3 after a top-1",
+        remedy: "find the value with ROW_NUMBER",
+        is_at: keeps_retracted_extreme,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "collect-zero-count",
+        message: "with mini-batch, COLLECT keeps a retracted value with a count of 0",
+        remedy: "SET 'table.optimizer.agg-phase-strategy' = 'ONE_PHASE'",
+        is_at: merges_retractions,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "sum-after-overflow",
+        message: "a SUM of decimals is null at an overflow, and then starts again",
+        remedy: "cast the values to a DECIMAL with a smaller scale",
+        is_at: overflows,
+        ..WRONG_ROWS
+    },
+];
+
+/// The changes of a column that Flink takes to be constant.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Drift {
+    Constant,
+    /// Only nulls are replaced, which `MIN` and `MAX` ignore.
+    FromNull,
+    Any,
+}
+
+fn drift_of(expr: &Expression, columns: &[Drift]) -> Drift {
+    let Node::Call(operation, args) = &expr.node else {
+        return expr.as_column().map_or(Drift::Constant, |at| columns[at]);
+    };
+    match (args.iter().map(|arg| drift_of(arg, columns)).max(), operation) {
+        (None | Some(Drift::Constant), _) => Drift::Constant,
+        (Some(drift), Operation::Arithmetic(_) | Operation::Cast { .. }) => drift,
+        (Some(drift), Operation::Function(function)) if function.is_strict() => drift,
+        _ => Drift::Any,
+    }
+}
+
+/// Returns the real changes of each column, if `FlinkRelMdModifiedMonotonicity` finds none.
+fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
+    let all = |drift| Some(vec![drift; site.part.width()]);
+    if let Some(table) = site.table() {
+        return all(Drift::Constant).filter(|_| table.mode == ChangelogMode::Insert);
+    }
+    let inputs = (0..site.part.inputs.len()).map(|side| unnoticed_drifts(&site.input(side)));
+    let mut inputs = inputs.collect::<Option<Vec<_>>>()?;
+    if let Some(row) = projection(site.part) {
+        return Some(row.iter().map(|expr| drift_of(expr, &inputs[0])).collect());
+    }
+    let columns = 0..site.part.width();
+    match &site.part.operator {
+        Operator::Step(Step::Filter(test)) if drift_of(test, &inputs[0]) == Drift::Any => {
+            all(Drift::Any)
+        }
+        Operator::Step(Step::Windows(..)) | Operator::Join { join_type: JoinType::Anti, .. } => {
+            None
+        }
+        Operator::Step(_) | Operator::Over { .. } | Operator::LookupJoin { .. } => {
+            Some(columns.map(|at| *inputs[0].get(at).unwrap_or(&Drift::Constant)).collect())
+        }
+        Operator::Union => columns.map(|at| inputs.iter().map(|input| input[at]).max()).collect(),
+        Operator::Group { keys, calls, .. } if calls.is_empty() => {
+            Some(keys.iter().map(|at| inputs[0][*at]).collect())
+        }
+        Operator::Join { join_type, .. } => {
+            for side in (0..2).filter(|side| join_type.keeps(1 - side) && site.updates()) {
+                inputs[side].iter_mut().for_each(|drift| *drift = Drift::FromNull.max(*drift));
+            }
+            Some(inputs.concat()[columns].to_vec())
+        }
+        Operator::Rank { partition, .. } if is_taken_for_first_row(site) => {
+            // The top-1 has its own warning if it emits no retractions at all.
+            let retracts = site.insert.settings.mini_batch().is_some() || site.input(0).updates();
+            let drift = |at| if partition.contains(&at) { inputs[0][at] } else { Drift::Any };
+            retracts.then(|| columns.map(drift).collect())
+        }
+        _ => None,
+    }
+}
+
+fn keeps_retracted_extreme(site: &Site<'_>) -> bool {
+    let Operator::Group { keys, .. } = &site.part.operator else { return false };
+    let mut calls = site.calls();
+    calls.retain(|(_, call)| matches!(call.function, Aggregate::Minimum | Aggregate::Maximum));
+    let Some(drifts) = calls.first().and_then(|_| unnoticed_drifts(&site.input(0))) else {
+        return false;
+    };
+    let changes_group = keys.iter().any(|at| drifts[*at] != Drift::Constant);
+    calls.into_iter().any(|(column, call)| {
+        let descending = call.function == Aggregate::Maximum;
+        let order = Order { column, ty: call.ty, descending, nulls_first: false };
+        (changes_group || call.expressions().any(|expr| drift_of(expr, &drifts) == Drift::Any))
+            && site.updates()
+            && can_fall_back(site, keys.len(), &[order])
+    })
+}
+
+/// Whether a step can leave a group with a row that `order` puts behind an earlier row of it.
+fn can_fall_back(site: &Site<'_>, key_width: usize, order: &[Order]) -> bool {
+    let Some(changes) = site.changes() else { return true };
+    // The best and the latest row of each group.
+    let mut groups = SortedMap::<&[Value], [&[Value]; 2]>::new();
+    changes.chunk_by(|a, b| a.step == b.step).any(|step| {
+        for change in step {
+            let (key, row) = (&change.row[..key_width], &change.row[..]);
+            let best = groups.remove(&key).map_or(row, |[best, _]| best);
+            if change.kind != RowKind::Delete {
+                let is_better = compare_rows(order, row, best).is_lt();
+                groups.insert(key, [if is_better { row } else { best }, row]);
+            }
+        }
+        groups.values().any(|[best, latest]| compare_rows(order, best, latest).is_lt())
+    })
+}
+
+/// `CollectAggFunction.merge` adds the counts of the local phase, and removes no entry.
+fn merges_retractions(site: &Site<'_>) -> bool {
+    let (settings, calls) = (&site.insert.settings, site.calls());
+    let is_collected = |call: &AggregateCall| call.function == Aggregate::Collect && !call.distinct;
+    settings.mini_batch().is_some()
+        && !settings.is_one_phase
+        && calls.iter().any(|(_, call)| is_collected(call))
+        && calls.iter().all(|(_, call)| is_collected(call) || call.can_merge())
+        && site.input(0).can_retract()
+}
+
+/// Hardly any sum overflows, so only known rows raise the warning.
+fn overflows(site: &Site<'_>) -> bool {
+    site.calls().into_iter().any(|(at, call)| {
+        call.function == Aggregate::Sum
+            && matches!(call.args[0].ty, SqlType::Decimal(30.., _))
+            && site.changes().unwrap_or_default().windows(2).any(|pair| {
+                pair[0].kind == RowKind::UpdateBefore
+                    && pair[0].row[at] != Value::Null
+                    && pair[1].row[at] == Value::Null
+            })
+            && !site.input(0).can_retract()
+    })
+}

@@ -1,0 +1,179 @@
+//! Defects of joins.
+
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sql::relation::{Operator, as_equi_join};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::stateless::Step;
+
+use super::site::{Site, pick};
+use super::{DefectKind, TimedChange, WRONG_ROWS};
+
+const HIDE_KEY: &str = "hide the key from the planner, as in CONCAT(id, ''), so that the sink \
+                        gets a materializer";
+
+pub(super) const DEFECTS: &[DefectKind] = &[
+    DefectKind {
+        name: "outer-join-upserts",
+        issue: Some("FLINK-40681"),
+        message: "if a row on the inner side of an outer join is updated and later deleted, an \
+                  upsert sink loses the outer row",
+        remedy: HIDE_KEY,
+        is_at: |site| {
+            site.omits_before && padded_sides(site).any(|side| can_delete(&site.input(side)))
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "join-condition-upserts",
+        issue: Some("FLINK-38579"),
+        message: "if an update or a tombstone makes the condition of a join false, the old row \
+                  stays in an upsert sink",
+        remedy: HIDE_KEY,
+        is_at: |site| {
+            let loses_match = |side| can_change_match(site, side) || can_delete(&site.input(side));
+            site.omits_before && (0..2).any(|side| has_condition(site, side) && loses_match(side))
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "lookup-join-upserts",
+        message: "if an update finds no row in a look-up, or WHERE rejects it, the old row stays \
+                  in an upsert sink",
+        remedy: HIDE_KEY,
+        is_at: lookup_needs_old_rows,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "mini-batch-outer-join",
+        message: "if an update changes whether the condition of an outer join holds, the row with \
+                  nulls is neither deleted nor inserted",
+        remedy: "turn mini-batch off",
+        // `MiniBatchStreamingJoinOperator` assumes that both versions have the same matches.
+        is_at: |site| {
+            site.insert.settings.mini_batch().is_some()
+                && padded_sides(site)
+                    .any(|side| has_condition(site, side) && can_change_match(site, side))
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "temporal-join-null-key",
+        message: "in a temporal join, a null key matches the version with a null key",
+        remedy: "remove null keys from the versions with WHERE, before ROW_NUMBER",
+        is_at: matches_null_keys,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "temporal-join-extra-key",
+        message: "a temporal join with an equality besides the key can find a replaced version",
+        remedy: "write that equality as a >= b AND a <= b",
+        is_at: splits_versions,
+        ..WRONG_ROWS
+    },
+];
+
+/// Returns the sides of a join for which nulls can stand.
+fn padded_sides(site: &Site<'_>) -> impl Iterator<Item = usize> {
+    (0..2).filter(|side| match site.part.operator {
+        Operator::Join { join_type, as_of: None, .. } => join_type.keeps(1 - side),
+        _ => false,
+    })
+}
+
+fn can_delete(site: &Site<'_>) -> bool {
+    site.traits().is_some_and(|traits| traits.has_updates && traits.has_deletes)
+        && site.can_emit(|change| change.kind == RowKind::Delete)
+}
+
+/// Whether a join has a condition on a side that is no key, and cannot be moved below the join.
+fn has_condition(site: &Site<'_>, side: usize) -> bool {
+    let Operator::Join { join_type, on, .. } = &site.part.operator else { return false };
+    let width = site.part.inputs[0].width();
+    on.iter().any(|condition| {
+        let reads = |side| condition.reads_column(&|at| usize::from(at >= width) == side);
+        as_equi_join(condition, width).is_none()
+            && reads(side)
+            && (reads(1 - side) || join_type.keeps(side))
+    })
+}
+
+/// Whether two versions of a row of one side can differ in the rows that they match.
+fn can_change_match(site: &Site<'_>, side: usize) -> bool {
+    let (own, on) = (site.input(side), site.expressions());
+    let key = site.flink_keys().of(own.part).into_iter().next();
+    let Some(key) = key.filter(|_| own.updates()) else { return false };
+    let Some(others) = site.input(1 - side).changes() else { return true };
+    let matches = |row: &[Value], other: &TimedChange| {
+        let joined = if side == 0 { [row, &other.row[..]] } else { [&other.row[..], row] }.concat();
+        on.iter().all(|condition| condition.holds(&joined).unwrap_or(false))
+    };
+    can_replace(&own, &|row| pick(row, &key), &|old, new| {
+        others.iter().any(|other| matches(old, other) != matches(new, other))
+    })
+}
+
+/// Whether a row can be followed by one with the same `key` that `differs` from it.
+fn can_replace(
+    site: &Site<'_>,
+    key: &dyn Fn(&[Value]) -> Vec<Value>,
+    differs: &dyn Fn(&[Value], &[Value]) -> bool,
+) -> bool {
+    let mut latest = SortedMap::new();
+    site.can_emit(|TimedChange { kind, row, .. }| {
+        kind.adds() && latest.insert(key(row), row.clone()).is_some_and(|old| differs(&old, row))
+    })
+}
+
+fn lookup_needs_old_rows(site: &Site<'_>) -> bool {
+    let lookup = match site.part.operator {
+        Operator::Step(Step::Filter(_)) => &site.input(0),
+        _ => site,
+    };
+    site.omits_before
+        && matches!(lookup.part.operator, Operator::LookupJoin { .. })
+        && !site.sound_keys().can_omit_update_before(site.part)
+        && site.sound_keys().can_omit_update_before(&site.part.inputs[0])
+        && lookup.input(0).can_retract()
+}
+
+/// `TemporalRowTimeJoinOperator` lacks the filter for null keys that the other joins have.
+fn matches_null_keys(site: &Site<'_>) -> bool {
+    let Operator::Join { on, as_of: Some(_), .. } = &site.part.operator else { return false };
+    let can_be_null = |side: Site<'_>, key: &Expression| {
+        !side.is_not_null(key)
+            && !key.as_column().is_some_and(|at| rejects_null(&side, at))
+            && side.can_emit(|change| matches!(key.eval(&change.row), Ok(Value::Null)))
+    };
+    let mut keys = on.iter().filter_map(|on| as_equi_join(on, site.part.inputs[0].width()));
+    keys.any(|(left, right, is_null_safe)| {
+        !is_null_safe && can_be_null(site.input(1), &right) && can_be_null(site.input(0), &left)
+    })
+}
+
+/// Whether a filter has removed the rows with a null in a column.
+fn rejects_null(site: &Site<'_>, column: usize) -> bool {
+    let below = |at: usize| at < site.part.inputs[0].width() && rejects_null(&site.input(0), at);
+    match &site.part.operator {
+        Operator::Step(Step::Project(row)) => row[column].as_column().is_some_and(below),
+        Operator::Step(Step::Filter(test)) if test.cannot_be(true, &|at| at == column) => true,
+        Operator::Step(_) | Operator::Rank { .. } => below(column),
+        _ => false,
+    }
+}
+
+/// Flink stores versions by all equalities, so a new version does not replace one that differs.
+fn splits_versions(site: &Site<'_>) -> bool {
+    let Operator::Join { on, as_of: Some(as_of), .. } = &site.part.operator else { return false };
+    let [keys, others] = [true, false].map(|is_key| {
+        let chosen = (0..on.len()).filter(|at| as_of.keys.contains(at) == is_key);
+        let sides = chosen.filter_map(|at| as_equi_join(&on[at], site.part.inputs[0].width()));
+        Vec::from_iter(sides.map(|(_, right, _)| right))
+    });
+    let values = |exprs: &[Expression], row: &[Value]| {
+        Vec::from_iter(exprs.iter().flat_map(|expr| expr.eval(row)))
+    };
+    let differs = |old: &[Value], new: &[Value]| values(&others, old) != values(&others, new);
+    !others.is_empty() && can_replace(&site.input(1), &|row| values(&keys, row), &differs)
+}

@@ -1,0 +1,158 @@
+//! Defects of top-N.
+
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sql::FlinkVersion;
+use stormglass_sql::physical::rank_strategy;
+use stormglass_sql::relation::Operator;
+use stormglass_sql::relation::changelog_mode::Monotonicity;
+use stormglass_sql::relation::upsert_keys::UpsertKeys;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_operators::rank::RankStrategy;
+use stormglass_sql_operators::sort::{Order, compare_rows};
+
+use super::site::{Site, pick};
+use super::{DefectKind, WRONG_ROWS};
+use crate::options::table::STATE_BACKEND;
+
+pub(super) const DEFECTS: &[DefectKind] = &[
+    DefectKind {
+        name: "top-1-without-retraction",
+        release: FlinkVersion::V2_3,
+        issue: Some("FLINK-39966"),
+        message: "a top-1 that sorts ascending or by several keys does not retract the row that \
+                  loses the first place",
+        remedy: "sort by one expression, descending",
+        is_at: |site| {
+            is_taken_for_first_row(site)
+                && site.insert.settings.mini_batch().is_none()
+                && !site.omits_before
+                && site.input(0).only_inserts()
+                && site.can_retract()
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "top-1-stale-leader",
+        message: "a top-1 over aggregates ignores an update of the leader that keeps its sort key",
+        remedy: "add COUNT(*) DESC as the last sort key",
+        is_at: ignores_update_of_leader,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "top-n-offset",
+        message: "a top-N that begins after rank 1 misses the update or delete of a row that has \
+                  moved, if state is on the heap",
+        remedy: "SET 'state.backend.type' = 'rocksdb'",
+        is_at: misses_retraction,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "top-n-sink-key",
+        message: "if the sink has the key of the ranked rows, a row that leaves a numbered top-N \
+                  stays, and one that moves can be deleted",
+        remedy: "make the partition and the row number the key of the sink",
+        is_at: relies_on_key_of_input,
+        ..WRONG_ROWS
+    },
+];
+
+/// Whether `RankUtil.isDeduplication` takes a top-1 by values for one that keeps the first row.
+pub(super) fn is_taken_for_first_row(site: &Site<'_>) -> bool {
+    let Operator::Rank { to: 1, is_limit: false, order, .. } = &site.part.operator else {
+        return false;
+    };
+    let is_time =
+        |by: &Order| matches!(site.part.columns[by.column].role, Role::Rowtime | Role::Proctime);
+    site.script.job.version != FlinkVersion::V1_20
+        && !matches!(&order[..], [by] if by.descending || is_time(by))
+}
+
+/// Returns the trends of the input's columns, if Flink chooses `UpdateFastStrategy`.
+fn trends_if_rows_only_rise(site: &Site<'_>) -> Option<Vec<Monotonicity>> {
+    let Operator::Rank { partition, order, .. } = &site.part.operator else { return None };
+    let input = site.input(0).traits().filter(|input| input.has_updates)?;
+    let strategy = rank_strategy(&site.part.inputs[0], &input, partition, order);
+    (strategy != RankStrategy::Retract).then_some(input.monotonicity)
+}
+
+/// `FastTop1Function` takes a row only if its sort key is better than the leader's.
+fn ignores_update_of_leader(site: &Site<'_>) -> bool {
+    let Operator::Rank { to: 1, order, .. } = &site.part.operator else { return false };
+    let Some(trends) = trends_if_rows_only_rise(site) else { return false };
+    let can_change_alone = |at: &usize| {
+        trends.get(*at).is_some_and(|trend| *trend != Monotonicity::Constant)
+            && order.iter().all(|by| by.column != *at)
+    };
+    // Most counts rise with each update, so only known rows raise a warning for them.
+    let is_by_count = order.iter().any(|by| trends[by.column] == Monotonicity::Count);
+    site.needed.iter().any(can_change_alone)
+        && site.changes().map_or(!is_by_count, |changes| {
+            changes.iter().zip(changes.iter().skip(1)).any(|(old, new)| {
+                !old.kind.adds()
+                    && compare_rows(order, &old.row, &new.row).is_eq()
+                    && pick(&old.row, &site.needed) != pick(&new.row, &site.needed)
+            })
+        })
+}
+
+/// Without a row number, `RetractableTopNFunction` sets the kind of a stored row to emit it. The
+/// row's retraction then no longer equals it. Other backends than the heap hand out copies.
+fn misses_retraction(site: &Site<'_>) -> bool {
+    let Operator::Rank { partition, order, from, to, .. } = &site.part.operator else {
+        return false;
+    };
+    let is_off_heap = site.insert.settings.applied.iter().any(|option| {
+        STATE_BACKEND.starts_with(&option.key)
+            && ["rocksdb", "forst"].contains(&&*option.value.to_ascii_lowercase())
+    });
+    if *from == 1 || is_off_heap || is_numbered(site) || !site.input(0).updates() {
+        return false;
+    }
+    // The sorted rows of each partition, each with whether it has been emitted as an update.
+    let mut partitions = SortedMap::<Vec<Value>, Vec<(Vec<Value>, bool)>>::new();
+    trends_if_rows_only_rise(site).is_none()
+        && site.input(0).can_emit(|change| {
+            let rows = partitions.entry(pick(&change.row, partition)).or_default();
+            let (at, end) = if change.kind.adds() {
+                let at =
+                    rows.partition_point(|(row, _)| compare_rows(order, row, &change.row).is_le());
+                rows.insert(at, (change.row.clone(), false));
+                (at, if rows.len() > *to as usize { *to as usize + 1 } else { rows.len() - 1 })
+            } else {
+                let Some(at) = rows.iter().position(|(row, _)| *row == change.row) else {
+                    return false;
+                };
+                if rows.remove(at).1 {
+                    return true;
+                }
+                (at, *to as usize)
+            };
+            // A row that rises out of the range is emitted, too.
+            let first = at.max(*from as usize - 1 - usize::from(!change.kind.adds()));
+            let moved = rows.iter_mut().take(end).skip(first);
+            moved.for_each(|(_, is_changed)| *is_changed |= at < *to as usize);
+            false
+        })
+}
+
+/// Whether Flink's operator emits the row number. It replaces a constant one by a literal.
+fn is_numbered(site: &Site<'_>) -> bool {
+    matches!(site.part.operator, Operator::Rank { from, to, .. } if from < to)
+        && site.needed.contains(&(site.part.width() - 1))
+}
+
+/// Flink keeps the upsert keys of the input, although the updates of this top-N are by rank.
+fn relies_on_key_of_input(site: &Site<'_>) -> bool {
+    let Operator::Rank { from, .. } = site.part.operator else { return false };
+    let Some(sink_key) = site.sink_key() else { return false };
+    let fits = |keys: UpsertKeys<'_>| {
+        keys.of(&site.insert.relation).iter().any(|key| key.is_subset(&sink_key))
+    };
+    (from > 1 || is_numbered(site))
+        && fits(site.flink_keys())
+        && !fits(site.sound_keys())
+        && site.updates()
+        && site.can_emit(|change| change.kind == RowKind::UpdateBefore)
+}

@@ -1,0 +1,175 @@
+//! Defects of the operators that work in event time.
+
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sql::relation::Operator;
+use stormglass_sql::{FlinkVersion, SCRIPT_EPOCH, TableConnector};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_operators::over::Frame;
+use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
+
+use super::site::{Site, pick};
+use super::{DefectKind, WRONG_ROWS};
+
+pub(super) const DEFECTS: &[DefectKind] = &[
+    DefectKind {
+        name: "range-over-late-row",
+        message: "OVER with a bounded RANGE takes a late row after it has cleared the key's \
+                  state, and computes it without its frame",
+        remedy: "remove late rows first, with CURRENT_WATERMARK",
+        is_at: takes_late_row,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "over-equal-times",
+        message: "for rows of one time, RANK and DENSE_RANK count them all, and LAG can return a \
+                  row's own value",
+        remedy: "make the times of a partition unique, or use ROW_NUMBER or MATCH_RECOGNIZE",
+        is_at: ranks_ties,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "match-not-null",
+        message: "if LAST or FIRST of a NOT NULL column finds no row, IS NULL is false and a \
+                  number is -1",
+        remedy: "make the column nullable before MATCH_RECOGNIZE, for example with NULLIF",
+        is_at: navigates_to_no_row,
+        ..WRONG_ROWS
+    },
+    // `TimeWindowUtil.getNextTriggerWatermark` misses the end of such a window. Its buffered rows
+    // are then flushed after it has fired.
+    DefectKind {
+        name: "window-zone",
+        message: "in a zone without summer time whose offset is no multiple of a window's step, \
+                  the window loses the rows since the last checkpoint",
+        remedy: "use a TIMESTAMP in local time as the event time",
+        is_at: |site| {
+            site.sliced_windows().is_some_and(|windows| {
+                let [winter, summer] = windows.zone.map_or([0, 0], zone_offsets);
+                winter == summer && winter % windows.step != 0 && follows_watermark(site)
+            })
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "window-offset",
+        release: FlinkVersion::V1_20,
+        message: "a window with an offset loses the rows since the last checkpoint",
+        remedy: "shift the event time in a computed column instead",
+        is_at: |site| {
+            site.sliced_windows().is_some_and(|windows| windows.offset % windows.step != 0)
+                && follows_watermark(site)
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "ended-and-idle",
+        issue: Some("FLINK-38477"),
+        message: "if one source has ended and the others are idle, event time jumps to its end, \
+                  and all further rows are late",
+        remedy: "remove the idle timeout, or keep the source running ('source.monitor-interval')",
+        is_at: ends_event_time,
+        ..WRONG_ROWS
+    },
+];
+
+/// Returns the offsets of a zone in January and in July, in milliseconds.
+pub(super) fn zone_offsets(zone: Zone) -> [i64; 2] {
+    let january = SCRIPT_EPOCH.as_millis();
+    [january, january + 181 * DAY].map(|instant| zone.to_local(instant) - instant)
+}
+
+fn follows_watermark(site: &Site<'_>) -> bool {
+    site.traits().is_some_and(|traits| traits.follows_watermark)
+}
+
+/// Returns the partition, the time column and the frame of an `OVER` with a range of event time.
+fn range_over<'a>(site: &Site<'a>) -> Option<(&'a [usize], usize, Frame)> {
+    let Operator::Over { partition, order, frame, .. } = &site.part.operator else { return None };
+    let time = order.first()?.column;
+    let is_range = !frame.by_rows && site.part.columns[time].role == Role::Rowtime;
+    (is_range && !site.calls().is_empty() && site.only_inserts())
+        .then_some((partition, time, *frame))
+}
+
+/// `RowTimeRangeBoundedPrecedingFunction` finds late rows by a state that its timer clears.
+fn takes_late_row(site: &Site<'_>) -> bool {
+    let Some((partition, time, Frame { preceding: Some(range), .. })) = range_over(site) else {
+        return false;
+    };
+    let mut latest = SortedMap::new();
+    !site.part.any(&|part| part.operator == Operator::CurrentWatermark)
+        && site.input(0).can_emit(|change| {
+            let (key, time) = (pick(&change.row, partition), change.row[time].as_int());
+            let before: Option<i64> = latest.get(&key).copied().flatten();
+            latest.insert(key, time.max(before));
+            let reach = before.map(|before| before + range);
+            time <= reach && reach < Some(change.watermark)
+        })
+}
+
+/// Flink adds all rows of one time before it emits the first.
+fn ranks_ties(site: &Site<'_>) -> bool {
+    use Aggregate::{DenseRank, Lag, Rank};
+    let Some((partition, time, _)) = range_over(site) else { return false };
+    let (mut seen, columns) = (SortedMap::new(), [partition, &[time]].concat());
+    site.calls().iter().any(|(_, call)| matches!(call.function, Rank | DenseRank | Lag(_)))
+        && site.can_emit(|change| seen.insert(pick(&change.row, &columns), ()).is_some())
+}
+
+/// Calcite gives a navigation the type of its column, and the planner removes tests for null.
+fn navigates_to_no_row(site: &Site<'_>) -> bool {
+    let Operator::Match(pattern, _) = &site.part.operator else { return false };
+    let input = site.input(0);
+    let reads_no_row = |expr: &MatchExpr, part: &Expression| {
+        part.reads_column(&|at| {
+            let found = at.checked_sub(input.part.width()).and_then(|at| expr.refs.get(at));
+            found.is_some_and(|found| match &found.selector {
+                MatchSelector::First(offset, value) | MatchSelector::Last(offset, value) => {
+                    let least = found.variable.map_or(1, |at| pattern.stages[at].times.0);
+                    (*offset > 0 || least == 0) && input.is_not_null(value)
+                }
+                _ => false,
+            })
+        })
+    };
+    let tests_for_null = |expr: &MatchExpr| {
+        expr.expression.any_part(&|part| {
+            matches!(part.node, Node::Call(Operation::IsNull | Operation::Coalesce, _))
+                && reads_no_row(expr, part)
+        })
+    };
+    (pattern.stages.iter().flat_map(|stage| &stage.condition).any(tests_for_null)
+        || pattern.measures.iter().any(|expr| reads_no_row(expr, &expr.expression)))
+        && site.can_emit(|_| true)
+}
+
+fn is_bounded(table: &Table) -> bool {
+    let option = |key| table.description.option(key);
+    match table.description.connector {
+        TableConnector::Filesystem => option("source.monitor-interval").is_none(),
+        TableConnector::Generator => option("number-of-rows").is_some(),
+        TableConnector::Jdbc => true,
+        _ => option("scan.bounded.mode").is_some_and(|mode| mode != "unbounded"),
+    }
+}
+
+/// An input that has ended counts as active, with the highest watermark.
+fn ends_event_time(site: &Site<'_>) -> bool {
+    let all_tables = |side: usize, test: fn(&Table) -> bool| {
+        let scanned = site.part.inputs[side].scanned_tables();
+        let mut tables = scanned.iter().map(|at| &site.script.job.tables[*at]);
+        !scanned.is_empty() && tables.all(|table| table.watermark.is_some() && test(table))
+    };
+    let (ended, others): (Vec<_>, Vec<_>) =
+        (0..site.part.inputs.len()).partition(|side| all_tables(*side, is_bounded));
+    matches!(site.part.operator, Operator::Union | Operator::Join { .. })
+        && !ended.is_empty()
+        && !others.is_empty()
+        && others.iter().all(|side| all_tables(*side, |table| table.idle_timeout.is_some()))
+        && follows_watermark(site)
+}
