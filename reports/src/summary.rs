@@ -2,6 +2,7 @@
 //! command that repeats the run. `short` selects the parts that are shown by default.
 
 use stormglass_api::time::END;
+use stormglass_flink_host::chain::job_of;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
 use stormglass_reference::epochs::ReopenedWindow;
@@ -93,6 +94,16 @@ impl Report<'_> {
 
     /// Returns the verdict as one sentence, with its style.
     pub fn verdict_sentence(&self) -> (Style, String) {
+        let (style, mut sentence) = self.verdict_without_engine();
+        let loaded = job_of(self.topology);
+        let is_about_engine = loaded.is_some() || self.outcome.unjudged().is_none();
+        if self.scenario.origin.script().is_some() && is_about_engine {
+            sentence += &format!("; on {}", text::script::engine(loaded));
+        }
+        (style, sentence)
+    }
+
+    fn verdict_without_engine(&self) -> (Style, String) {
         let RunOutcome { verdict, warnings, .. } = self.outcome;
         let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
         match verdict {

@@ -102,6 +102,9 @@ impl Run {
     /// faults: now, or at the first fault. With an upgrade this first runs the old job, and the run
     /// is that of the new.
     pub fn new(mut setup: Setup) -> Run {
+        let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
+        // On Flink, the run without expiry includes the job before an upgrade.
+        let whole = (expires && setup.scenario.is_hosted_script()).then(|| setup.clone());
         if let Some(old) = upgrade::old_job(&mut setup) {
             let old = Run::new(old);
             let layout = old.layout().clone();
@@ -109,9 +112,8 @@ impl Run {
             upgrade::hand_over(&mut setup, layout, at, outcome, savepoint);
         }
         let uses_checksums = setup.uses_checksums();
-        let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
         let origin = (uses_checksums || expires || setup.upstream.is_some())
-            .then(|| Arc::new(setup.clone()));
+            .then(|| Arc::new(whole.unwrap_or_else(|| setup.clone())));
         let needs_baseline = setup.needs_recovery_time();
         let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
         if uses_checksums {
@@ -463,7 +465,10 @@ impl Run {
         let judged = catch_unwind(AssertUnwindSafe(|| {
             let without_expiry = || {
                 let setup = self.origin.as_deref().and_then(sink_rows::without_expiry);
-                setup.map_or_else(Vec::new, |setup| Run::start(setup).finish().results)
+                setup.map_or_else(Vec::new, |setup| {
+                    let start = if setup.lasting_job.is_some() { Run::new } else { Run::start };
+                    start(setup).finish().results
+                })
             };
             let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);

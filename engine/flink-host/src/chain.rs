@@ -26,6 +26,8 @@ pub struct HostedOptions {
     pub buffer_timeout: Span,
     /// The scenario's topic for each topic of the job, and for each source that was read once.
     pub topics: BTreeMap<String, String>,
+    /// The wall clock of the cluster at its start, in milliseconds, unless it counts from 0.
+    pub clock_epoch: Option<i64>,
 }
 
 /// The binding of all hosted bolts of a topology.
@@ -44,8 +46,9 @@ pub fn job_of(topology: &Topology) -> Option<&Arc<LoadedJob>> {
     binding_of(topology).map(|binding| &binding.job)
 }
 
+/// Passes the position of each record to a source.
 #[derive(Clone, Debug)]
-struct TopicReader;
+pub struct TopicReader;
 
 impl Spout for TopicReader {
     fn declare(&self, declarer: &mut Declarer) {
@@ -118,18 +121,44 @@ fn hosted_bolt(graph: &JobGraph, index: usize, binding: &Arc<JobBinding>) -> Hos
         }
     }
     for sink in graph.sinks.iter().filter(|sink| sink.chain == index) {
-        let fields: &[&str] = if sink.is_kafka() { &["key", "value"] } else { &["value"] };
+        let fields: &[&str] = match sink.table {
+            Some(_) => &["row"],
+            None if sink.is_kafka() => &["key", "value"],
+            None => &["value"],
+        };
         bolt.streams.push((sink.name.as_str().into(), fields));
     }
     bolt
+}
+
+/// Adds the chains of a job. `readers` returns the spouts that feed one. The rows of a sink go to
+/// the component with its name; those of a script have one field, the list of a change.
+pub fn add_chains(
+    builder: &mut TopologyBuilder,
+    job: &Arc<LoadedJob>,
+    options: &HostedOptions,
+    readers: &dyn Fn(&mut TopologyBuilder, &Chain) -> Vec<String>,
+) {
+    let graph = &job.graph;
+    let binding = Arc::new(JobBinding { job: Arc::clone(job), options: options.clone() });
+    for (index, chain) in graph.chains.iter().enumerate() {
+        let readers = readers(builder, chain);
+        let bolt =
+            builder.bolt(&chain.name, hosted_bolt(graph, index, &binding), chain.parallelism);
+        for reader in &readers {
+            bolt.custom_grouping(reader, DEFAULT_STREAM, ByPartition::default());
+        }
+        for (gate, from) in chain.inputs.iter().enumerate() {
+            bolt.direct(&graph.chains[*from].name, &chain.gate_stream(gate));
+        }
+    }
 }
 
 /// Adds the components of a job. The spouts of a source are `NAME-reader`, `NAME-reader-2` and so
 /// on; chains and sinks have their own names.
 pub fn add_job(builder: &mut TopologyBuilder, job: &Arc<LoadedJob>, options: &HostedOptions) {
     let graph = &job.graph;
-    let binding = Arc::new(JobBinding { job: Arc::clone(job), options: options.clone() });
-    for (index, chain) in graph.chains.iter().enumerate() {
+    add_chains(builder, job, options, &|builder, chain| {
         let mut readers = Vec::new();
         for (source, topic) in chain.source.iter().cycle().zip(chain.topics()) {
             let name = match readers.len() {
@@ -142,15 +171,8 @@ pub fn add_job(builder: &mut TopologyBuilder, job: &Arc<LoadedJob>, options: &Ho
                 .reads(options.topics.get(topic).unwrap_or(topic));
             readers.push(name);
         }
-        let bolt =
-            builder.bolt(&chain.name, hosted_bolt(graph, index, &binding), chain.parallelism);
-        for reader in &readers {
-            bolt.custom_grouping(reader, DEFAULT_STREAM, ByPartition::default());
-        }
-        for (gate, from) in chain.inputs.iter().enumerate() {
-            bolt.direct(&graph.chains[*from].name, &chain.gate_stream(gate));
-        }
-    }
+        readers
+    });
     for sink in &graph.sinks {
         let chain = &graph.chains[sink.chain];
         let component = builder.sink(&sink.name, chain.parallelism).direct(&chain.name, &sink.name);

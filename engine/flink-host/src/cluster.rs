@@ -13,9 +13,10 @@ use stormglass_sim::node::NodeId;
 
 use crate::chain::binding_of;
 use crate::input::{self, EPOCH, InputPartition};
+use crate::job::LoadedJob;
 use crate::protocol::{
-    HostFailure, HostedRow, RestoreFrom, SentElement, SessionMode, TaskAction, TaskAnswer,
-    TaskCall, TaskDeployment,
+    HostFailure, HostedRow, RestoreFrom, SentElement, SessionMode, SourceRecord, TaskAction,
+    TaskAnswer, TaskCall, TaskDeployment,
 };
 use crate::session::Session;
 
@@ -28,6 +29,11 @@ pub struct ClusterHost {
     pub session: Session,
     topology: Arc<Topology>,
     pub(crate) partitions: Vec<InputPartition>,
+    /// See [`input::stored_records`].
+    pub(crate) stored: Arc<[(i64, SourceRecord)]>,
+    /// The job's clock at the start of the run, and its lead over the clocks of the cluster.
+    pub(crate) epoch: i64,
+    clock_lead: i64,
     /// Number of turns of the runs before this one.
     inherited_turns: u64,
     /// The session's number for each attempt of a task.
@@ -45,6 +51,8 @@ pub struct ClusterHost {
 struct CallBuffer {
     calls: Vec<TaskCall>,
     last_call_at: i64,
+    /// Number of the stored records that the task has got.
+    stored: usize,
     /// The timer of the last answer.
     timer: Option<i64>,
 }
@@ -62,12 +70,20 @@ impl ClusterHost {
             session: Session::new(&binding.job, mode),
             topology: Arc::clone(topology),
             partitions: input::partitions(&binding.job.graph, topology, log),
+            stored: input::stored_records(&binding.job.graph, topology, log).into(),
+            epoch: binding.options.clock_epoch.unwrap_or(EPOCH),
+            clock_lead: binding.options.clock_epoch.map_or(EPOCH, |_| 0),
             inherited_turns: 0,
             attempts: BTreeMap::new(),
             workers: BTreeMap::new(),
             buffer_timeout_ms: binding.options.buffer_timeout.as_millis(),
             buffers: BTreeMap::new(),
         })
+    }
+
+    /// Runs another job with the same chains in place of the topology's.
+    pub fn replace_job(&mut self, job: &Arc<LoadedJob>) {
+        self.session = Session::new(job, self.session.mode);
     }
 
     /// Continues the session of the savepoint from which this run starts.
@@ -129,16 +145,30 @@ impl ClusterHost {
         let is_notification =
             matches!(call.input, HostedInput::Completed(_) | HostedInput::Aborted(_));
         let buffer = self.buffers.entry(task).or_default();
-        let now = if is_notification { buffer.last_call_at } else { EPOCH + call.now };
+        let now = if is_notification { buffer.last_call_at } else { self.clock_lead + call.now };
         buffer.last_call_at = now;
         // A run from a savepoint draws the seeds of the run before, but must not repeat its UUIDs.
         let seed = call.seed as u32 ^ self.inherited_turns as u32;
-        buffer.calls.push(TaskCall { task, now, seed, action });
+        // Each attempt gets all stored records, because the calls of another may be undone.
+        let has_input = matches!(call.input, HostedInput::Start(_) | HostedInput::Tuple { .. });
+        let elapsed = (now - self.epoch).max(0);
+        let unsent = &self.stored[buffer.stored..];
+        let stored = &unsent[..unsent.partition_point(|(due, _)| has_input && *due <= elapsed)];
+        buffer.stored += stored.len();
+        let stored = stored.iter().map(|(_, record)| TaskAction::Store(record.clone()));
+        let literals = input::literal_reads(&self.partitions, &action);
+        let actions = [action].into_iter().chain(stored).chain(literals);
+        let seeded =
+            |(action, at): (TaskAction, u32)| TaskCall { task, now, seed: seed ^ at, action };
+        buffer.calls.extend(actions.zip(0..).map(seeded));
         let timeout = buffer.calls[0].now + self.buffer_timeout_ms;
         let due = buffer.timer.map_or(timeout, |timer| timer.min(timeout));
         // A tuple flushes no others, because it would be blamed for their exceptions.
         if matches!(call.input, HostedInput::Tuple { .. }) && self.buffer_timeout_ms > 0 {
-            return Ok(Arc::new(HostedEffects { timer: Some(due - EPOCH), ..Default::default() }));
+            return Ok(Arc::new(HostedEffects {
+                timer: Some(due - self.clock_lead),
+                ..Default::default()
+            }));
         }
         self.flush(task).map(Arc::new).map_err(|failure| error(&failure))
     }
@@ -211,8 +241,11 @@ impl ClusterHost {
                 let mut topic = self
                     .partitions
                     .iter()
-                    .filter(|known| (known.chain, known.input) == (chain, input));
-                let partition = topic.nth(*partition as usize).expect("a reader has read it");
+                    .filter(|known| (known.chain, known.input) == (chain, Some(input)));
+                // The source of `VALUES` subscribes to a reader only for its barriers.
+                let Some(partition) = topic.nth(*partition as usize) else {
+                    return TaskAction::Timer;
+                };
                 TaskAction::Read(partition.source_record(*offset as u64))
             }
             _ => unreachable!("a chain subscribes to chains and readers"),
@@ -234,7 +267,7 @@ impl ClusterHost {
             }
             _ => None,
         };
-        effects.timer = answer.timer.map(|at| at.saturating_sub(EPOCH));
+        effects.timer = answer.timer.map(|at| at.saturating_sub(self.clock_lead));
         effects.emitted.extend(sent.chain(rows));
     }
 
@@ -256,7 +289,10 @@ impl ClusterHost {
         HostedTuple {
             stream: component.name.clone(),
             to: TaskId(component.first_task.0 + subtask % component.parallelism),
-            values: key.into_iter().chain([value.as_str().into()]).collect(),
+            values: match sink.table {
+                Some(_) => vec![Value::List(Arc::new(row.change.clone()))],
+                None => key.into_iter().chain([value.as_str().into()]).collect(),
+            },
         }
     }
 }

@@ -135,7 +135,7 @@ pub fn of_results(host: &ClusterHost) -> Diagnosis {
 fn compare(host: &ClusterHost) -> Result<Diagnosis, HostFailure> {
     let (session, surviving) = (&host.session, host.surviving());
     let (graph, found) = (&session.job().graph, &Results::new(session, &surviving)?);
-    let reference = &*Reference::get(session.job(), &host.partitions)?;
+    let reference = &*Reference::get(host)?;
     let sinks = Vec::from_iter((0..graph.sinks.len()).map(|sink| SinkComparison {
         graph,
         sink,

@@ -152,7 +152,12 @@ impl Jvm {
             let oldest = self.jobs.remove(0);
             self.ask::<()>(&HostRequest::Unload { job: oldest })?;
         }
-        let graph = self.ask(&HostRequest::Load { job, spec })?;
+        let mut graph: JobGraph = self.ask(&HostRequest::Load { job, spec })?;
+        if spec.script.is_some() {
+            // In a topology, these stand beside components that are named after tables.
+            graph.chains.iter_mut().for_each(|chain| chain.name.insert_str(0, "flink-"));
+            graph.sinks.iter_mut().for_each(|sink| sink.name.insert_str(0, "rows-of-"));
+        }
         self.jobs.push(job);
         Ok(graph)
     }

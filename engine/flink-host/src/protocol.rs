@@ -144,7 +144,7 @@ pub struct SourceSplit {
     pub end: u64,
 }
 
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SourceRecord {
     pub topic: String,
     pub partition: u16,

@@ -29,6 +29,7 @@ use crate::command::shrink::FailedJob;
 use crate::command::studies::sweep;
 use crate::files::{self, Files};
 use crate::shell;
+use crate::text::script;
 
 mod coverage;
 mod fault_matrix;
@@ -148,7 +149,12 @@ impl Subject for Job {
     }
 
     fn coverage(&self) -> Box<dyn Coverage> {
-        Box::new(coverage::JobCoverage::new(&self.scenario))
+        let mut coverage = coverage::JobCoverage::new(&self.scenario);
+        // `merge` may lack the permission to start Flink.
+        let loaded = self.scenario.load_script(&self.registry);
+        let engine = loaded.map_or("Flink".into(), |loaded| script::engine(loaded.as_ref()));
+        coverage.engine = self.scenario.origin.script().map(|_| engine);
+        Box::new(coverage)
     }
 
     fn run(&self, seed: u64) -> Result<RunRow, CommandError> {

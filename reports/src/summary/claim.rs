@@ -48,8 +48,9 @@ impl Report<'_> {
         scope
     }
 
-    fn is_hosted(&self) -> bool {
-        self.topology.components().iter().any(|component| component.is_hosted())
+    /// Whether the result is compared with that of the same job without faults.
+    fn is_own_reference(&self) -> bool {
+        self.scenario.has_jar() || self.scenario.lack_of_meaning().is_some()
     }
 
     fn has_unchecked_end(&self) -> bool {
@@ -93,12 +94,14 @@ impl Report<'_> {
 
     fn result_claim(&self) -> Option<&'static str> {
         let RunOutcome { results, duplicates, .. } = self.outcome;
-        if self.is_hosted() {
-            let is_assumption = |it: &Warning| {
-                matches!(it, Warning::SettingAssumed { .. } | Warning::FlinkDefect { .. })
+        if self.is_own_reference() {
+            let keeps_claim = |it: &Warning| match it {
+                Warning::SettingAssumed { .. } => true,
+                Warning::Program { .. } => false,
+                _ => self.scenario.is_hosted_script(),
             };
             let is_compared = self.outcome.checked(CheckKind::SameRows)
-                && self.outcome.warnings.iter().all(is_assumption);
+                && self.outcome.warnings.iter().all(keeps_claim);
             return is_compared
                 .then_some("Flink's operators give the result that they give without faults");
         }
@@ -197,6 +200,8 @@ impl Report<'_> {
     fn caveats(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
         let mut caveats = Vec::from_iter(self.missing_comparison().map(String::from));
+        let unknown = self.scenario.lack_of_meaning();
+        caveats.extend(unknown.map(|why| format!("its meaning was not checked: {why}")));
         let unaudited = self.outcome.unaudited_sinks().into_iter();
         caveats.extend(unaudited.map(|(sink, _)| format!("{sink} was not audited, as allowed")));
         if self.outcome.checked(CheckKind::SampledAudit) {
@@ -232,7 +237,7 @@ impl Report<'_> {
     fn missing_comparison(&self) -> Option<&'static str> {
         let outcome = self.outcome;
         let lacks_outputs = self.scenario.guarantee == Guarantee::ExactlyOnce
-            && !outcome.checked(if self.is_hosted() {
+            && !outcome.checked(if self.is_own_reference() {
                 CheckKind::SameRows
             } else {
                 CheckKind::Outputs

@@ -99,7 +99,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         (ScriptNoteKind::PassedOver, "passed over"),
         (ScriptNoteKind::Version, "release"),
     ] {
-        let notes = script.notes().iter().filter(|note| note.kind == kind);
+        let notes = parsed.notes().filter(|note| note.kind == kind);
         lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
     }
     lines.extend(ignored_start(parsed).map(|text| ("warning", text)));
@@ -147,7 +147,7 @@ pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
         (_, ScriptNoteKind::Version) => Some(note.text.clone()),
         _ => None,
     };
-    let notes = parsed.script().notes().iter();
+    let notes = parsed.notes();
     let found = notes.filter_map(|note| Some((warning(note)?, parsed.line(&note.location))));
     with_lines(found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
 }
@@ -175,7 +175,7 @@ fn starts_at_end(table: &TableDescription) -> bool {
 }
 
 fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {
-    let replaced = parsed.script().notes().iter().filter(|note| kinds.contains(&note.kind));
+    let replaced = parsed.notes().filter(|note| kinds.contains(&note.kind));
     let texts = replaced.map(|note| match &note.topic {
         NoteTopic::TablePart(text) => text.clone(),
         _ => note.text.clone(),
@@ -184,7 +184,7 @@ fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String
 }
 
 fn passed_over(parsed: &ScenarioScript) -> Option<String> {
-    let notes = parsed.script().notes().iter();
+    let notes = parsed.notes();
     let notes = notes.filter(|note| note.kind == ScriptNoteKind::PassedOver);
     let tables = notes.clone().filter(|note| note.topic == NoteTopic::TableOptions).count() as u64;
     let options =

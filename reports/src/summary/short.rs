@@ -142,8 +142,9 @@ impl Report<'_> {
 
     fn generated_input(&self) -> Option<String> {
         let topics = self.scenario.script_topics();
-        let generated =
-            topics.iter().filter(|(_, it)| matches!(it.source, InputSource::Rows { .. }));
+        let generated = topics.iter().filter(|(table, it)| {
+            !table.is_internal && matches!(it.source, InputSource::Rows { .. })
+        });
         let tables = Vec::from_iter(generated.map(|(table, _)| table.name.clone()));
         let tables = match tables.len() {
             0 => return None,

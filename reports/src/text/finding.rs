@@ -120,6 +120,7 @@ impl Names<'_> {
     pub(crate) fn example_row(&self, finding: &Finding) -> Option<String> {
         match finding {
             Finding::TableDiffers { component, example, .. }
+            | Finding::FlinkDiffers { component, example, .. }
             | Finding::PlanDiffers { component, example, .. }
             | Finding::HazardOccurred { component, example, .. } => {
                 script::row(self.script?, self.component(*component), &example.as_ref()?.0)

@@ -1,8 +1,10 @@
 //! The names by which reports speak of a SQL script: its tables, views, columns and lines.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_api::value::Value;
+use stormglass_flink_host::job::LoadedJob;
 use stormglass_format::problem::SourceLocation;
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::physical::facts::OriginPlace;
@@ -33,7 +35,7 @@ pub(crate) fn place(parsed: &ScenarioScript, location: &Range<usize>) -> String 
 /// Names the part of a script that a bolt computes, with the index of a `task` if one is meant:
 /// `join[1] in line 80 (view located_orders)`.
 pub(crate) fn operator(parsed: &ScenarioScript, bolt: &str, task: Option<u16>) -> Option<String> {
-    let origin = parsed.script().origin(bolt)?;
+    let origin = parsed.script().origin(bolt).filter(|_| parsed.unplanned.is_none())?;
     let index = task.map(|index| format!("[{index}]")).unwrap_or_default();
     let place = match &origin.place {
         OriginPlace::Table(table) => format!("from {table}"),
@@ -66,7 +68,8 @@ pub(crate) fn column_if_ambiguous<'a>(
 /// Names the sink of a query without a target table: `SELECT in line 12`.
 pub(crate) fn bare_query(parsed: &ScenarioScript, sink: &str) -> Option<String> {
     let insert = parsed.script().job.inserts.iter().find(|insert| insert.sink == sink)?;
-    insert.target.is_none().then(|| format!("SELECT in {}", place(parsed, &insert.location)))
+    (insert.target.is_none() && parsed.unplanned.is_none())
+        .then(|| format!("SELECT in {}", place(parsed, &insert.location)))
 }
 
 /// Names a sink by its table, or else by its query.
@@ -101,4 +104,9 @@ pub(crate) fn binary_value(value: &Value) -> Option<String> {
 
 fn hex_literal(bytes: &[u8]) -> String {
     format!("x'{}'", String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))))
+}
+
+/// Returns the name of the engine that runs a script, given its job on Flink.
+pub(crate) fn engine(loaded: Option<&Arc<LoadedJob>>) -> String {
+    loaded.map_or("the built-in engine".into(), |job| format!("Flink {}", job.flink.version))
 }

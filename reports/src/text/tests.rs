@@ -207,6 +207,13 @@ fn every_finding_has_its_sentence() {
             rows: 2,
             example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
         },
+        F::FlinkDiffers {
+            component: sink,
+            version: Name("2.3.0".into()),
+            reference: Name("its query means".into()),
+            rows: 1,
+            example: None,
+        },
         F::PlanDiffers { component: sink, rows: 1, example: None },
         F::OperatorDiffers {
             task,

@@ -11,6 +11,8 @@ use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_multilang::Programs;
+use stormglass_sql::Script;
+use stormglass_sql_reference::hosted::topology::on_flink;
 use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation, invalid};
@@ -243,19 +245,26 @@ impl Scenario {
         &self,
         jar: &JarSettings,
         registry: &Registry,
+        loaded: Option<&Script>,
     ) -> Result<TopologyBuilder, Diagnostic> {
         let job = jar.load(&jar.file, &self.origin, registry)?;
         let locate = |wrong| self.origin.locate_invalid(wrong);
         check_parallelism(self, &job.graph).map_err(locate)?;
-        let topics = bind_topics(self, &job.graph).map_err(locate)?;
         let options = HostedOptions {
             uses_rocksdb: jar.backend == JarBackend::Rocksdb,
             fences_zombies: !jar.zombies,
             buffer_timeout: jar.buffer_timeout,
-            topics,
+            clock_epoch: self.origin.script().map(|_| self.clock_epoch().as_millis()),
+            ..HostedOptions::default()
         };
-        let mut builder = TopologyBuilder::new(&self.topology.name);
-        add_job(&mut builder, &job, &options);
+        let mut builder = if let Some(parsed) = self.origin.script() {
+            self.script_topology(parsed, loaded, &|planned| on_flink(&planned, &job, &options))?
+        } else {
+            let topics = bind_topics(self, &job.graph).map_err(locate)?;
+            let mut builder = TopologyBuilder::new(&self.topology.name);
+            add_job(&mut builder, &job, &HostedOptions { topics, ..options });
+            builder
+        };
         if let Some(&tasks) = self.topology.parallelism.get(JarSettings::ALL_CHAINS) {
             for chain in job.graph.chains.iter().filter(|chain| chain.is_rescalable) {
                 builder.set_parallelism(&chain.name, tasks.min(chain.max_parallelism));

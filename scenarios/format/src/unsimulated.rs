@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_flink_rules::options::table::CHECKPOINT_INTERVAL;
+use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, CHECKPOINT_MODE};
 use stormglass_flink_rules::unsimulated::{self, RowOrigin, UnsimulatedInput};
 
 use crate::scenario::{MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
@@ -26,12 +26,37 @@ impl Scenario {
         if let Some(parsed) = self.origin.script() {
             inputs.extend(unsimulated::of_script(parsed.script(), cluster, rows));
             inputs.extend(self.cut_interval(parsed));
+            if self.is_hosted_script() {
+                let functions = unsimulated::functions_without_code(parsed.script());
+                inputs.retain(|it| !it.is_for_operators() && !functions.contains(&it.name));
+                inputs.extend(parsed.options.is_at_least_once().then(|| {
+                    UnsimulatedInput::new(CHECKPOINT_MODE, "with --flink, barriers are aligned")
+                }));
+            }
         } else {
             inputs.extend(cluster.iter().filter_map(|(key, to)| unsimulated::of_cluster(key, to)));
         }
         let mut names = BTreeSet::new();
         inputs.retain(|input| names.insert(input.name.clone()));
         inputs
+    }
+
+    /// Returns the reason why the meaning of a script that runs on Flink is unknown, as a clause.
+    pub fn lack_of_meaning(&self) -> Option<String> {
+        let parsed = self.origin.script().filter(|_| self.is_hosted_script())?;
+        if let Some(problem) = &parsed.unplanned {
+            let line = problem.location.as_ref().map(|at| format!("line {}", at.line));
+            return Some(format!("only Flink plans {}", line.as_deref().unwrap_or("the script")));
+        }
+        let (script, cluster) = (parsed.script(), &self.topology.flink_options);
+        if let Some(function) = unsimulated::functions_without_code(script).first() {
+            return Some(format!("only Flink computes `{function}`"));
+        }
+        let mut inputs = unsimulated::of_script(script, cluster, RowOrigin::Generated).into_iter();
+        Some(format!(
+            "only Flink knows `{}`",
+            inputs.find(UnsimulatedInput::can_change_meaning)?.name
+        ))
     }
 
     /// Finds a checkpoint interval that fits into a transaction timeout only because it is cut.
@@ -58,14 +83,16 @@ impl Scenario {
 
     /// Returns the names of the functions whose values are made up.
     pub fn functions_without_code(&self) -> BTreeSet<String> {
-        let script = self.origin.script().map(ScenarioScript::script);
+        let script =
+            self.origin.script().filter(|_| !self.is_hosted_script()).map(ScenarioScript::script);
         script.map(unsimulated::functions_without_code).unwrap_or_default()
     }
 
     /// Returns the words that limit a verdict: the inputs that are allowed, or that only generated
     /// rows do without.
     pub fn input_caveat(&self) -> Option<String> {
-        let script = self.origin.script().map(ScenarioScript::script);
+        let script =
+            self.origin.script().filter(|_| !self.is_hosted_script()).map(ScenarioScript::script);
         let functions = unsimulated::function_caveat(script.as_slice());
         functions.into_iter().chain(self.option_caveat()).reduce(|a, b| format!("{a}; {b}"))
     }

@@ -106,6 +106,9 @@ impl SimulatedCluster {
         if record.snapshots {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
+        if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
+            host.replace_job(job);
+        }
         let origin = savepoint.as_ref().map(|savepoint| {
             let snapshot = savepoint.checkers_for(&description.dataflow);
             observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);

@@ -17,9 +17,15 @@ use crate::outcome::{RunOutcome, Unjudged, UpgradeEffect, Verdict, Why};
 pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let Some(host) = &cluster.world.watcher().host else { return };
     update_states(cluster, host, outcome);
-    let result = diagnose(host, outcome).and_then(|diagnosis| apply(diagnosis, outcome));
+    let scenario = &cluster.setup.scenario;
+    let has_meaning = scenario.is_hosted_script() && scenario.lack_of_meaning().is_none();
+    let result =
+        diagnose(host, has_meaning, outcome).and_then(|diagnosis| apply(diagnosis, outcome));
     for condition in job_of(&cluster.setup.topology).iter().flat_map(|job| &job.graph.assumptions) {
         outcome.warnings.push(Warning::SettingAssumed { condition: UserText(condition.clone()) });
+    }
+    if has_meaning {
+        return;
     }
     outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
     outcome.checks.cold_sort_by_key(|result| result.check);
@@ -48,7 +54,12 @@ fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut R
     }
 }
 
-fn diagnose(host: &ClusterHost, outcome: &RunOutcome) -> Result<Diagnosis, Skipped> {
+/// The rows of a script that `has_meaning` have been compared with that.
+fn diagnose(
+    host: &ClusterHost,
+    has_meaning: bool,
+    outcome: &RunOutcome,
+) -> Result<Diagnosis, Skipped> {
     let fails = |why: &Why| matches!(why, Why::RecordFails { .. } | Why::BoltFails { .. });
     let in_graph = diagnosis::unstable_key(host).or_else(|| diagnosis::failing_transactions(host));
     if let Some(mistake) = in_graph.filter(|_| outcome.violations().is_empty()) {
@@ -57,7 +68,7 @@ fn diagnose(host: &ClusterHost, outcome: &RunOutcome) -> Result<Diagnosis, Skipp
         Err(Skipped::Upgraded)
     } else if outcome.unjudged().is_some_and(|unjudged| fails(&unjudged.why)) {
         diagnosis::of_exception(host).map(Diagnosis::Mistake).ok_or(Skipped::AlreadyDecided)
-    } else if outcome.verdict != Verdict::Holds {
+    } else if has_meaning || outcome.verdict != Verdict::Holds {
         Err(Skipped::AlreadyDecided)
     } else if !host.has_read_all() {
         Err(Skipped::Unfinished)

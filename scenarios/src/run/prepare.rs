@@ -179,6 +179,7 @@ impl Setup {
             savepoint,
             predecessor,
             upgrade,
+            lasting_job: None,
             submitted: Vec::new(),
         })
     }

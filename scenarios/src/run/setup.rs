@@ -8,6 +8,7 @@ use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
+use stormglass_flink_host::job::LoadedJob;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_inputs::records;
@@ -56,6 +57,8 @@ pub struct Setup {
     pub predecessor: Option<Arc<Setup>>,
     /// With the operation `upgrade`: the old job. `topology` is the new one.
     pub upgrade: Option<UpgradeSetup>,
+    /// The job that runs in place of a script on Flink, to find the rows that expiry changes.
+    pub lasting_job: Option<Arc<LoadedJob>>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
 }
@@ -248,7 +251,10 @@ impl Setup {
 
     /// Whether SQL sinks keep their rows, to be compared with their meaning.
     fn evaluates_queries(&self) -> bool {
-        self.topology.is_sql() && (self.record.tables || self.scenario.audits_all(self.log.len()))
+        self.topology.is_sql()
+            && (self.record.tables
+                || self.scenario.is_hosted_script()
+                || self.scenario.audits_all(self.log.len()))
     }
 
     /// Whether all rows of at least one sink are needed.

@@ -13,7 +13,7 @@ use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{AuditScope, Guarantee};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_reference::meaning::ClockRange;
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
@@ -43,6 +43,11 @@ pub(super) fn compare_with_whole_input(
         recent.map(|change| change.row.values.to_vec()).collect()
     };
     let clock = clock_range(cluster);
+    let elapsed = match moves_clock(&cluster.setup) {
+        true => Span(u64::MAX),
+        // This also covers the drift of clocks, and the run before a savepoint.
+        false => cluster.world.now().since(Instant::ZERO) * 2 + cluster.setup.scenario.clock.offset,
+    };
     let observer = cluster.world.watcher_mut();
     let generations = u64::from(observer.protocols.generations.generation.0);
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
@@ -52,17 +57,16 @@ pub(super) fn compare_with_whole_input(
         restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         clock,
+        elapsed,
+        suspends_expiry: cluster.setup.lasting_job.is_some(),
         outputs: &outputs,
         rows_since_restart: &rows_since_restart,
         without_expiry,
     });
 }
 
-/// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, if another
-/// job has set the clocks, or if a savepoint has readings of another run.
-fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
-    let Setup { scenario, plan, savepoint, .. } = &*cluster.setup;
-    let moves_clock = plan.faults.iter().any(|fault| {
+fn moves_clock(setup: &Setup) -> bool {
+    setup.plan.faults.iter().any(|fault| {
         matches!(
             fault.action,
             Action::DriftClock { .. }
@@ -72,17 +76,31 @@ fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
                 | Action::SmearClock { .. }
                 | Action::StrobeClock { .. }
         )
-    });
+    })
+}
+
+/// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, if another
+/// job has set the clocks, or if a savepoint has readings of another run.
+fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
+    let Setup { scenario, savepoint, .. } = &*cluster.setup;
     let elapsed = cluster.world.now().since(Instant::ZERO);
     let lead = scenario.clock.offset + elapsed.scale(scenario.clock.drift.0.into(), 1_000_000);
     let first = scenario.clock_epoch().as_millis();
     let range = ClockRange { first, last: first + (elapsed + lead).as_millis() + 1 };
-    (!moves_clock && savepoint.is_none() && cluster.role == JobRole::First).then_some(range)
+    (!moves_clock(&cluster.setup) && savepoint.is_none() && cluster.role == JobRole::First)
+        .then_some(range)
 }
 
 /// Returns the same run of a SQL job with state that does not expire.
 pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
-    let lasting = JobOracle::of(&origin.topology)?.without_expiry(&origin.topology);
+    let oracle = JobOracle::of(&origin.topology)?;
+    if let Some(hosted) = &oracle.hosted {
+        // State can have expired before a savepoint.
+        let lasting_job = Some(hosted.without_expiry().filter(|_| origin.savepoint.is_none())?);
+        let record = RecordOptions::default();
+        return Some(Setup { lasting_job, record, fail_fast: false, ..origin.clone() });
+    }
+    let lasting = oracle.without_expiry(&origin.topology);
     let record = RecordOptions { tables: true, ..RecordOptions::default() };
     let mut setup =
         Setup { topology: Arc::new(lasting), record, fail_fast: false, ..origin.clone() };
@@ -106,7 +124,8 @@ fn open_window(cluster: &SimulatedCluster) -> Option<Why> {
     let Setup { scenario, topology, .. } = &*cluster.setup;
     let window = scenario.origin.script()?.script().processing_window()?;
     let audit = &cluster.world.watcher().checkers.audit;
-    let is_open = topology.components().iter().any(|bolt| audit.awaits_first_timer(bolt.id));
+    let is_open = scenario.is_hosted_script()
+        || topology.components().iter().any(|bolt| audit.awaits_first_timer(bolt.id));
     is_open.then_some(Why::WindowStillOpen { window })
 }
 
@@ -164,7 +183,9 @@ fn row_difference(
     let mut difference = expected.compare(&rows.counts());
     let compared = CheckFacts::new(CheckKind::WholeInput, Ok(())).with_subject(&expected.sink);
     let result = outcome.results.iter().find(|result| result.sink == expected.sink);
-    let result = result.filter(|_| outcome.checks.contains(&compared));
+    let result = result.filter(|_| {
+        cluster.setup.scenario.is_hosted_script() || outcome.checks.contains(&compared)
+    });
     if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
         let (lasting, none) = (expected.compare(&table), RowDifference::default());
         return Ok((difference != none && lasting != none).then_some(lasting));

@@ -402,6 +402,13 @@ findings! {
         = "table-differs":
         "the changes that {component} published make another table than the whole input at once: \
         {rows:row} wrong, such as {example|one too many}",
+    /// The table of a script on Flink differs from its reference.
+    FlinkDiffers {
+        component: ComponentId, version: Name, reference: Name, rows: u64,
+        example: Option<OutputRow>
+    } = "flink-differs":
+        "Flink {version} gives {component} another table than {reference}: {rows:row} wrong, such \
+        as {example|one too many}",
     /// The control run of a query differs from its meaning.
     PlanDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> } = "plan-differs":
         "without expiry, late rows and faults, {component} gets another table than its query \

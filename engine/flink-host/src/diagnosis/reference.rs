@@ -10,10 +10,10 @@ use stormglass_api::component::Record;
 use super::replay::{IDEAL, Replay};
 use super::results::Results;
 use crate::chain::reader_of;
-use crate::input::{self, EPOCH, InputPartition};
-use crate::job::LoadedJob;
+use crate::cluster::ClusterHost;
+use crate::input;
 use crate::local_run::LocalRun;
-use crate::protocol::{HostFailure, SessionMode, TaskAction};
+use crate::protocol::{HostFailure, SessionMode, SourceRecord, TaskAction};
 use crate::session::Session;
 
 /// Number of checkpoints after the input. An operator behind a committer needs the second.
@@ -25,29 +25,32 @@ static LAST: Mutex<Option<Arc<Reference>>> = Mutex::new(None);
 pub(super) struct Reference {
     /// By partition.
     records: Vec<Vec<Record>>,
+    stored: Arc<[(i64, SourceRecord)]>,
     session: Session,
     pub(super) results: Results,
     traced: OnceLock<Result<Replay, HostFailure>>,
 }
 
 impl Reference {
-    pub(super) fn get(
-        job: &Arc<LoadedJob>,
-        partitions: &[InputPartition],
-    ) -> Result<Arc<Reference>, HostFailure> {
+    pub(super) fn get(host: &ClusterHost) -> Result<Arc<Reference>, HostFailure> {
+        let (job, partitions, stored) =
+            (host.session.job(), &host.partitions, Arc::clone(&host.stored));
         let records: Vec<Vec<Record>> =
             partitions.iter().map(|input| input.log.records().collect()).collect();
         let last = || LAST.lock().expect("nothing panics with the lock");
         let fits = |known: &Arc<Reference>| {
-            known.session.job().number == job.number && known.records == records
+            known.session.job().number == job.number
+                && known.records == records
+                && known.stored == stored
         };
         if let Some(known) = last().clone().filter(fits) {
             return Ok(known);
         }
-        let session = run_calmly(job, partitions)?;
+        let session = run_calmly(host)?;
         session.verify()?;
         let results = Results::new(&session, &Vec::from_iter(0..session.turns.len()))?;
-        let reference = Arc::new(Reference { records, session, results, traced: OnceLock::new() });
+        let reference =
+            Arc::new(Reference { records, stored, session, results, traced: OnceLock::new() });
         *last() = Some(Arc::clone(&reference));
         Ok(reference)
     }
@@ -59,8 +62,9 @@ impl Reference {
     }
 }
 
-fn run_calmly(job: &Arc<LoadedJob>, partitions: &[InputPartition]) -> Result<Session, HostFailure> {
-    let mut run = LocalRun::new(job, SessionMode { is_traced: false, ..IDEAL }, EPOCH);
+fn run_calmly(host: &ClusterHost) -> Result<Session, HostFailure> {
+    let (job, partitions) = (host.session.job(), &host.partitions);
+    let mut run = LocalRun::new(job, SessionMode { is_traced: false, ..IDEAL }, host.epoch);
     run.start_with(partitions)?;
     let mut arrivals = Vec::new();
     for (index, partition) in partitions.iter().enumerate() {
@@ -68,8 +72,12 @@ fn run_calmly(job: &Arc<LoadedJob>, partitions: &[InputPartition]) -> Result<Ses
         arrivals.extend(records.map(|(offset, record)| (input::arrival(&record), offset, index)));
     }
     arrivals.sort_unstable();
+    let mut stored = host.stored.iter().peekable();
     for (at, offset, index) in arrivals {
-        run.advance_to(at)?;
+        run.advance_to(host.epoch + at)?;
+        while let Some((_, record)) = stored.next_if(|(due, _)| *due <= at) {
+            run.call(vec![(run.tasks(0)[0], TaskAction::Store(record.clone()))])?;
+        }
         let partition = &partitions[index];
         let tasks = run.tasks(partition.chain);
         let task = tasks[usize::from(reader_of(partition.split.partition, tasks.len() as u16))];

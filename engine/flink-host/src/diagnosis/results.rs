@@ -105,6 +105,7 @@ pub(super) fn stages_files(files: &[WrittenFile], sink: usize) -> bool {
 
 #[derive(Debug)]
 pub(super) struct Results {
+    /// Of a script's table with a primary key, only the last row of each key.
     rows: Vec<HostedRow>,
     pub(super) files: Vec<WrittenFile>,
 }
@@ -112,7 +113,14 @@ pub(super) struct Results {
 impl Results {
     pub(super) fn new(session: &Session, surviving: &[usize]) -> Result<Results, HostFailure> {
         let answers = surviving.iter().flat_map(|index| &session.turns[*index].answer);
-        let rows = answers.flat_map(|answer| answer.rows.iter().cloned()).collect();
+        let (graph, mut rows, mut upserts) = (&session.job().graph, Vec::new(), BTreeMap::new());
+        for row in answers.flat_map(|answer| &answer.rows) {
+            match graph.sinks[row.sink].table.filter(|at| !graph.tables[*at].key.is_empty()) {
+                Some(_) if row.key.is_some() => _ = upserts.insert((row.sink, &row.key), row),
+                _ => rows.push(row.clone()),
+            }
+        }
+        rows.extend(upserts.into_values().filter(|row| !row.retracts).cloned());
         Ok(Results { rows, files: session.files()? })
     }
 

@@ -30,9 +30,10 @@ fn shared_prefix(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static s
                 && other.servers.iter().any(|server| own.servers.contains(server))
         })
     })?;
+    let option = sink.table.map_or("setTransactionalIdPrefix", |_| "sink.transactional-id-prefix");
     let cause = format!(
         "it shares the transactional id prefix `{prefix}` with {}; give each sink its own with \
-         `setTransactionalIdPrefix`",
+         `{option}`",
         other.name
     );
     Some((cause, "On Kafka such sinks fence each other, or the connector refuses to start them"))

@@ -77,6 +77,13 @@ impl CampaignSummary<'_> {
     /// and a second if the campaign stopped early.
     pub(super) fn headline(&self) -> (&'static str, Style, String) {
         let (status, mut text) = self.verdict();
+        let mut engines = Vec::from_iter(self.tallies.iter().map(|tally| tally.coverage.engine()));
+        engines.dedup();
+        if let Some(engines) =
+            engines.into_iter().collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())
+        {
+            text += &format!("; on {}", engines.join(" and "));
+        }
         if let Some(why) = &self.stop_reason {
             let (runs, wanted) = (self.sum(|tally| tally.runs), self.sum(|tally| tally.wanted));
             text += &format!("\n{} of {}, {why}", count(runs), plural(wanted, "seed"));

@@ -30,6 +30,10 @@ pub trait Coverage: Debug {
     fn caveats(&self, _tally: &Tally) -> Vec<(u64, &'static str)> {
         Vec::new()
     }
+    /// Returns the engine that the verdict is about, if the subject can run on several.
+    fn engine(&self) -> Option<&str> {
+        None
+    }
     /// Whether a failure is a hazard of the user's job, and no broken invariant.
     fn is_hazard(&self, _signature: &Signature) -> bool {
         false

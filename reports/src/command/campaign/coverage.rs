@@ -26,6 +26,12 @@ mod page;
 /// The sum of the [`RunCounts`] of one scenario.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct JobCoverage {
+    /// The engine of a script.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) engine: Option<String>,
+    /// Whether the rows of a script are compared only with those of a run without faults.
+    #[serde(skip)]
+    lacks_meaning: bool,
     /// Runs in which a state update or output was duplicated.
     with_duplicates: u64,
     /// Runs in which data was lost, as their guarantee allows.
@@ -87,6 +93,7 @@ impl JobCoverage {
     pub(super) fn new(scenario: &Scenario) -> JobCoverage {
         let declared = if scenario.generate.is_some() { declared_hard_inputs() } else { vec![] };
         JobCoverage {
+            lacks_meaning: scenario.lack_of_meaning().is_some(),
             hard_inputs: declared.iter().map(|input| (input.to_string(), 0)).collect(),
             within_reach: reachable_probes(scenario).iter().map(|p| p.name()).collect(),
             rare_events: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
@@ -158,10 +165,18 @@ impl Coverage for JobCoverage {
         let uncompared = Skipped::NAMES.iter().map(runs).sum();
         vec![
             (uncompared, "with a result that was not compared"),
+            (
+                tally.holds * u64::from(self.lacks_meaning),
+                "compared only with a run without faults",
+            ),
             (allowed, "with an allowed hazard"),
             (runs(&"rows-differ"), "with rows that differ legally"),
             (runs(&"records-removed"), "with records that a queue has removed"),
         ]
+    }
+
+    fn engine(&self) -> Option<&str> {
+        self.engine.as_deref()
     }
 
     fn is_hazard(&self, signature: &Signature) -> bool {

@@ -40,6 +40,17 @@ impl UnsimulatedInput {
         UnsimulatedInput { name: name.into(), location: None, difference: difference.into() }
     }
 
+    /// Whether Flink's planner or operators read this setting or hint, and not its cluster.
+    pub fn is_for_operators(&self) -> bool {
+        self.name.starts_with("table.")
+            || ["pipeline.auto-watermark-interval", "LOOKUP", "MULTI_JOIN"].contains(&&*self.name)
+    }
+
+    /// Whether Flink may rightly give another table because of it. Another plan is no such reason.
+    pub fn can_change_meaning(&self) -> bool {
+        self.name.starts_with("table.") && !self.name.starts_with("table.optimizer.")
+    }
+
     pub fn misspelt(name: &str, meant: &str) -> UnsimulatedInput {
         UnsimulatedInput::new(name, format!("the name is unknown, and resembles `{meant}`"))
     }

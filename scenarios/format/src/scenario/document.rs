@@ -159,15 +159,16 @@ fn stand_in_text(tree: &TreeNode) -> Option<&str> {
     tree.find(stand_in::KEY).filter(|_| runs_on_flink(tree))?.as_text()
 }
 
-/// Returns all that a parsed script depends on: its name, texts and release, and Flink's options.
-fn script_keys(tree: &TreeNode) -> ([Option<&str>; 4], Vec<(String, String)>) {
+/// Returns all that a parsed script depends on: its name, texts, engine, release and options.
+fn script_keys(tree: &TreeNode) -> ([Option<&str>; 5], Vec<(String, String)>) {
     let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
     let options =
         options.filter_map(|option| Some((option.key.clone(), option.value.as_text()?.into())));
     let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
     let release = release.map(|entry| entry.value.as_text().unwrap_or_default());
-    ([name, text.flatten(), stand_in_text(tree), release], options.collect())
+    let engine = tree.find("topology.engine").and_then(TreeNode::as_text);
+    ([name, text.flatten(), stand_in_text(tree), engine, release], options.collect())
 }
 
 fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
@@ -183,7 +184,7 @@ fn with_implied_keys(
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
-    let mut tree = script.implied_keys(has_barriers, runs_on_flink(&written));
+    let mut tree = script.implied_keys(has_barriers);
     let mut topics =
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
@@ -596,7 +597,7 @@ impl ParsedFile {
                 |help| self.diagnostic(value.error(format!("`{key}` cannot be '{text}'"), help));
             cluster.set(key, text).map_err(refuse)?;
         }
-        let script = match ScenarioScript::parse(name, text, &cluster, functions) {
+        let mut script = match ScenarioScript::parse(name, text, &cluster, functions) {
             Err(problem) if runs_on_flink(tree) => {
                 // The stand-in is added when Flink has planned the script.
                 let Some(tables) = stand_in_text(tree) else { return Ok(None) };
@@ -610,6 +611,7 @@ impl ParsedFile {
             }
             parsed => parsed?,
         };
+        script.is_hosted = runs_on_flink(tree);
         if script.script().outputs().is_empty() {
             let problem = Diagnostic::new(name, "the script has nothing to run");
             return Err(problem.help("add INSERT INTO ... SELECT ..., or a query"));

@@ -11,8 +11,8 @@ use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql::{
-    ChangelogMode, FlinkVersion, Script, ScriptOptions, TableConnector, TableDescription,
-    UserFunction,
+    ChangelogMode, FlinkVersion, IgnoredInput, NoteTopic, Script, ScriptNote, ScriptNoteKind,
+    ScriptOptions, TableConnector, TableDescription, UserFunction,
 };
 
 use super::document::{add_script, parse_shipped};
@@ -43,6 +43,7 @@ pub struct ScenarioScript {
     /// The reason why only Flink plans the script. Text and plan are then those of a stand-in with
     /// the same tables.
     pub unplanned: Option<Diagnostic>,
+    pub(super) is_hosted: bool,
     text: String,
     /// Names of the topics whose one record starts literal rows; `None` stands for `input`.
     internal_topics: Vec<Option<String>>,
@@ -72,6 +73,7 @@ impl ScenarioScript {
             file,
             options: cluster.after(&script.settings().sets),
             unplanned: None,
+            is_hosted: false,
             text,
             internal_topics: Vec::new(),
             script: AssertUnwindSafe(script),
@@ -89,6 +91,16 @@ impl ScenarioScript {
 
     pub fn script(&self) -> &Script {
         &self.script
+    }
+
+    /// Returns the notes that apply to its engine. Flink has the functions, and reads all
+    /// statements, settings and hints itself.
+    pub fn notes(&self) -> impl Iterator<Item = &ScriptNote> + Clone {
+        self.script.notes().iter().filter(|note| {
+            let is_for_own_engine = matches!(note.ignored, Some(IgnoredInput::Function(_)))
+                || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::StandIn;
+            self.unplanned.is_none() && !(self.is_hosted && is_for_own_engine)
+        })
     }
 
     /// Returns the line, from 1, on which a range of the script begins.
@@ -169,12 +181,12 @@ impl ScenarioScript {
 
     /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
     /// are left out unless the scenario `has_barriers`.
-    pub(super) fn implied_keys(&self, has_barriers: bool, is_hosted: bool) -> TreeNode {
+    pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
         let mut keys = TreeNode::default();
         for ScenarioKey { option, key, value } in self.options.scenario_keys() {
             let applies = match option.effect {
                 // Hosted operators have their own state, and take only aligned checkpoints.
-                Effect::Barriers(_) if is_hosted => {
+                Effect::Barriers(_) if self.is_hosted => {
                     !key.starts_with("checkpoint.") && !key.starts_with("state.")
                 }
                 Effect::Barriers(_) => has_barriers,
@@ -184,7 +196,7 @@ impl ScenarioScript {
                 keys.set(key, value);
             }
         }
-        if is_hosted
+        if self.is_hosted
             && !matches!(self.options.value(STATE_BACKEND).name(), Some("embedded" | "remote"))
         {
             keys.set("topology.jar.backend", "heap");

@@ -9,7 +9,7 @@ use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Inp
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::units::Size;
-use stormglass_sql::{Script, SqlPlan};
+use stormglass_sql::{PlannedJob, Script, SqlPlan};
 use stormglass_sql_reference::with_reference;
 use stormglass_topologies::Registry;
 
@@ -60,7 +60,8 @@ impl Scenario {
         plans: &PlanCache,
     ) -> Result<Arc<Topology>, Diagnostic> {
         self.last_topology(registry, None, &|job, _| {
-            if job.origin.script().is_none() && job.topology.sql.is_none() {
+            if job.is_hosted_script() || job.origin.script().is_none() && job.topology.sql.is_none()
+            {
                 return job.builder(registry, None);
             }
             let mut plans = plans.0.borrow_mut();
@@ -151,10 +152,12 @@ impl Scenario {
         loaded: Option<&Script>,
     ) -> Result<TopologyBuilder, Diagnostic> {
         if let Some(jar) = &self.topology.jar {
-            return self.jar_topology(jar, registry);
+            return self.jar_topology(jar, registry, loaded);
         }
         match (self.origin.script(), &self.topology.sql) {
-            (Some(script), _) => self.script_topology(script, loaded.unwrap_or(script.script())),
+            (Some(script), _) => {
+                self.script_topology(script, loaded, &|planned| Ok(with_reference(planned)))
+            }
             (None, Some(script)) => self.sql_topology(script),
             (None, None) if !self.topology.vertices.is_empty() => {
                 Ok(crate::vertices::topology(self))
@@ -304,13 +307,15 @@ impl Scenario {
     }
 
     /// Builds the topology of `topology.script`, whose spouts read the topics of their tables.
-    fn script_topology(
+    pub(crate) fn script_topology(
         &self,
         parsed: &ScenarioScript,
-        script: &Script,
+        loaded: Option<&Script>,
+        build: &dyn Fn(PlannedJob) -> Result<TopologyBuilder, SettingsError>,
     ) -> Result<TopologyBuilder, Diagnostic> {
-        let planned = script.plan(&self.topology.name).map_err(|error| parsed.locate(error))?;
-        let mut builder = with_reference(planned);
+        let script = loaded.unwrap_or(parsed.script());
+        let builder = script.plan(&self.topology.name).and_then(build);
+        let mut builder = builder.map_err(|error| parsed.locate(error))?;
         for table in script.sources() {
             let topic = parsed.topic_of(&table.name).map(|first| first.name.as_str());
             let topic = topic.filter(|name| self.topics.contains_key(*name));

@@ -14,6 +14,8 @@ use crate::schedule::{
     InputStep, Schedule, ScheduleResult, SinkChanges, StepEnd, StepRecord, has_transactions,
 };
 
+pub mod topology;
+
 /// Returns the name that the target of an insert has in [`JobGraph::tables`].
 pub fn target_name<'a>(job: &'a Job, insert: &'a Insert) -> &'a str {
     insert.target.map_or(&insert.sink, |at| &job.tables[at].name)

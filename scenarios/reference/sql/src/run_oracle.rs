@@ -3,7 +3,8 @@
 //! A [`comparison`] finds the rows in which a sink differs from the meaning of its query, and
 //! divides them into [`deviations`] by their causes, with the help of a `control_run`.
 //! `source_keys` finds the causes in the input. A cause takes only rows in the `reach` of its
-//! [`disturbances`]. After an upgrade, only the `same_job` has one meaning.
+//! [`disturbances`]. After an upgrade, only the `same_job` has one meaning. [`on_flink`] stands in
+//! for the audit of operators that are hosted.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, 
 use stormglass_sql::relation::Operator;
 use stormglass_sql_operators::definition::BoltDefinition;
 
+use self::on_flink::HostedPlan;
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
 use crate::table_input::InputGaps;
@@ -28,6 +30,7 @@ pub mod comparison;
 mod control_run;
 pub mod deviations;
 pub mod disturbances;
+pub mod on_flink;
 mod reach;
 mod same_job;
 mod source_keys;
@@ -36,6 +39,8 @@ mod source_keys;
 pub struct JobOracle {
     pub job: Job,
     pub sinks: Vec<SinkOracle>,
+    /// Present if the job runs on Flink.
+    pub hosted: Option<HostedPlan>,
     stages: Vec<Stage>,
     stateful_bolts: Vec<StatefulBolt>,
 }
@@ -61,7 +66,7 @@ pub fn with_reference(planned: PlannedJob) -> TopologyBuilder {
     let sinks = planned.sinks.iter().map(|sink| SinkOracle::new(&planned, sink)).collect();
     let stages = planned.emitters.iter().filter_map(stage).collect();
     let PlannedJob { job, mut topology, stateful_bolts, .. } = planned;
-    topology.whole_input(Arc::new(JobOracle { job, sinks, stages, stateful_bolts }));
+    topology.whole_input(Arc::new(JobOracle { job, sinks, hosted: None, stages, stateful_bolts }));
     topology
 }
 

@@ -15,6 +15,7 @@ use stormglass_reference::dataflow::{Dataflow, last_write_wins};
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
+use stormglass_sim::time::Span;
 use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::run_oracle::comparison::Processing;
 use stormglass_sql_reference::run_oracle::disturbances::{RecordsBySpout, WaitingKeys};
@@ -39,6 +40,10 @@ pub(crate) struct RunEnd<'a> {
     /// Number of records that were read again.
     pub(crate) replayed: u64,
     pub(crate) clock: Option<ClockRange>,
+    /// Upper bound of the time by which any clock has advanced.
+    pub(crate) elapsed: Span,
+    /// Whether this is the second run of a script on Flink, in which no state expires.
+    pub(crate) suspends_expiry: bool,
     /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
     /// them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,

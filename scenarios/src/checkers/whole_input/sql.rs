@@ -17,6 +17,7 @@ use stormglass_sql_reference::run_oracle::deviations::{
     Deviation, DeviationCause, FinalTable, subtract,
 };
 use stormglass_sql_reference::run_oracle::disturbances::LateInputs;
+use stormglass_sql_reference::run_oracle::on_flink::PossibleRules;
 use stormglass_sql_reference::run_oracle::{JobOracle, SinkOracle};
 use stormglass_sql_reference::schedule::BoltRule;
 use stormglass_sql_reference::table_input::ReadOrder;
@@ -44,7 +45,7 @@ impl<'a> SqlCheck<'a> {
     pub(super) fn new(run: &'a FinishedRun<'a>, oracle: &'a JobOracle) -> Self {
         let order = ReadOrder::OfSources(&run.dataflow.topology);
         let whole = InputComparison::new(oracle, &run.dataflow.topology, run.partitions(), order);
-        let is_large = !run.scenario.audits_all(run.input.len());
+        let is_large = oracle.hosted.is_none() && !run.scenario.audits_all(run.input.len());
         let prefix = is_large.then(|| whole.prefix(PREFIX_RECORDS));
         SqlCheck { run, oracle, whole, prefix, without_expiry: OnceCell::new() }
     }
@@ -57,17 +58,34 @@ impl<'a> SqlCheck<'a> {
         findings: &mut Findings,
     ) -> Result<(), Skipped> {
         let oracle = self.oracle.sink(&sink.name).ok_or(Skipped::NoReference)?;
+        if self.run.scenario.lack_of_meaning().is_some() {
+            results.extend(self.repeated_outputs(sink, oracle));
+            return Err(Skipped::NoReference);
+        }
         let result = self.compare(sink, oracle, findings).map(|facts| results.push(facts));
         match &result {
             Err(Skipped::Abstained { reason }) => {
                 self.report_plan(sink, Err(reason.0.clone()), findings)
             }
+            // A control run on Flink takes as long as the run, and would judge no row of it.
+            Err(Skipped::Unfinished) if self.oracle.hosted.is_some() => {}
             Err(why) if findings.violations().is_empty() => {
                 results.extend(self.judge_without_table(sink, oracle, why, findings));
             }
             _ => {}
         }
         result
+    }
+
+    /// Returns the visible rows that failed attempts have left, for a query of unknown meaning.
+    fn repeated_outputs(&self, sink: &Component, oracle: &SinkOracle) -> Option<ResultFacts> {
+        self.run.check_table_is_final(sink).ok()?;
+        let (visible, lasting) =
+            (self.run.visible_table(oracle, sink)?, self.run.oracle_table(sink)?);
+        let rows = subtract(&visible.counts(), &lasting.counts());
+        let deviations =
+            Vec::from_iter(Deviation::new(oracle, DeviationCause::RepeatedOutputs, rows));
+        Some(ResultFacts { sink: sink.name.to_string(), deviations, ..ResultFacts::default() })
     }
 
     /// Checks the plan. If the job has read its input, also returns the hazards of the control run.
@@ -144,7 +162,7 @@ impl<'a> SqlCheck<'a> {
         let meaning = timed.as_ref().unwrap_or(&at_any_time);
         let lacks_last_timers = self.run.recovery.has_stopped_before_timers(sink)
             || lasting.is_some() && self.run.has_uncommitted_timers(sink);
-        let run = SinkRun {
+        let mut run = SinkRun {
             processing: self.run.processing(sink, table),
             table: FinalTable {
                 rows: table.counts(),
@@ -157,6 +175,7 @@ impl<'a> SqlCheck<'a> {
             exact_records: self.run.exact_records(sink),
             last_timers: if lacks_last_timers { self.run.waiting_keys(sink) } else { Vec::new() },
         };
+        self.add_possible_rules(oracle, &mut run);
         let mut plan = None;
         let control = || {
             let check = plan.insert(self.whole.check_plan(oracle, &at_any_time));
@@ -173,6 +192,12 @@ impl<'a> SqlCheck<'a> {
             deviations.extend(self.explain_replayed(sink, oracle, meaning, rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
+        if deviations.iter().any(|it| it.cause == DeviationCause::LateRows)
+            && let Some(wrong) = self.whole.wrong_by_late_rows(oracle, &at_any_time)
+            && let Some(finding) = self.of_flink(sink, "the rules for late rows allow", &wrong)
+        {
+            findings.report(self.run.dataflow.subject_of(sink.id), finding, []);
+        }
         if gap.is_some() && findings.violations().is_empty() {
             plan.get_or_insert_with(|| self.whole.check_plan(oracle, &at_any_time));
         }
@@ -187,6 +212,29 @@ impl<'a> SqlCheck<'a> {
             gap,
             deviations,
             open_table,
+        })
+    }
+
+    /// Replaces the facts from the audit, which a job on Flink lacks.
+    fn add_possible_rules(&self, oracle: &SinkOracle, run: &mut SinkRun) {
+        let Some(hosted) = self.whole.hosted() else { return };
+        PossibleRules {
+            rules: run.rules,
+            late_inputs: run.late_inputs,
+            last_timers: run.last_timers,
+        } = hosted.possible_rules(oracle, self.run.end.elapsed);
+        run.rules.retain(|it| !(self.run.end.suspends_expiry && it.applied.rule == Rule::Expiry));
+        run.is_fully_audited = false;
+    }
+
+    /// Returns the finding for wrong rows, if they are those of Flink.
+    fn of_flink(&self, sink: &Component, reference: &str, wrong: &Deviation) -> Option<Finding> {
+        Some(Finding::FlinkDiffers {
+            component: sink.id,
+            version: Name(self.oracle.hosted.as_ref()?.loaded.flink.version.clone()),
+            reference: Name(reference.into()),
+            rows: wrong.count,
+            example: example(wrong),
         })
     }
 
@@ -330,7 +378,9 @@ impl<'a> SqlCheck<'a> {
     ) {
         let (component, rows, example) = (sink.id, deviation.count, example(deviation));
         let finding = match &deviation.cause {
-            DeviationCause::Unexplained => Finding::TableDiffers { component, rows, example },
+            DeviationCause::Unexplained => self
+                .of_flink(sink, "its query means", deviation)
+                .unwrap_or(Finding::TableDiffers { component, rows, example }),
             DeviationCause::Hazard(hazard) if !self.run.scenario.allows(hazard.kind.name()) => {
                 let (cause, hazard) = (self.describe(hazard), Name(hazard.kind.name().into()));
                 Finding::HazardOccurred { hazard, component, rows, example, cause }
@@ -363,7 +413,8 @@ impl<'a> SqlCheck<'a> {
                 (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
                 (None, Some(defect)) => {
                     let (rows, example) = (defect.count, example(defect));
-                    Finding::PlanDiffers { component: sink.id, rows, example }
+                    self.of_flink(sink, "its query means, in a second run without faults", defect)
+                        .unwrap_or(Finding::PlanDiffers { component: sink.id, rows, example })
                 }
                 (None, None) => return,
             };

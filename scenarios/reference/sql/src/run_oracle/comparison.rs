@@ -22,6 +22,7 @@ use super::deviations::{
     unstable_columns, withdraw,
 };
 use super::disturbances::{Disturbances, LateInputs, RecordsBySpout, RetractionTrace, WaitingKeys};
+use super::on_flink::HostedJob;
 use super::reach::PatternIndex;
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
@@ -92,6 +93,7 @@ impl<'a> InputComparison<'a> {
         input: Vec<ReadPartition<'a>>,
         order: ReadOrder<'a>,
     ) -> Self {
+        let topology = oracle.hosted.as_ref().map_or(topology, |hosted| &hosted.own);
         let tables = oracle.job.tables.iter();
         let broken_keys = tables.map(|table| BrokenKeys::find(table, &input)).collect();
         InputComparison { oracle, topology, input, order, broken_keys, control: OnceCell::new() }
@@ -117,7 +119,30 @@ impl<'a> InputComparison<'a> {
     }
 
     pub fn meaning(&self, sink: &SinkOracle) -> Result<Meaning, String> {
-        sink.query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())
+        self.evaluate(&sink.query)
+    }
+
+    fn evaluate(&self, query: &SinkQuery) -> Result<Meaning, String> {
+        let mut meaning =
+            query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())?;
+        if self.oracle.hosted.is_some() {
+            meaning.sort_maps();
+        }
+        Ok(meaning)
+    }
+
+    pub fn hosted(&self) -> Option<HostedJob<'_>> {
+        let plan = self.oracle.hosted.as_ref()?;
+        Some(HostedJob { oracle: self.oracle, plan, input: &self.input })
+    }
+
+    /// Returns the rows in which Flink differs from our audited operators if the same rows are late
+    /// for both. Only columns that the query determines are compared.
+    pub fn wrong_by_late_rows(&self, sink: &SinkOracle, meaning: &Meaning) -> Option<Deviation> {
+        let open = meaning.openings().iter().map(|part| part.column).collect::<Option<_>>()?;
+        let both = self.hosted()?.run_both(false).ok()?;
+        let [flink, own] = both.map(|result| result.table(&sink.plan.name, sink.upsert_key()));
+        Deviation::new(sink, DeviationCause::Unexplained, stable_difference(&flink, &own, &open))
     }
 
     /// Returns the meaning for a run whose clocks have stayed in a range, if the clock leaves a
@@ -130,7 +155,7 @@ impl<'a> InputComparison<'a> {
     ) -> Option<Meaning> {
         let mut causes = meaning.openings().into_iter().map(|part| part.cause);
         causes.find(|cause| matches!(cause, OpenCause::Clock | OpenCause::ProcessingTime))?;
-        sink.query.with_clock(clock).meaning_of_run(&self.input, self.order).ok()
+        self.evaluate(&sink.query.with_clock(clock)).ok()
     }
 
     /// Whether a sink can have wrong rows although no rule has acted.
@@ -192,13 +217,7 @@ impl<'a> InputComparison<'a> {
     ) -> Option<Deviation> {
         let cause = expiry_hazard(sink, &run.rules)?;
         let unstable = unstable_results(&sink.plan.relation, &self.oracle.job.tables);
-        // Rows with the same stable part cancel each other; the first stands for all.
-        let (mut firsts, mut rows) = (BTreeMap::new(), RowCounts::new());
-        for (row, copies) in subtract(&run.table.rows, without_expiry()?) {
-            let first = firsts.entry(stable_part(&row, &unstable)).or_insert(row);
-            *rows.entry(first.clone()).or_default() += copies;
-        }
-        rows.retain(|_, copies| *copies != 0);
+        let rows = stable_difference(&run.table.rows, without_expiry()?, &unstable);
         Deviation::new(sink, cause, rows)
     }
 
@@ -383,6 +402,11 @@ impl<'a> InputComparison<'a> {
     }
 
     fn run_control(&self) -> Result<ScheduleResult, String> {
+        if let Some(hosted) = self.hosted() {
+            let failed = |why| format!("the job fails in the control run: {why}");
+            let [flink, own] = hosted.run_both(true).map_err(failed)?;
+            return Ok(ScheduleResult { rules: own.rules, ..flink });
+        }
         let topology = self.oracle.without_expiry(self.topology);
         let result = control_run::run(&self.oracle.job, &topology, &self.input);
         result.map_err(|error| format!("the job fails in the control run: {}", error.0))
@@ -466,7 +490,7 @@ impl<'a> InputComparison<'a> {
         }
         let mut query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
         query.gaps.clone_from(&sink.query.gaps);
-        let intended = query.meaning_of_run(&self.input, self.order).ok()?;
+        let intended = self.evaluate(&query).ok()?;
         let rows = subtract(&example_table(meaning), &example_table(&intended));
         let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);
         deviation.filter(|_| !intended.difference(found).is_empty())
@@ -496,6 +520,21 @@ pub fn split_off_orphans(
     });
     let rest = Deviation::new(sink, deviation.cause, subtract(&deviation.rows, &orphans));
     rest.into_iter().chain(Deviation::new(sink, hazard, orphans)).collect()
+}
+
+/// Subtracts tables. Rows with the same stable part cancel each other; the first stands for all.
+fn stable_difference(
+    found: &RowCounts,
+    other: &RowCounts,
+    unstable: &BTreeSet<usize>,
+) -> RowCounts {
+    let (mut firsts, mut rows) = (BTreeMap::new(), RowCounts::new());
+    for (row, copies) in subtract(found, other) {
+        let first = firsts.entry(stable_part(&row, unstable)).or_insert(row);
+        *rows.entry(first.clone()).or_default() += copies;
+    }
+    rows.retain(|_, copies| *copies != 0);
+    rows
 }
 
 fn example_table(meaning: &Meaning) -> RowCounts {
@@ -566,7 +605,7 @@ fn control_table(sink: &SinkOracle, result: &ScheduleResult) -> FinalTable {
     FinalTable { rows: result.table(name, sink.upsert_key()), ..table }
 }
 
-fn upstream_names<'a>(topology: &'a Topology, sink: &'a str) -> BTreeSet<&'a str> {
+pub(super) fn upstream_names<'a>(topology: &'a Topology, sink: &'a str) -> BTreeSet<&'a str> {
     let mut names = BTreeSet::from([sink]);
     for component in topology.in_order().rev() {
         if names.contains(component.name.as_str()) {

@@ -14,9 +14,9 @@ use super::source_keys::{decode, records};
 use crate::schedule::{InputStep, ScheduleDriver, ScheduleResult, StepRecord};
 
 /// The wall clock in milliseconds: the start of 2026.
-const CLOCK: i64 = 1_767_225_600_000;
+pub(super) const CLOCK: i64 = 1_767_225_600_000;
 /// Milliseconds after which the timers of processing time fire.
-const TIMER_HORIZON: i64 = 366 * 86_400_000;
+pub(super) const TIMER_HORIZON: i64 = 366 * 86_400_000;
 /// Maximum number of times that a watermark advances.
 const MAX_STEPS: usize = 200;
 
@@ -47,7 +47,7 @@ pub(super) fn run(
 }
 
 /// The records of tables that are only looked up come first.
-fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec<StepRecord> {
+pub(super) fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec<StepRecord> {
     let (mut looked_up, mut streamed) = (Vec::new(), Vec::new());
     for partition in input {
         let table = job.tables.iter().position(|table| table.name == partition.spout);

@@ -1,0 +1,159 @@
+//! The topology of a script on Flink: the tables and sinks of our plan, and Flink's chains between
+//! them.
+
+use std::sync::Arc;
+
+use stormglass_api::component::csv::RecordLayout;
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+use stormglass_flink_host::chain::{HostedOptions, TopicReader, add_chains};
+use stormglass_flink_host::graph::{JobGraph, JobSink, ScriptTable};
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::physical::facts::{PlannedJob, PlannedSink};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{SqlResult, fail_at};
+
+use super::target_name;
+use crate::meaning::sorted_maps;
+use crate::run_oracle::JobOracle;
+use crate::run_oracle::on_flink::HostedPlan;
+
+/// Leaves the decoding to Flink. The table's own spout says how files and generators fill the topic.
+#[derive(Clone, Debug)]
+struct TableReader(Box<dyn Spout>);
+
+impl Spout for TableReader {
+    fn declare(&self, declarer: &mut Declarer) {
+        TopicReader.declare(declarer);
+    }
+    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        TopicReader.next(record, out)
+    }
+    fn record_layout(&self) -> Option<RecordLayout> {
+        self.0.record_layout()
+    }
+    fn record_key(&self, text: &str) -> Option<Vec<Value>> {
+        self.0.record_key(text)
+    }
+    fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
+        self.0.miscased_columns(records)
+    }
+}
+
+/// Spreads each change from Flink over the fields that its sink takes.
+#[derive(Clone, Debug)]
+struct ChangeWriter {
+    fields: Vec<String>,
+    types: Vec<SqlType>,
+}
+
+impl Bolt for ChangeWriter {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&Vec::from_iter(self.fields.iter().map(String::as_str)));
+    }
+    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        cx.emit(&with_sorted_maps(tuple.values[0].items(), &self.types));
+        Ok(())
+    }
+}
+
+pub fn column_types(sink: &PlannedSink) -> Vec<SqlType> {
+    sink.relation.columns.iter().map(|column| column.ty).collect()
+}
+
+/// Applies [`sorted_maps`] to the fields that follow the kind of a change.
+pub fn with_sorted_maps(change: &[Value], types: &[SqlType]) -> Vec<Value> {
+    let mut change = change.to_vec();
+    change.iter_mut().skip(1).zip(types).for_each(|(value, ty)| *value = sorted_maps(value, *ty));
+    change
+}
+
+/// Returns the insert whose sink gets the rows that Flink writes to a table.
+pub fn insert_into<'a>(job: &'a Job, table: &ScriptTable) -> Option<&'a Insert> {
+    let width = table.columns.iter().filter(|column| column.is_written).count();
+    let mut inserts = job.inserts.iter().filter(|insert| insert.relation.width() == width);
+    inserts.find(|insert| target_name(job, insert) == table.name)
+}
+
+/// Returns a table that Flink reads or writes, and that the job does not use in the same way.
+pub fn unmatched_table<'a>(job: &Job, graph: &'a JobGraph) -> Option<&'a ScriptTable> {
+    graph.tables.iter().find(|table| {
+        let own = job.tables.iter().position(|own| own.name == table.name);
+        (table.is_streamed || table.is_looked_up) && !own.is_some_and(|at| job.is_read(at))
+            || table.is_written && insert_into(job, table).is_none()
+    })
+}
+
+/// Returns the topology, with the oracle that judges its sinks. Each table has a spout of its name.
+///
+/// # Errors
+/// If Flink uses other tables than the plan.
+pub fn on_flink(
+    planned: &PlannedJob,
+    loaded: &Arc<LoadedJob>,
+    options: &HostedOptions,
+) -> SqlResult<TopologyBuilder> {
+    if let Some(table) = unmatched_table(&planned.job, &loaded.graph) {
+        let message =
+            format!("Flink and Stormglass resolve the table `{}` differently", table.name);
+        return fail_at(&(0..0), message, "declare each table once, and use it without hints");
+    }
+    let own = planned.build()?;
+    let mut builder = TopologyBuilder::new(own.name());
+    for table in own.spouts() {
+        let ComponentKind::Spout(spout) = &table.kind else { continue };
+        builder.spout(&table.name, TableReader(spout.clone()), table.parallelism);
+    }
+    add_chains(&mut builder, loaded, options, &|_, chain| match &chain.source {
+        Some(values) if values.topics.is_empty() => {
+            own.spouts().take(1).map(|any| any.name.to_string()).collect()
+        }
+        Some(source) => source.topics.clone(),
+        None => Vec::new(),
+    });
+    for sink in &planned.sinks {
+        add_sink(&mut builder, sink, &planned.job, &own, &loaded.graph);
+    }
+    let hosted = HostedPlan { loaded: Arc::clone(loaded), own };
+    builder.whole_input(Arc::new(JobOracle::on_flink(planned, hosted)));
+    Ok(builder)
+}
+
+fn add_sink(
+    builder: &mut TopologyBuilder,
+    sink: &PlannedSink,
+    job: &Job,
+    own: &Topology,
+    graph: &JobGraph,
+) {
+    let is_writer = |writer: &&JobSink| {
+        let insert = writer.table.and_then(|at| insert_into(job, &graph.tables[at]));
+        insert.is_some_and(|insert| insert.sink == sink.name)
+    };
+    let writers = Vec::from_iter(graph.sinks.iter().filter(is_writer));
+    // A stand-in has queries that the script lacks.
+    let Some(planned) = own.find(&sink.name).filter(|_| !writers.is_empty()) else { return };
+    let (ComponentKind::Sink(delivery), input) = (&planned.kind, &planned.inputs[0]) else {
+        return;
+    };
+    let stream = &own.component(input.from).streams[usize::from(input.stream.0)];
+    let fields = Vec::from_iter(stream.fields.0.iter().map(ToString::to_string));
+    for writer in &writers {
+        let bolt = ChangeWriter { fields: fields.clone(), types: column_types(sink) };
+        builder.bolt(&writer.name, bolt, 1).direct(&graph.chains[writer.chain].name, &writer.name);
+    }
+    let component = builder.sink(&sink.name, planned.parallelism).delivery(*delivery);
+    // The first field is the kind of the change.
+    let key = Vec::from_iter(sink.upsert_key.iter().flatten().map(|at| fields[at + 1].as_str()));
+    for writer in &writers {
+        match sink.upsert_key {
+            Some(_) => component.fields(&writer.name, &key),
+            None => component.shuffle(&writer.name),
+        };
+    }
+}

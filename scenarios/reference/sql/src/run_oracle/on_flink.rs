@@ -1,0 +1,276 @@
+//! The causes of differing rows in a job on Flink, whose operators report neither late rows nor
+//! expiry.
+//!
+//! Our own operators show which rules can have acted. Flink then runs without these rules, so that
+//! they cover no defect.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_api::component::ComponentError;
+use stormglass_api::time::END;
+use stormglass_api::topology::{ReadPartition, Topology};
+use stormglass_audit::auditor::LateInput;
+use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_flink_host::graph::JobSpec;
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_rules::options::table::STATE_TTL;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sql::parse_duration;
+use stormglass_sql::physical::facts::{PlannedJob, StateContent};
+use stormglass_sql::relation::clock_windows::ClockWindows;
+use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_syntax::Statement;
+
+use super::comparison::upstream_names;
+use super::control_run::{CLOCK, TIMER_HORIZON, in_order_of_arrival};
+use super::disturbances::{LateInputs, WaitingKeys};
+use super::source_keys::decode;
+use super::{JobOracle, SinkOracle};
+use crate::hosted::topology::{column_types, with_sorted_maps};
+use crate::schedule::{
+    BoltRule, InputStep, Schedule, ScheduleDriver, ScheduleResult, StepEnd, StepRecord,
+};
+
+/// A time to live that no run reaches.
+const LASTING: &str = "3650 d";
+/// Maximum number of steps in which both engines read the input.
+const MAX_STEPS: usize = 200;
+
+#[derive(Clone, Debug)]
+pub struct HostedPlan {
+    pub loaded: Arc<LoadedJob>,
+    /// The same job with our operators.
+    pub(crate) own: Topology,
+}
+
+/// The rules that can have acted before a sink.
+#[derive(Debug, Default)]
+pub struct PossibleRules {
+    pub rules: Vec<BoltRule>,
+    /// `None` if any row can have been late.
+    pub late_inputs: Option<Vec<LateInputs>>,
+    /// Flink fires no timer in processing time after the end of its input.
+    pub last_timers: Vec<WaitingKeys>,
+}
+
+impl HostedPlan {
+    /// Returns the job with times to live that no run reaches, if it has the same chains.
+    pub fn without_expiry(&self) -> Option<Arc<LoadedJob>> {
+        let lasting = self.load(self.lasting_spec()).ok()?;
+        let [ours, theirs] = [&self.loaded, &lasting].map(|job| {
+            Vec::from_iter(job.graph.chains.iter().map(|it| (it.name.clone(), it.inputs.clone())))
+        });
+        (ours == theirs).then_some(lasting)
+    }
+
+    fn load(&self, spec: JobSpec) -> Result<Arc<LoadedJob>, String> {
+        let LoadedJob { flink, timeout, .. } = &*self.loaded;
+        LoadedJob::load(Arc::clone(flink), spec, *timeout).map_err(|failure| failure.to_string())
+    }
+
+    fn lasting_spec(&self) -> JobSpec {
+        let expires = |value: &str| parse_duration(value).is_some_and(|ttl| !ttl.is_zero());
+        let mut spec = self.loaded.spec.clone();
+        if let Some(value) = spec.options.get_mut(STATE_TTL).filter(|value| expires(value)) {
+            *value = LASTING.into();
+        }
+        let text = &mut spec.script.as_mut().expect("the job is a script").text;
+        let mut times = Vec::new();
+        for parsed in stormglass_sql_syntax::parse(text, None, &[]) {
+            if let Ok(Statement::Set(set)) = parsed.statement {
+                times.extend(Some(set).filter(|set| set.key == STATE_TTL));
+            }
+            let hints = parsed.hints.into_iter().filter(|hint| hint.name == "STATE_TTL");
+            times.extend(hints.flat_map(|hint| hint.options).flatten());
+        }
+        for time in times.iter().rev().filter(|time| expires(&time.value)) {
+            let rest = text.split_off(time.location.end);
+            text.push_str(&rest.replacen(&time.value, LASTING, 1));
+        }
+        spec
+    }
+}
+
+impl JobOracle {
+    pub(crate) fn on_flink(planned: &PlannedJob, hosted: HostedPlan) -> JobOracle {
+        JobOracle {
+            job: planned.job.clone(),
+            sinks: planned.sinks.iter().map(|sink| SinkOracle::new(planned, sink)).collect(),
+            hosted: Some(hosted),
+            stages: Vec::new(),
+            stateful_bolts: planned.stateful_bolts.clone(),
+        }
+    }
+}
+
+/// A job on Flink with its input.
+#[derive(Clone, Copy, Debug)]
+pub struct HostedJob<'a> {
+    pub(super) oracle: &'a JobOracle,
+    pub(super) plan: &'a HostedPlan,
+    pub(super) input: &'a [ReadPartition<'a>],
+}
+
+impl HostedJob<'_> {
+    fn records(self) -> Vec<StepRecord> {
+        in_order_of_arrival(&self.oracle.job, self.input)
+    }
+
+    fn last_step(self, clock: i64) -> InputStep {
+        let ended = self.oracle.job.tables.iter().map(|table| table.name.clone()).collect();
+        InputStep { clock, ended, holds_watermarks: true, ..InputStep::default() }
+    }
+
+    /// Runs Flink and our operators by one schedule, without faults and with a clock that stands.
+    pub(super) fn run_both(self, holds_watermarks: bool) -> Result<[ScheduleResult; 2], String> {
+        let (job, records) = (&self.oracle.job, self.records());
+        let batches = records.chunks(records.len().div_ceil(MAX_STEPS).max(1));
+        let mut steps = Vec::from_iter(batches.map(|batch| InputStep {
+            clock: CLOCK,
+            records: batch.to_vec(),
+            holds_watermarks,
+            ended: Vec::new(),
+            end: StepEnd::Nothing,
+        }));
+        steps.extend([CLOCK, CLOCK + TIMER_HORIZON].map(|clock| self.last_step(clock)));
+        let schedule = Schedule { race: None, steps };
+        // A schedule decides only on periodic watermarks.
+        let mut spec = self.plan.lasting_spec();
+        let text = &mut spec.script.as_mut().expect("the job is a script").text;
+        for table in &job.tables {
+            if let Some(strategy) = table.description.option("scan.watermark.emit.strategy") {
+                *text = text.replace(&format!("'{strategy}'"), "'on-periodic'");
+            }
+        }
+        let flink = schedule.run_on_flink(job, &self.plan.load(spec)?);
+        let own = schedule.run(job, &self.oracle.without_expiry(&self.plan.own));
+        let mut both = [flink.map_err(|failure| failure.to_string())?, own.map_err(|why| why.0)?];
+        for sink in &self.oracle.sinks {
+            let types = column_types(&sink.plan);
+            let steps = both.iter_mut().flat_map(|result| &mut result.changes);
+            for change in steps.filter_map(|step| step.get_mut(&sink.plan.name)).flatten() {
+                *change = with_sorted_maps(change, &types);
+            }
+        }
+        Ok(both)
+    }
+
+    /// Returns the rules for a run whose clocks have advanced by at most `elapsed`.
+    pub fn possible_rules(self, sink: &SinkOracle, elapsed: Span) -> PossibleRules {
+        let upstream = upstream_names(&self.plan.own, &sink.plan.name);
+        let at = |bolt: &str, rule, side| BoltRule {
+            bolt: bolt.into(),
+            applied: AppliedRule { rule, side },
+        };
+        let mut rules = self.rules_by_clock().unwrap_or_default();
+        rules.retain(|rule| upstream.contains(rule.bolt.as_str()));
+        if rules.iter().all(|rule| rule.applied.rule != Rule::Expiry) {
+            // A failover can make state older than it gets otherwise.
+            let states = sink.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
+            rules.extend(states.filter(|state| state.ttl <= elapsed).map(|state| {
+                at(&state.bolt, Rule::Expiry, u8::from(state.content == StateContent::JoinSide(1)))
+            }));
+        }
+        let late_inputs = self.late_inputs(sink, elapsed).map(|mut late| {
+            late.retain(|bolt, inputs| upstream.contains(bolt.as_str()) && !inputs.is_empty());
+            Vec::from_iter(late.into_iter().map(|(bolt, inputs)| LateInputs { bolt, inputs }))
+        });
+        if late_inputs.as_ref().is_none_or(|late| !late.is_empty()) {
+            rules.push(at(&sink.plan.name, Rule::LateRow, 0));
+        }
+        let last_timers = self
+            .waits_for_clock(sink)
+            .then(|| WaitingKeys { bolt: sink.plan.name.clone(), keys: Vec::new() });
+        PossibleRules { rules, late_inputs, last_timers: Vec::from_iter(last_timers) }
+    }
+
+    /// Whether a sink gets rows from timers in processing time.
+    fn waits_for_clock(self, sink: &SinkOracle) -> bool {
+        let own = self.oracle.without_expiry(&self.plan.own);
+        let all = InputStep { records: self.records(), ..self.last_step(CLOCK) };
+        let schedule =
+            Schedule { race: None, steps: vec![all, self.last_step(CLOCK + TIMER_HORIZON)] };
+        ClockWindows::period(&sink.plan.relation).is_some()
+            || schedule.run(&self.oracle.job, &own).is_ok_and(|result| {
+                result.changes[1].get(&sink.plan.name).is_some_and(|rows| !rows.is_empty())
+            })
+    }
+
+    /// Returns the rules that act if each record is read at its arrival, and none is late.
+    fn rules_by_clock(self) -> Result<Vec<BoltRule>, ComponentError> {
+        let mut driver = ScheduleDriver::new(&self.oracle.job, &self.plan.own);
+        let mut step = InputStep { clock: CLOCK, holds_watermarks: true, ..InputStep::default() };
+        let mut records = self.records();
+        records.sort_by_key(|next| next.record.arrival);
+        for next in records {
+            step.clock = CLOCK + next.record.arrival.since(Instant::ZERO).as_millis();
+            step.records = vec![next];
+            driver.step(&step)?;
+        }
+        Ok(driver.rules())
+    }
+
+    /// Returns by bolt the inputs that are late in any run. The watermark of a task is at most that
+    /// of each partition, unless one is idle.
+    fn late_inputs(
+        self,
+        sink: &SinkOracle,
+        elapsed: Span,
+    ) -> Option<BTreeMap<String, Vec<LateInput>>> {
+        let job = &self.oracle.job;
+        let mut timed = Vec::new();
+        for at in sink.plan.relation.scanned_tables() {
+            let table = &job.tables[at];
+            let Some((time, _)) = table.watermark.filter(|_| job.is_streamed(at)) else { continue };
+            if unstable_columns(table).contains(&time) {
+                return None;
+            }
+            let own = self.input.iter().filter(|partition| partition.spout == table.name);
+            timed.extend(own.map(|partition| (table, partition)));
+        }
+        let mut timeouts = timed.iter().filter_map(|(table, _)| table.idle_timeout);
+        if timed.len() > 1 && timeouts.any(|timeout| timeout <= elapsed) {
+            return None;
+        }
+        let mut late = BTreeMap::<_, Vec<_>>::new();
+        for (table, partition) in timed {
+            let mut driver = ScheduleDriver::new(job, &self.plan.own);
+            self.read_last(&mut driver, table, partition).ok()?;
+            let auditor = driver.auditor.get();
+            for bolt in self.plan.own.components() {
+                let inputs = auditor.late_inputs(bolt.id).unwrap_or_default();
+                late.entry(bolt.name.to_string()).or_default().extend_from_slice(inputs);
+            }
+        }
+        Some(late)
+    }
+
+    /// Reads a partition after all others, with a watermark after each of its records.
+    fn read_last(
+        self,
+        driver: &mut ScheduleDriver<'_>,
+        table: &Table,
+        partition: &ReadPartition<'_>,
+    ) -> Result<(), ComponentError> {
+        let (column, delay) = table.watermark.expect("the table has event time");
+        let (last, records): (Vec<_>, Vec<_>) = self.records().into_iter().partition(|next| {
+            next.table == table.name && next.position.partition() == partition.in_topic
+        });
+        let mut others = InputStep { records, ..self.last_step(CLOCK) };
+        others.ended.retain(|name| *name != table.name);
+        driver.step(&others)?;
+        let mut highest = None;
+        for StepRecord { record, position, .. } in last {
+            driver.harness.record_at(&table.name, position, &record)?;
+            driver.harness.flush()?;
+            let rows = decode(table, &record, position).into_iter();
+            highest = highest.max(rows.filter_map(|(_, row)| row[column].as_int()).max());
+            if let Some(time) = highest {
+                driver.harness.watermark(&table.name, time.saturating_sub(delay))?;
+            }
+        }
+        driver.harness.watermark(&table.name, END)
+    }
+}
