@@ -8,7 +8,8 @@ use stormglass_sim::hash::fingerprint;
 use crate::input::{self, EPOCH, InputPartition};
 use crate::job::LoadedJob;
 use crate::protocol::{
-    HostFailure, HostedRow, RestoreFrom, SessionMode, TaskAction, TaskCall, TaskDeployment,
+    HostFailure, HostedRow, RestoreFrom, SessionMode, StateMatch, TaskAction, TaskCall,
+    TaskDeployment,
 };
 use crate::session::Session;
 
@@ -21,7 +22,7 @@ struct Delivery {
 }
 
 /// Each method returns when all channels are empty. An error ends the run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct LocalRun {
     pub(crate) session: Session,
     /// By chain and subtask.
@@ -64,7 +65,7 @@ impl LocalRun {
     }
 
     pub fn has_checkpoint(&self) -> bool {
-        !self.snapshots.is_empty()
+        !(self.snapshots.is_empty() && self.session.savepoint.is_empty())
     }
 
     /// Starts all tasks without splits, from the last checkpoint if there is one.
@@ -90,7 +91,10 @@ impl LocalRun {
                     worker: 0,
                     restore: match self.snapshots.get(&(chain, subtask)) {
                         Some(&snapshot) => RestoreFrom::Checkpoint { snapshot },
-                        None => RestoreFrom::Nothing,
+                        None if self.session.savepoint.is_empty() => RestoreFrom::Nothing,
+                        None => {
+                            RestoreFrom::Savepoint { snapshots: self.session.savepoint.clone() }
+                        }
                     },
                     splits: input::splits(partitions, chain, subtask, tasks),
                 };
@@ -124,6 +128,21 @@ impl LocalRun {
         self.snapshots = self.snapshot()?;
         let completed = TaskAction::Completed { checkpoint: self.checkpoints };
         self.call_each(&self.tasks.concat(), &completed)
+    }
+
+    /// Takes a savepoint, from which another job starts at `now`. Returns the fate of each state.
+    pub fn upgrade_to(
+        &mut self,
+        new: &Arc<LoadedJob>,
+        now: i64,
+    ) -> Result<Vec<StateMatch>, HostFailure> {
+        self.checkpoint()?;
+        self.snapshots.clear();
+        self.session = self.session.with_savepoint(self.checkpoints);
+        let states = self.session.match_states(new)?;
+        self.session.jobs.push(Arc::clone(new));
+        self.now = now;
+        Ok(states)
     }
 
     /// Moves the clock from timer to timer.

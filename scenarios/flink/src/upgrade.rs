@@ -6,19 +6,22 @@
 //! `planner` derives Flink's `graph` from our plan, with the type and meaning of all fields.
 //! Each `version` of the job reads the `input` by a schedule. `restore` applies Flink's checks, has
 //! `transfer` convert the state, and makes the `findings`. `sinks` checks the rows that the old job
-//! has left. `verdict` judges a start by the findings.
+//! has left. `verdict` judges a start by the findings. With `on_flink`, the restore is real.
 
 use std::collections::BTreeSet;
 
+use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_rules::options::table;
 use stormglass_flink_rules::unsimulated::can_bear_on_result;
 use stormglass_sql::{Script, TableOption};
+use stormglass_sql_reference::hosted::topology::check_tables;
 
 pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
     UpgradeFindings,
 };
 pub use self::input::UpgradeInput;
+pub use self::on_flink::HostedUpgrade;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
 pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict, UpgradeAllowance};
@@ -27,6 +30,7 @@ use self::version::{JobVersion, RunningJob, SinkMeaning};
 mod findings;
 mod graph;
 mod input;
+mod on_flink;
 mod planner;
 mod restore;
 mod sinks;
@@ -45,6 +49,14 @@ pub enum UpgradeObstacle {
     Setting(String),
     /// A script has no topology, with the error.
     Plan(String),
+    /// The host of Flink has stopped a job, with the reason.
+    Host(String),
+}
+
+impl From<HostFailure> for UpgradeObstacle {
+    fn from(failure: HostFailure) -> Self {
+        UpgradeObstacle::Host(failure.to_string())
+    }
 }
 
 /// Returns the statements `SET` whose options are not in the table.
@@ -119,7 +131,11 @@ fn compare_with_meanings(
     let wrong = Vec::from_iter(
         meanings.extract_if(.., |meaning| !meaning.allows(before, &findings.uninterrupted)),
     );
-    if findings.violation.is_none() {
+    if reference.flink.is_some() {
+        let (own, none) = (reference.own_changes(), SinkChanges::new());
+        let defect = wrong.iter().find(|wrong| own.iter().any(|own| wrong.allows(own, &none)));
+        findings.wrong_on_flink = defect.map(|wrong| wrong.sink.name.clone());
+    } else if findings.violation.is_none() {
         findings.violation = wrong.iter().find_map(|wrong| reference.plan_defect(&wrong.sink.name));
     }
     meanings.retain(SinkMeaning::knows_all_rows);
@@ -132,6 +148,33 @@ fn compare_with_meanings(
     }
 }
 
+/// Plans both jobs. On Flink they need not be within the model.
+fn versions(
+    scripts: [&Script; 2],
+    hosted: Option<&HostedUpgrade>,
+) -> Result<[JobVersion; 2], UpgradeObstacle> {
+    if scripts.iter().any(|script| script.settings().is_batch) {
+        return Err(UpgradeObstacle::Batch);
+    }
+    let given = scripts.map(|script| graph::options(script.settings()));
+    let has_uids = given.iter().any(|given| given.value(table::UID_GENERATION).is("always"));
+    let settings = scripts.map(planner_settings);
+    let changed = settings[0].symmetric_difference(&settings[1]).next();
+    let obstacle = has_uids
+        .then_some(UpgradeObstacle::Uids)
+        .or(changed.map(|(key, _)| UpgradeObstacle::Setting(key.to_string())));
+    let version = |side: usize| {
+        let mut version = JobVersion::new(scripts[side], scripts).map_err(UpgradeObstacle::Plan)?;
+        let Some(hosted) = hosted else { return obstacle.clone().map_or(Ok(version), Err) };
+        check_tables(&version.job, &hosted.jobs[side].graph)
+            .map_err(|error| UpgradeObstacle::Plan(error.message))?;
+        version.loaded = Some(hosted.jobs[side].clone());
+        version.is_modelled = hosted.is_planned && obstacle.is_none();
+        Ok(version)
+    };
+    Ok([version(0)?, version(1)?])
+}
+
 /// Runs the old script until the stop, and the new one from its state.
 ///
 /// # Errors
@@ -140,23 +183,15 @@ pub fn upgrade(
     scripts: [&Script; 2],
     input: &UpgradeInput,
     mut options: UpgradeOptions,
+    hosted: Option<&HostedUpgrade>,
 ) -> Result<UpgradeFindings, UpgradeObstacle> {
-    let given = scripts.map(|script| graph::options(script.settings()));
-    if scripts.iter().any(|script| script.settings().is_batch) {
-        return Err(UpgradeObstacle::Batch);
+    let ([old, new], mut findings) = (versions(scripts, hosted)?, UpgradeFindings::default());
+    options.ignores_unclaimed |=
+        graph::options(scripts[1].settings()).value(table::IGNORE_UNCLAIMED).is_true();
+    findings.flink = hosted.map(|hosted| hosted.jobs[0].flink.version.clone());
+    if new.is_modelled {
+        findings.chains = [&old, &new].map(chains);
     }
-    if given.iter().any(|given| given.value(table::UID_GENERATION).is("always")) {
-        return Err(UpgradeObstacle::Uids);
-    }
-    let settings = scripts.map(planner_settings);
-    if let Some((key, _)) = settings[0].symmetric_difference(&settings[1]).next() {
-        return Err(UpgradeObstacle::Setting(key.to_string()));
-    }
-    options.ignores_unclaimed |= given[1].value(table::IGNORE_UNCLAIMED).is_true();
-    let [old, new] =
-        scripts.map(|script| JobVersion::new(script, scripts).map_err(UpgradeObstacle::Plan));
-    let (old, new, mut findings) = (old?, new?, UpgradeFindings::default());
-    findings.chains = [&old, &new].map(chains);
 
     let mut stopped = RunningJob::new(&old);
     let old_outcome = stopped.read(input, input.stop);
@@ -167,26 +202,33 @@ pub fn upgrade(
     // The reference is the new job, run from the first record.
     let mut reference = RunningJob::new(&new);
     let mut reference_before = SinkChanges::new();
-    let new_outcome = reference.read(input, input.stop);
+    let mut new_outcome = reference.read(input, input.stop);
     let audit = reference.saved_audit();
-    let new_outcome = new_outcome.and_then(|()| {
+    if new_outcome.is_ok() {
         let undrained = UpgradeOptions { drains: false, ..options };
         let runs = true;
-        let restart = restore(&reference, &new, &audit, input, undrained, runs);
+        let restart = restore(&reference, &new, &audit, input, undrained, runs)?;
         (findings.restarted, findings.violation) = (restart.outputs, restart.violation);
         reference_before = reference.take_changes();
-        reference.finish(input).map(|changes| findings.uninterrupted = changes)
-    });
+        new_outcome = reference.finish(input).map(|changes| findings.uninterrupted = changes);
+    }
+    if let Some(failure) = stopped.host_failure.take().or(reference.host_failure.take()) {
+        return Err(failure.into());
+    }
     findings.input_errors =
         [old_outcome, new_outcome].map(|result| result.err().map(|error| error.0));
 
     let runs = findings.input_errors == [None, None];
-    findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs));
+    findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs)?);
     let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
-    if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
+    let has_unclaimed = match new.is_modelled {
+        true => saved.any(|was| new.graph.iter().all(|is| is.id != was.id)),
+        false => findings.attempts[0].refusal() == Some(RefusalPhase::Submission),
+    };
+    if has_unclaimed {
         // Some state is unclaimed, so the other value of the option has another result.
         options.ignores_unclaimed = !options.ignores_unclaimed;
-        findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs));
+        findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs)?);
     }
     for (_, sink) in sinks::sinks(&new).filter(|(_, sink)| sink.has_updates && sink.place.is_some())
     {
@@ -205,16 +247,30 @@ pub fn upgrade(
     }
     findings.violation =
         stopped.violation().or_else(|| reference.violation()).or(findings.violation);
-    if runs {
+    if runs && hosted.is_none_or(|hosted| hosted.has_meaning) {
         compare_with_meanings(&reference, &reference_before, &mut findings);
     }
     compare_declarations([&old, &new], &mut findings);
+    match hosted {
+        Some(HostedUpgrade { jobs, .. }) => {
+            findings.is_changed |= !new.is_modelled && jobs[0].spec != jobs[1].spec;
+        }
+        None => add_limits_of_model(scripts, [&old, &new], &mut findings),
+    }
+    Ok(findings)
+}
+
+fn add_limits_of_model(
+    scripts: [&Script; 2],
+    [old, new]: [&JobVersion; 2],
+    findings: &mut UpgradeFindings,
+) {
     let [old_classes, classes] = scripts.map(|script| &script.functions);
     let replaced = old_classes.iter().find(|(name, class)| classes.get(*name) != Some(class));
     let has_state = old.graph.iter().any(|operator| operator.key.is_some());
     findings.replaced_function = replaced.filter(|_| has_state).map(|(name, _)| name.clone());
-    let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
-    names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
+    let mut names: BTreeSet<String> = unrecorded(old).chain(unrecorded(new)).collect();
+    names.extend(planner_settings(scripts[0]).iter().map(|(key, _)| format!("'{key}'")));
     let states = findings.attempts.iter().flat_map(|attempt| &attempt.states);
     let mut causes = states.flat_map(|state| &state.effects).map(|(_, cause)| cause);
     if causes.any(|why| matches!(why, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets)) {
@@ -223,5 +279,4 @@ pub fn upgrade(
     findings.unrecorded = names.into_iter().collect();
     let keys = scripts.into_iter().flat_map(passed_over).map(|set| set.key.clone());
     findings.passed_over = Vec::from_iter(BTreeSet::from_iter(keys));
-    Ok(findings)
 }

@@ -45,7 +45,7 @@ impl FindingRequest<'_> {
         }
         match SavedFinding::deserialize(finding) {
             Ok(SavedFinding::Check(hazard)) => hazard.rerun(self.detail, registry),
-            Ok(SavedFinding::Upgrade(upgrade)) => upgrade.rerun(self.detail),
+            Ok(SavedFinding::Upgrade(upgrade)) => upgrade.rerun(self.detail, registry),
             Err(error) => Err(problem(&format!("`finding` is invalid: {error}"))
                 .help("write the case again with `check` or `upgrade`")),
         }

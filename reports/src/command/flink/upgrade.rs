@@ -10,6 +10,7 @@ use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
 use stormglass_harness::help::heading;
+use stormglass_multilang::Programs;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
@@ -21,7 +22,7 @@ use crate::cli::jar::JarArgs;
 use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files;
+use crate::files::{self, Files};
 use crate::page::Terminal;
 
 mod jars;
@@ -83,11 +84,28 @@ pub struct UpgradeArgs {
     pub jar: JarArgs,
 }
 
-fn load(file: &str) -> Result<Scenario, Diagnostic> {
-    match files::script::is_script(file) {
-        true => Ok(files::load_scenario(file, &[])?.0),
-        false => Err(Diagnostic::new(file, "this is not a script").help("name a .sql file")),
+/// Loads a script, which reads at most one table from a file.
+fn load(
+    file: &String,
+    input: Option<&(String, PathBuf)>,
+    args: &UpgradeArgs,
+    registry: &Registry,
+) -> Result<(Scenario, Files), Diagnostic> {
+    if !files::script::is_script(file) {
+        return Err(Diagnostic::new(file, "this is not a script").help("name a .sql file"));
     }
+    let mut settings = Vec::new();
+    let (inputs, jar) = (Vec::from_iter(input.cloned()), args.jar.clone());
+    ScriptArgs { inputs, jar, ..ScriptArgs::default() }.add_settings(
+        Some(file),
+        &mut settings,
+        registry,
+    )?;
+    settings.extend(input.map(|(name, _)| Override::at(&["topics", name, "partitions"], 1)));
+    // The ids of operators depend on their chains, so the job keeps Flink's default.
+    let parallelism = Override::at(&["topology", "jar", "options", "parallelism.default"], "1");
+    settings.extend(registry.flink().map(|_| parallelism));
+    files::load_job(file, &settings, registry)
 }
 
 /// Reads the files of `--input` as `run` does, and returns their records by place.
@@ -106,12 +124,7 @@ fn read_inputs(
             let help = suggest(name, BTreeSet::from_iter(names).iter().copied(), "tables");
             return Err(Diagnostic::new("--input", format!("no script reads `{name}`")).help(help));
         };
-        let file = &scripts[side].file;
-        let mut settings = Vec::new();
-        let one_input = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
-        one_input.add_settings(Some(file), &mut settings, registry)?;
-        settings.push(Override::at(&["topics", name, "partitions"], 1));
-        let (scenario, files) = files::load_scenario(file, &settings)?;
+        let (scenario, files) = load(&scripts[side].file, Some(input), args, registry)?;
         let setup = Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
         let topics = setup.scenario.script_topics();
         for (table, topic) in topics.into_iter().filter(|(table, _)| table.name == *name) {
@@ -138,12 +151,18 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     if files::jar::is_jar(&args.old) {
         return jars::upgrade(args, registry);
     }
-    args.jar.refuse(registry.flink().is_some())?;
+    if args.jar.backend.is_some() {
+        let problem = Diagnostic::new("--backend", "scripts are upgraded with state on the heap");
+        return Err(problem.help("remove it"));
+    }
+    // A script starts a program only with `--flink`.
+    let registry = &registry.clone().with_programs(Programs::Allowed);
     let pause = args.pause.unwrap_or_default();
     if pause > MAX_PAUSE {
         return Err(Diagnostic::new("--pause", "this is too long").help("write at most 10 years"));
     }
-    let scenarios = [load(&args.old)?, load(&args.new)?];
+    let scenarios =
+        [load(&args.old, None, args, registry)?.0, load(&args.new, None, args, registry)?.0];
     let loaded =
         scenarios.each_ref().map(|scenario| scenario.origin.script().expect("a script implies it"));
     let scripts = loaded.map(ScenarioScript::script);
@@ -159,7 +178,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         ignores_unclaimed: args.ignore_unclaimed_state,
     };
     let case = UpgradeCase { jobs: scenarios, input, options, allowed: args.allowed.clone() };
-    let report = case.run().with_samples();
+    let report = case.run(registry)?.with_samples();
     let text = match args.json {
         true => render::json(&report, args.seed),
         false => render::page(&report, Terminal::of_stdout()),

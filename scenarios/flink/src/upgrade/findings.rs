@@ -106,10 +106,12 @@ pub enum UpgradeCause {
     /// This number of keys expires during the pause.
     Pause(usize),
     Drain,
+    /// The words of a hosted Flink.
+    Reported(String),
 }
 
 /// The state of one operator after an upgrade.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct StateFinding {
     /// Flink's name of the operator.
     pub operator: &'static str,
@@ -150,6 +152,8 @@ pub struct RestoreAttempt {
     pub unaudited: BTreeSet<String>,
     /// Whether our operators cannot misread the state exactly as Flink's do.
     pub has_inexact_rows: bool,
+    /// Whether only Flink has judged the states, so that a change of their meaning is unknown.
+    pub is_unmodelled: bool,
 }
 
 impl RestoreAttempt {
@@ -185,6 +189,10 @@ pub struct UpgradeFindings {
     /// A difference from the specification of an operator or the meaning of a sink, without any
     /// upgrade.
     pub violation: Option<String>,
+    /// The version of Flink, if the jobs have run there.
+    pub flink: Option<String>,
+    /// A sink whose table is wrong on Flink without any upgrade, and right with our operators.
+    pub wrong_on_flink: Option<String>,
     /// Operators, connectors and settings for which no upgrade was recorded on a real Flink.
     pub unrecorded: Vec<String>,
     /// Whether the operators of the two jobs differ.

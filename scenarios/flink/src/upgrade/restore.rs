@@ -17,9 +17,9 @@ use super::graph::{
     upstream,
 };
 use super::input::{UpgradeInput, is_kafka, places};
-use super::sinks;
 use super::transfer::StateTransfer;
 use super::version::{JobVersion, RunningJob};
+use super::{UpgradeObstacle, on_flink, sinks};
 
 /// The way in which the old job is stopped and the new one is started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -134,7 +134,7 @@ pub(super) fn restore(
     input: &UpgradeInput,
     options: UpgradeOptions,
     runs: bool,
-) -> RestoreAttempt {
+) -> Result<RestoreAttempt, UpgradeObstacle> {
     let mut new = RunningJob::new(version);
     new.driver.auditor.get().inherit(uninterrupted);
     (new.now, new.lag) = (stopped.now + options.pause, options.pause);
@@ -149,8 +149,11 @@ pub(super) fn restore(
         attempt,
         affected: [].into(),
     };
-    restore.attempt.states = restore.refusals();
-    if restore.attempt.states.is_empty() {
+    restore.attempt.states = if version.is_modelled { restore.refusals() } else { Vec::new() };
+    if runs {
+        restore.ask_flink()?;
+    }
+    if restore.attempt.states.is_empty() && version.is_modelled && !restore.attempt.is_unmodelled {
         restore.attempt.states = restore.assign_states();
         restore.check_sinks();
     }
@@ -165,7 +168,8 @@ pub(super) fn restore(
         attempt.violation = restore.new.violation().filter(|_| !is_misread);
         attempt.unaudited = unaudited_sinks(&restore.new);
     }
-    attempt
+    attempt.has_inexact_rows &= version.loaded.is_none();
+    restore.new.host_failure.map_or(Ok(attempt), |failure| Err(failure.into()))
 }
 
 fn unaudited_sinks(job: &RunningJob<'_>) -> BTreeSet<String> {
@@ -176,6 +180,32 @@ fn unaudited_sinks(job: &RunningJob<'_>) -> BTreeSet<String> {
 }
 
 impl Restore<'_> {
+    /// Gives a real savepoint to the new job, if both run on Flink.
+    fn ask_flink(&mut self) -> Result<(), UpgradeObstacle> {
+        let version = self.new.version;
+        let Some((old, loaded)) = self.old.flink.as_ref().zip(version.loaded.as_ref()) else {
+            return Ok(());
+        };
+        let (driver, matches) = old.upgraded(loaded, self.new.now.as_millis())?;
+        (self.new.flink, self.new.needs_own_state) = (Some(driver), false);
+        let reported = on_flink::findings(matches, self.options.ignores_unclaimed);
+        let modelled = std::mem::take(&mut self.attempt.states);
+        let has_model = version.is_modelled && modelled.is_empty();
+        self.attempt.states = on_flink::refusals(&reported, modelled);
+        if self.attempt.states.is_empty() && !has_model {
+            (self.attempt.states, self.attempt.is_unmodelled) = (reported, true);
+            for ((table, place), next) in &mut self.new.offsets {
+                let name = &version.job.tables[*table].name;
+                let is_streamed =
+                    loaded.graph.tables.iter().any(|it| it.is_streamed && it.name == *name);
+                if is_streamed && self.old.offsets.keys().any(|(_, read)| read == place) {
+                    *next = self.input.position(place);
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn check_sinks(&mut self) {
         let (old, new) = (self.old.version, self.new.version);
         for (at, sink) in sinks::sinks(new) {

@@ -45,6 +45,10 @@ pub enum StartVerdict {
     Refused(RefusalPhase),
     /// Flink reports no error, but state is harmed in these ways, of which not all are allowed.
     Wrong(Vec<StateEffect>),
+    /// Flink gives this sink a wrong table, also without an upgrade.
+    WrongOnFlink(String),
+    /// Flink gives this sink a wrong table, although the job is unchanged.
+    WrongAfterRestore(String),
     /// The state fits, but the jobs did not run.
     NotRun,
     /// The class of this function is replaced.
@@ -163,6 +167,14 @@ impl UpgradeFindings {
             None if attempt.outputs.is_none() => NotRun,
             None if let Some(name) = &self.replaced_function => ReplacedFunction(name.clone()),
             None if let Some(name) = &self.moved_table => MovedTable(name.clone()),
+            None if let Some(sink) = &self.wrong_on_flink => WrongOnFlink(sink.clone()),
+            None if let Some(SinkDifference { sink, .. }) = unexplained
+                && self.flink.is_some()
+                && !self.is_changed
+                && attempt.is_as_meant.contains_key(sink) =>
+            {
+                WrongAfterRestore(sink.clone())
+            }
             None if let Some(difference) = unexplained => Unexplained(difference.sink.clone()),
             None if let Some(sink) = unaudited.first() => Unaudited(sink.clone()),
             None if !harms.is_empty() => Allowed(harms),

@@ -1,21 +1,26 @@
 //! One of the two jobs of an upgrade, and the schedule by which it reads the input.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::ids::Root;
 use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::Auditor;
+use stormglass_flink_host::job::LoadedJob;
+use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::SCRIPT_EPOCH;
 use stormglass_sql::Script;
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
 use stormglass_sql_formats::table::description::ColumnOrigin;
+use stormglass_sql_reference::hosted::HostedDriver;
+use stormglass_sql_reference::hosted::topology::{column_types, insert_into, with_sorted_maps};
 use stormglass_sql_reference::meaning::Meaning;
 use stormglass_sql_reference::naive::SinkQuery;
 use stormglass_sql_reference::schedule::{
-    InputStep, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
+    InputStep, Schedule, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
 };
 use stormglass_sql_reference::table_input::TableInput;
 use stormglass_sql_reference::with_reference;
@@ -31,6 +36,10 @@ pub(super) struct JobVersion {
     pub(super) job: Job,
     pub(super) topology: Topology,
     pub(super) graph: Vec<FlinkOperator>,
+    /// Present if the job runs on Flink.
+    pub(super) loaded: Option<Arc<LoadedJob>>,
+    /// Whether `graph` is taken to be that of Flink.
+    pub(super) is_modelled: bool,
     processing_window: Option<Span>,
     pub(super) expiring: Vec<ExpiringState>,
     sinks: Vec<(PlannedSink, SinkQuery)>,
@@ -52,8 +61,10 @@ impl SinkMeaning<'_> {
     pub(super) fn allows(&self, before: &SinkChanges, after: &SinkChanges) -> bool {
         let PlannedSink { name, relation, upsert_key, .. } = self.sink;
         let changes = before.get(name).into_iter().chain(after.get(name)).flatten();
-        changes.clone().all(|change| change.len() == 1 + relation.width())
-            && self.meaning.difference(&visible_table(changes, upsert_key.as_deref())).is_empty()
+        let types = column_types(self.sink);
+        let changes = Vec::from_iter(changes.map(|change| with_sorted_maps(change, &types)));
+        changes.iter().all(|change| change.len() == 1 + relation.width())
+            && self.meaning.difference(&visible_table(&changes, upsert_key.as_deref())).is_empty()
     }
 }
 
@@ -89,6 +100,8 @@ impl JobVersion {
         let topology = with_reference(planned).build().map_err(|error| error.to_string())?;
         let graph = planner::plan(&job, &topology, &both[0].job);
         Ok(JobVersion {
+            loaded: None,
+            is_modelled: true,
             expiring,
             job,
             topology,
@@ -102,6 +115,11 @@ impl JobVersion {
 pub(super) struct RunningJob<'a> {
     pub(super) version: &'a JobVersion,
     pub(super) driver: ScheduleDriver<'a>,
+    /// Gives the rows, if present. Our operators then run only for the state that the model needs.
+    pub(super) flink: Option<HostedDriver>,
+    pub(super) needs_own_state: bool,
+    /// A failure of the host, which is no error of the job.
+    pub(super) host_failure: Option<HostFailure>,
     /// The next offset, by table and place.
     pub(super) offsets: BTreeMap<(usize, String), usize>,
     /// The wall clock, as time since 1970.
@@ -125,16 +143,59 @@ impl<'a> RunningJob<'a> {
         }
         let driver = ScheduleDriver::new(job, &version.topology);
         let (lag, steps, changes) = Default::default();
-        RunningJob { version, driver, offsets, now: SCRIPT_EPOCH, lag, steps, changes }
+        let flink = version.loaded.as_ref().map(|loaded| HostedDriver::new(loaded, None));
+        RunningJob {
+            version,
+            driver,
+            flink,
+            needs_own_state: version.is_modelled,
+            host_failure: None,
+            offsets,
+            now: SCRIPT_EPOCH,
+            lag,
+            steps,
+            changes,
+        }
     }
 
     fn step(&mut self, step: InputStep) -> Outcome {
         let step = InputStep { clock: self.now.as_millis(), ..step };
-        for (sink, changes) in self.driver.step(&step)? {
+        for (sink, changes) in self.execute(&step)? {
             self.changes.entry(sink).or_default().extend(changes);
         }
         self.steps.push(step);
         Ok(())
+    }
+
+    fn execute(&mut self, step: &InputStep) -> Result<SinkChanges, ComponentError> {
+        let Some((flink, loaded)) = self.flink.as_mut().zip(self.version.loaded.as_ref()) else {
+            return self.driver.step(step);
+        };
+        self.needs_own_state = self.needs_own_state && self.driver.step(step).is_ok();
+        let rows = flink.step(step).map_err(|failure| {
+            let error = ComponentError(failure.to_string());
+            self.host_failure = Some(failure).filter(|it| it.kind != HostFailureKind::Exception);
+            error
+        })?;
+        let mut changes = SinkChanges::new();
+        for row in rows {
+            let table = loaded.graph.sinks[row.sink].table.map(|at| &loaded.graph.tables[at]);
+            if let Some(insert) = table.and_then(|table| insert_into(&self.version.job, table)) {
+                changes.entry(insert.sink.clone()).or_default().push(row.change);
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Returns all changes that our operators give in the steps so far.
+    pub(super) fn own_changes(&self) -> Option<SinkChanges> {
+        let schedule = Schedule { race: None, steps: self.steps.clone() };
+        let result = schedule.run(&self.version.job, &self.version.topology).ok()?;
+        let mut all = SinkChanges::new();
+        for (sink, changes) in result.changes.into_iter().flatten() {
+            all.entry(sink).or_default().extend(changes);
+        }
+        Some(all)
     }
 
     /// Processes the unread records before `end`. Each is a step, and a checkpoint follows each
@@ -204,12 +265,15 @@ impl<'a> RunningJob<'a> {
     pub(super) fn lacks_audit(&self, operator: &FlinkOperator) -> bool {
         let (auditor, topology) = (self.driver.auditor.get(), &self.version.topology);
         let mut bolts = operator.bolts.iter().filter_map(|layout| topology.find(&layout.name));
-        bolts.any(|bolt| auditor.unknown_key(bolt.id).is_some())
+        self.flink.is_none() && bolts.any(|bolt| auditor.unknown_key(bolt.id).is_some())
     }
 
     /// Describes the first step of an operator that differs from its specification.
     pub(super) fn violation(&self) -> Option<String> {
-        Some(defects::describe(&self.version.topology, &self.driver.violation()?))
+        Some(defects::describe(
+            &self.version.topology,
+            &self.driver.violation().filter(|_| self.flink.is_none())?,
+        ))
     }
 
     /// Describes a defect that the records so far show in the plan of a sink.
@@ -230,7 +294,9 @@ impl<'a> RunningJob<'a> {
             inputs.push(input);
         }
         let meanings = self.version.sinks.iter().filter_map(|(sink, query)| {
-            Some(SinkMeaning { sink, meaning: query.meaning(&inputs).ok()? })
+            let mut meaning = query.meaning(&inputs).ok()?;
+            meaning.sort_maps();
+            Some(SinkMeaning { sink, meaning })
         });
         Ok(meanings.collect())
     }

@@ -6,7 +6,7 @@ use stormglass_flink_host::graph::{JobGraph, JobSource};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::local_run::LocalRun;
 use stormglass_flink_host::protocol::{
-    HostFailure, HostedRow, SessionMode, SourceRecord, TaskAction,
+    HostFailure, HostedRow, SessionMode, SourceRecord, StateMatch, TaskAction,
 };
 use stormglass_sql::job::{Insert, Job};
 
@@ -99,6 +99,21 @@ impl HostedDriver {
     pub fn new(job: &Arc<LoadedJob>, race: Option<u64>) -> Self {
         let job = Arc::clone(job);
         HostedDriver { job, race, run: None, is_running: false, replayed: Vec::new() }
+    }
+
+    /// Returns the driver of a job that starts from a savepoint of this one at `clock`, and the fate
+    /// of each state. This job can continue.
+    ///
+    /// # Errors
+    /// If the host fails.
+    pub fn upgraded(
+        &self,
+        new: &Arc<LoadedJob>,
+        clock: i64,
+    ) -> Result<(Self, Vec<StateMatch>), HostFailure> {
+        let mut run = self.run.clone();
+        let states = run.as_mut().map(|run| run.upgrade_to(new, clock)).transpose()?;
+        Ok((HostedDriver { run, ..HostedDriver::new(new, self.race) }, states.unwrap_or_default()))
     }
 
     /// Processes a step, and returns the rows that reach the sinks, also those before a crash.

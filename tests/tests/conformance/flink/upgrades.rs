@@ -100,7 +100,7 @@ pub(crate) fn run(case: &Json) -> Outcome {
         is_native: case["stop"]["format"] == "native",
         ignores_unclaimed: false,
     };
-    let findings = match upgrade([&old, &new], &input, options) {
+    let findings = match upgrade([&old, &new], &input, options, None) {
         Ok(findings) => findings,
         Err(UpgradeObstacle::Uids) => return Outcome::NotRun("generated uids"),
         Err(other) => return Outcome::Differs(format!("  {other:?}")),

@@ -31,9 +31,6 @@ impl<'a> CheckedJob<'a> {
     }
 
     pub(super) fn engine(&self) -> String {
-        match &self.flink {
-            Some(script) => format!("Flink {}", script.job.flink.version),
-            None => "the built-in engine".into(),
-        }
+        crate::text::script::engine(self.flink.as_ref().map(|script| &script.job))
     }
 }

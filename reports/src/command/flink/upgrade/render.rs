@@ -16,7 +16,10 @@ use crate::text::words::{plural, unless_empty};
 const SHOWN_EFFECTS: usize = 3;
 
 fn states(reports: &[StateReport], terminal: Terminal) -> String {
-    let name = |state: &StateReport| format!("{}, line {}", printable(&state.operator), state.line);
+    let name = |state: &StateReport| match state.line {
+        0 => printable(&state.operator),
+        line => format!("{}, line {line}", printable(&state.operator)),
+    };
     let width = reports.iter().map(|state| columns(&name(state))).max().unwrap_or(0);
     let (left, mut out) = (width + 14, String::new());
     for state in reports {
@@ -80,7 +83,10 @@ fn shared_effects(start: &StartReport) -> Vec<SharedEffect<'_>> {
     let mut shared: Vec<SharedEffect<'_>> = Vec::new();
     for state in &start.states {
         for effect in state.effects.iter().filter(|effect| effect.kind > StateEffect::Dropped) {
-            let place = format!("{} ({}:{})", state.part, state.file, state.line);
+            let place = match state.line {
+                0 => state.part.clone(),
+                line => format!("{} ({}:{line})", state.part, state.file),
+            };
             match shared.iter_mut().find(|known| known.effect == effect) {
                 Some(known) if known.places.contains(&place) => {}
                 Some(known) => known.places.push(place),
@@ -182,7 +188,8 @@ pub(super) fn page(report: &UpgradeReport, terminal: Terminal) -> String {
     if !report.chains[0].is_empty() {
         out += &heading("Notes");
         out += &terminal.paragraph(&format!(
-            "By the rules of Flink 2.3, with {} before the stop and {} after it.",
+            "{}, with {} before the stop and {} after it.",
+            report.flink.as_ref().map_or("By the rules of Flink 2.3", |_| "With a real savepoint"),
             plural(report.records_before as u64, "record"),
             report.records_after
         ));

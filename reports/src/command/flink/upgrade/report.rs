@@ -13,7 +13,7 @@ use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes::{self, NoteKind};
-use crate::text::script::sink_title;
+use crate::text::script::{engine, sink_title};
 use crate::text::words::plural;
 
 const SAMPLE_ROWS: usize = 3;
@@ -22,6 +22,9 @@ const SAMPLE_ROWS: usize = 3;
 pub(super) struct UpgradeReport {
     pub(super) old: String,
     pub(super) new: String,
+    /// The version of Flink, if the jobs have run there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) flink: Option<String>,
     pub(super) records_before: usize,
     pub(super) records_after: usize,
     /// The first start decides the exit code.
@@ -57,6 +60,7 @@ pub(super) struct StateReport {
     pub(super) part: String,
     pub(super) states: Vec<&'static str>,
     pub(super) file: String,
+    /// 0 for an operator that only Flink knows.
     pub(super) line: usize,
     pub(super) effects: Vec<EffectReport>,
 }
@@ -131,6 +135,7 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
         Pause(keys) => {
             format!("the time to live of {} ends in the pause", plural(*keys as u64, "key"))
         }
+        Reported(reason) => reason.clone(),
         Drain => "open windows end at the stop, and begin again with only the new rows".into(),
     }
 }
@@ -147,14 +152,15 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
         state.effects.iter().map(|(effect, cause)| report(*effect, Some(cause))).collect();
     effects.extend(effects.is_empty().then(|| report(StateEffect::Kept, None)));
     let (side, table) = (usize::from(state.is_new), state.table.as_deref().unwrap_or_default());
-    let view = scripts[side].script().view_at(state.location.start);
+    let view =
+        scripts[side].script().view_at(state.location.start).filter(|_| state.location.end > 0);
     let owner = view.map_or(table.to_string(), |view| format!("in {view}"));
     StateReport {
         part: format!("{} {owner}", state.sql_name).trim().into(),
         operator: format!("{} {table}", state.operator).trim().into(),
         states: state.states.clone(),
         file: scripts[side].file.clone(),
-        line: scripts[side].line(&state.location),
+        line: if state.location.end == 0 { 0 } else { scripts[side].line(&state.location) },
         effects,
     }
 }
@@ -206,6 +212,19 @@ impl StartReport {
                 let sentence = format!("Flink reports no error, but state is {}", names(harms));
                 ("wrong", ExitStatus::Broken, sentence)
             }
+            WrongOnFlink(sink) => {
+                let sentence =
+                    format!("also without an upgrade, `{sink}` is not what the new script means");
+                ("broken", ExitStatus::Broken, sentence)
+            }
+            WrongAfterRestore(sink) => {
+                let sentence =
+                    format!("Flink reports no error, but `{sink}` is not what the script means");
+                ("wrong", ExitStatus::Broken, sentence)
+            }
+            Unexplained(sink) if attempt.is_unmodelled => unknown(&format!(
+                "the state fits, but rows of `{sink}` differ from those of an uninterrupted job"
+            )),
             NotRun => unknown("the state fits, but the jobs did not run"),
             ReplacedFunction(name) => {
                 unknown(&format!("the class of `{name}` is replaced, and its state is unknown"))
@@ -229,6 +248,7 @@ impl StartReport {
             AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
         };
         if exit == ExitStatus::Holds
+            && findings.flink.is_none()
             && let Some(caveat) = function_caveat(&scripts.map(ScenarioScript::script))
         {
             sentence += &format!("; {caveat}");
@@ -238,6 +258,10 @@ impl StartReport {
                 sentence += &format!("; {sink} was not audited, as allowed");
             }
         }
+        sentence += &match &findings.flink {
+            Some(version) => format!("; on Flink {version}"),
+            None => format!("; on {}", engine(None)),
+        };
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
             verdict,
@@ -275,11 +299,18 @@ fn warnings(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<St
 }
 
 fn has_several_jobs(parsed: &ScenarioScript) -> bool {
-    parsed.script().outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
+    parsed.unplanned.is_none()
+        && parsed.script().outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
 }
 
 fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(NoteKind, String)> {
     let mut assumed = "the rules of Flink 2.3".to_string();
+    if findings.flink.is_some() {
+        assumed += " for the state of connectors";
+    }
+    if findings.attempts.iter().any(|attempt| attempt.is_unmodelled) {
+        assumed = "sources resume, and sinks fit; only rows show a changed meaning of state".into();
+    }
     if !findings.unrecorded.is_empty() {
         let features = plural(findings.unrecorded.len() as u64, "feature");
         assumed += &format!(", also for {features} not tested against Flink (-v)");
@@ -304,7 +335,7 @@ fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<Strin
     if scripts.into_iter().any(has_several_jobs) {
         notes.push("All INSERTs of a script count as one job, as in a statement set.".into());
     }
-    let script_notes = scripts.iter().flat_map(|parsed| parsed.script().notes());
+    let script_notes = scripts.iter().flat_map(|parsed| parsed.notes());
     let shown = script_notes.filter(|note| note.kind != ScriptNoteKind::PassedOver);
     // The limits of simulated clusters do not apply to Flink's graph.
     let shown = shown.filter(|note| note.kind != ScriptNoteKind::Cut);
@@ -343,12 +374,13 @@ impl UpgradeReport {
                     "'table.exec.uid.generation' = 'ALWAYS' is not modelled".into()
                 }
                 UpgradeObstacle::Setting(key) => format!("a change of '{key}' is not modelled"),
-                UpgradeObstacle::Plan(error) => error.clone(),
+                UpgradeObstacle::Plan(error) | UpgradeObstacle::Host(error) => error.clone(),
             })],
         };
         UpgradeReport {
             old: scripts[0].file.clone(),
             new: scripts[1].file.clone(),
+            flink: findings.as_ref().ok().and_then(|findings| findings.flink.clone()),
             records_before: input.stop,
             records_after: input.records.len() - input.stop,
             starts,

@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::Root;
-use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeInput, UpgradeOptions};
+use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_reference::schedule::StepRecord;
+use stormglass_topologies::Registry;
 
 use super::render;
 use super::report::UpgradeReport;
@@ -51,11 +52,19 @@ struct Arrival {
 
 impl UpgradeCase {
     /// Returns a report that has all rows that differ.
-    pub(super) fn run(&self) -> UpgradeReport {
+    pub(super) fn run(&self, registry: &Registry) -> Result<UpgradeReport, Diagnostic> {
         let loaded = self.jobs.each_ref().map(|job| job.origin.script().expect("it has a script"));
         let scripts = loaded.map(|parsed| parsed.script());
-        let findings = stormglass_flink::upgrade::upgrade(scripts, &self.input, self.options);
-        UpgradeReport::new(loaded, &self.input, &findings, &self.allowed)
+        let [old, new] = &self.jobs;
+        let hosted =
+            old.load_script(registry)?.zip(new.load_script(registry)?).map(|jobs| HostedUpgrade {
+                jobs: jobs.into(),
+                is_planned: loaded.iter().all(|parsed| parsed.unplanned.is_none()),
+                has_meaning: new.lack_of_meaning().is_none(),
+            });
+        let findings =
+            stormglass_flink::upgrade::upgrade(scripts, &self.input, self.options, hosted.as_ref());
+        Ok(UpgradeReport::new(loaded, &self.input, &findings, &self.allowed))
     }
 
     /// Returns the contents of a case file. `report` has samples of rows.
@@ -103,8 +112,12 @@ impl SavedUpgrade {
         })
     }
 
-    pub(in crate::command::flink) fn rerun(&self, detail: Detail) -> Result<Rerun, Diagnostic> {
-        let whole = self.load()?.run();
+    pub(in crate::command::flink) fn rerun(
+        &self,
+        detail: Detail,
+        registry: &Registry,
+    ) -> Result<Rerun, Diagnostic> {
+        let whole = self.load()?.run(registry)?;
         let sampled = whole.clone().with_samples();
         let start = &sampled.starts[0];
         let is_same = start.verdict == self.verdict && json!(start.sinks) == self.sinks;

@@ -80,13 +80,17 @@ pub fn insert_into<'a>(job: &'a Job, table: &ScriptTable) -> Option<&'a Insert> 
     inserts.find(|insert| target_name(job, insert) == table.name)
 }
 
-/// Returns a table that Flink reads or writes, and that the job does not use in the same way.
-pub fn unmatched_table<'a>(job: &Job, graph: &'a JobGraph) -> Option<&'a ScriptTable> {
-    graph.tables.iter().find(|table| {
+/// # Errors
+/// If Flink reads or writes a table that the job does not use in the same way.
+pub fn check_tables(job: &Job, graph: &JobGraph) -> SqlResult {
+    let unmatched = graph.tables.iter().find(|table| {
         let own = job.tables.iter().position(|own| own.name == table.name);
         (table.is_streamed || table.is_looked_up) && !own.is_some_and(|at| job.is_read(at))
             || table.is_written && insert_into(job, table).is_none()
-    })
+    });
+    let Some(ScriptTable { name, .. }) = unmatched else { return Ok(()) };
+    let message = format!("Flink and Stormglass resolve the table `{name}` differently");
+    fail_at(&(0..0), message, "declare each table once, and use it without hints")
 }
 
 /// Returns the topology, with the oracle that judges its sinks. Each table has a spout of its name.
@@ -98,11 +102,7 @@ pub fn on_flink(
     loaded: &Arc<LoadedJob>,
     options: &HostedOptions,
 ) -> SqlResult<TopologyBuilder> {
-    if let Some(table) = unmatched_table(&planned.job, &loaded.graph) {
-        let message =
-            format!("Flink and Stormglass resolve the table `{}` differently", table.name);
-        return fail_at(&(0..0), message, "declare each table once, and use it without hints");
-    }
+    check_tables(&planned.job, &loaded.graph)?;
     let own = planned.build()?;
     let mut builder = TopologyBuilder::new(own.name());
     for table in own.spouts() {
