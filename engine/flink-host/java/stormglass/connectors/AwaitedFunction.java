@@ -57,6 +57,10 @@ final class AwaitedFunction extends AbstractRichFunction
         long wait = Math.max(SHORTEST_WAIT_MS, Math.min(timeoutMs, LONGEST_WAIT_MS));
         try {
             Object value = answer.get(wait, TimeUnit.MILLISECONDS);
+            if (Sandbox.isStepped()) {
+                handOver(value, result);
+                return;
+            }
             ((StreamingRuntimeContext) getRuntimeContext()).getProcessingTimeService()
                     .registerTimer(Sandbox.now() + delay, time -> handOver(value, result));
         } catch (TimeoutException unanswered) {

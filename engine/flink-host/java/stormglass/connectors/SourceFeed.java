@@ -4,6 +4,7 @@ import java.util.List;
 import org.apache.flink.api.common.eventtime.Watermark;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
+import stormglass.sandbox.Sandbox;
 
 /** The operator that stands for a source. The host gives it its splits and their records. */
 public final class SourceFeed extends AbstractStreamOperator<Object> {
@@ -26,13 +27,12 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
     }
 
     /** Takes the splits that have records left, and forgets all watermarks. */
-    public void assign(List<Split> assigned, boolean isStepped) {
+    public void assign(List<Split> assigned) {
         if (watermarks != null) {
             watermarks.stop();
         }
         splits = List.copyOf(assigned);
-        watermarks =
-                new SplitWatermarks(strategy, output, isStepped, isStepped && splits.isEmpty());
+        watermarks = new SplitWatermarks(strategy, output, Sandbox.isStepped() && splits.isEmpty());
         // A split holds the watermark back even before its first record.
         for (Split split : decoder.hasOwnSplits() ? List.<Split>of() : splits) {
             watermarks.createOutputForSplit(Decoder.splitName(split.topic, split.partition));

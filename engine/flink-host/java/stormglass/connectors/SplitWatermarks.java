@@ -23,6 +23,7 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.tasks.ProcessingTimeService;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import stormglass.sandbox.Reflection;
+import stormglass.sandbox.Sandbox;
 
 /** The output of a source, with a watermark generator for each split, as in a SourceOperator. */
 final class SplitWatermarks implements ReaderOutput<Object> {
@@ -32,7 +33,7 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private final WatermarkOutputMultiplexer multiplexer = new WatermarkOutputMultiplexer(this);
     private final Map<String, SourceOutputWithWatermarks<Object>> splits = new TreeMap<>();
     /** Whether the host asks for each periodic watermark, and no split becomes idle. */
-    private final boolean isStepped;
+    private final boolean isStepped = Sandbox.isStepped();
     private final boolean hasOneGenerator;
     /** For elements that belong to no split. */
     private SourceOutputWithWatermarks<Object> main;
@@ -41,10 +42,9 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private boolean isIdle;
 
     SplitWatermarks(WatermarkStrategy<Object> strategy, Output<StreamRecord<Object>> output,
-            boolean isStepped, boolean hasOneGenerator) {
+            boolean hasOneGenerator) {
         this.strategy = strategy;
         this.output = output;
-        this.isStepped = isStepped;
         this.hasOneGenerator = hasOneGenerator;
         assigner = strategy.createTimestampAssigner(
                 Contexts.plain(TimestampAssignerSupplier.Context.class));

@@ -52,6 +52,7 @@ final class Session {
         this.jobs = jobs;
         this.mode = mode;
         Lookup.clearStored();
+        Sandbox.setStepped(mode.isStepped);
         Sandbox.setTraced(mode.isTraced);
     }
 

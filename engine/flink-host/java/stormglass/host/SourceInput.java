@@ -8,27 +8,27 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import stormglass.connectors.SourceFeed;
 import stormglass.connectors.SourceRecord;
 import stormglass.host.Snapshot.Progress;
+import stormglass.sandbox.Sandbox;
 
 /** Drives the head of a source's chain, and keeps the offsets of its splits. */
 final class SourceInput {
     private final SourceFeed feed;
     private final List<SourceFeed.Split> splits;
     private final Map<Snapshot.Partition, Long> offsets;
-    private final boolean isStepped;
+    private final boolean isStepped = Sandbox.isStepped();
     private boolean isClosed;
 
-    SourceInput(SourceFeed feed, List<SourceFeed.Split> splits, Progress progress,
-            boolean isStepped) throws Exception {
+    SourceInput(SourceFeed feed, List<SourceFeed.Split> splits, Progress progress)
+            throws Exception {
         this.feed = feed;
         this.splits = splits;
-        this.isStepped = isStepped;
         isClosed = progress.hasEnded;
         offsets = progress.offsets;
         if (progress.hasEnded && !hasEnded()) {
             throw Failures.unsupported("more records for a source that had ended at the savepoint");
         }
         if (!progress.hasEnded) {
-            feed.assign(splits.stream().filter(this::hasRecords).toList(), isStepped);
+            feed.assign(splits.stream().filter(this::hasRecords).toList());
         }
     }
 

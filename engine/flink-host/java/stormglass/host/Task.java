@@ -255,7 +255,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         places.add(place);
         inputs = new Inputs(this, place);
         if (mainOperator instanceof SourceFeed feed) {
-            source = new SourceInput(feed, place.splits(), progress, setup.mode.isStepped());
+            source = new SourceInput(feed, place.splits(), progress);
         }
         if (progress.hasEnded) {
             for (RecordWriterOutput<?> output : operatorChain.getStreamOutputs()) {

@@ -27,6 +27,7 @@ public final class Sandbox {
     /** The latest one, since threads of the job may outlast it. Null before the first Load. */
     static volatile Request request;
     static volatile boolean isTraced;
+    private static volatile boolean isStepped;
     private static volatile Operator operator;
     private static Defaults initialDefaults;
     private static Defaults defaultsInForce;
@@ -115,6 +116,15 @@ public final class Sandbox {
     /** Lasts until the next reset. */
     public static void setTraced(boolean value) {
         isTraced = value;
+    }
+
+    public static void setStepped(boolean value) {
+        isStepped = value;
+    }
+
+    /** Whether the session runs in steps, within which no time passes. */
+    public static boolean isStepped() {
+        return isStepped;
     }
 
     /** Remembers a failure for `leave`, and returns it to be thrown. */

@@ -2,8 +2,11 @@ package stormglass.sql;
 
 import java.io.IOException;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.flink.configuration.ExecutionOptions;
 import org.apache.flink.table.api.ValidationException;
@@ -34,6 +37,10 @@ import stormglass.sandbox.Reflection;
 /** Executes the statements that start no job: settings, jars, and the objects of catalogs. */
 final class Definitions {
     private static final String MODE = ExecutionOptions.RUNTIME_MODE.key();
+    private static final String KEY_OF_HUDI = "hoodie.datasource.write.recordkey.field";
+    private static final Pattern INSERT = Pattern.compile("(?is)\\s*+INSERT\\s+(?:INTO|OVERWRITE)"
+            + "\\s+(?<table>(?:`[^`]*`|[\\w.])++)[^;]*?"
+            + "(?<query>[(\\s]*\\b(SELECT|WITH|VALUES)\\b.*)");
 
     private final TableEnvironmentImpl flink;
     private final CatalogManager catalogs;
@@ -97,6 +104,24 @@ final class Definitions {
         }
     }
 
+    /** An insert into an undeclared table of an outside catalog creates it from its query. */
+    String withDeclaredTarget(String statement) {
+        Matcher insert = INSERT.matcher(statement);
+        if (tables.catalogTypes.isEmpty() || !insert.matches()) {
+            return statement;
+        }
+        ObjectIdentifier name = catalogs.qualifyIdentifier(
+                flink.getParser().parseIdentifier(insert.group("table")));
+        if (!tables.catalogTypes.containsKey(name.getCatalogName())
+                || catalogs.getTable(name).isPresent()) {
+            return statement;
+        }
+        notes.add("The columns of its query stand in for those of table " + name + ".");
+        return "CREATE TABLE " + name + " WITH ('connector' = 'undeclared') AS"
+                + Statement.blank(statement.substring(0, insert.start("query")))
+                + insert.group("query");
+    }
+
     /** Creates the table of CREATE or REPLACE TABLE AS. */
     SinkModifyOperation withTarget(ModifyOperation operation) {
         if (operation instanceof CreateTableASOperation table) {
@@ -137,7 +162,7 @@ final class Definitions {
         }
     }
 
-    private static Failure unsupported(String feature) {
+    static Failure unsupported(String feature) {
         return new Failure(Failure.Kind.UNSUPPORTED, "Stormglass does not cover " + feature);
     }
 
@@ -148,10 +173,19 @@ final class Definitions {
 
     private void create(CreateTableOperation table) {
         ObjectIdentifier name = table.getTableIdentifier();
+        Map<String, String> options = table.getCatalogTable().getOptions();
+        if ("filesystem".equals(options.get("connector.type"))) {
+            throw unsupported("'connector.type' on Flink; write 'connector' = 'filesystem'");
+        }
         boolean isNew = !table.isIgnoreIfExists() || catalogs.getTable(name).isEmpty();
         flink.executeInternal(table);
         if (isNew) {
-            tables.declare(name, table.getCatalogTable().getOptions());
+            tables.declare(name, options);
+        }
+        if (options.containsKey(KEY_OF_HUDI) && !table.isTemporary()
+                && catalogs.getTableOrError(name).getResolvedSchema().getPrimaryKey().isEmpty()) {
+            flink.executeSql("ALTER TABLE " + name + " ADD PRIMARY KEY (`"
+                    + options.get(KEY_OF_HUDI).replaceAll("\\s*,\\s*", "`,`") + "`) NOT ENFORCED");
         }
     }
 

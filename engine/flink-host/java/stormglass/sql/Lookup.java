@@ -19,9 +19,9 @@ import org.apache.flink.table.data.util.RowDataUtil;
 import org.apache.flink.table.functions.FunctionContext;
 import org.apache.flink.table.functions.LookupFunction;
 import org.apache.flink.types.RowKind;
+import org.apache.flink.util.clock.Clock;
 import stormglass.connectors.Contexts;
 import stormglass.connectors.SourceRecord;
-import stormglass.sandbox.Reflection;
 
 /** Looks rows up among the records that the session has stored. */
 public final class Lookup extends LookupFunction {
@@ -76,7 +76,9 @@ public final class Lookup extends LookupFunction {
     public void open(FunctionContext context) throws Exception {
         decoder.open();
         if (cache != null) {
-            Reflection.write(cache, "clock", new Contexts.VirtualClock());
+            var withClock = DefaultLookupCache.class.getDeclaredMethod("withClock", Clock.class);
+            withClock.setAccessible(true);
+            withClock.invoke(cache, new Contexts.VirtualClock());
             cache.open(UnregisteredMetricsGroup.createCacheMetricGroup());
         }
     }

@@ -32,6 +32,12 @@ public record Refusal(
                 .filter(cause -> cause.getClass().getSimpleName().equals("CalciteContextException"))
                 .findFirst().orElse(root);
         String message = Objects.requireNonNullElse(placed.getMessage(), failure.getMessage());
+        if (root instanceof ClassNotFoundException) {
+            if (message.startsWith("org.apache.flink.client.python.")) {
+                return Definitions.unsupported("Python functions on Flink; leave out --flink");
+            }
+            message += "; name its jar with ADD JAR or --class-path";
+        }
         return new Failure(new Refusal(statement.number(), statement.line(), phase, isInternal),
                 type + ": " + Failures.repeatable(message.split("\\RWas expecting one of")[0]));
     }

@@ -85,6 +85,8 @@ final class RowDecoder implements Decoder {
             throws IOException {
         List<RowData> rows = new ArrayList<>();
         schema.deserialize(bytes, new ListCollector<>(rows));
+        // The JSON format gives null for a row whose error it ignores.
+        rows.removeIf(Objects::isNull);
         return rows;
     }
 

@@ -114,7 +114,7 @@ public final class Script {
         tables.read.clear();
         try {
             if (!definitions.passesOver(statement)) {
-                execute(parse(statement.text()));
+                execute(parse(definitions.withDeclaredTarget(statement.text())));
             }
         } catch (Exception | AssertionError | LinkageError | StackOverflowError thrown) {
             Failure refusal = Refusal.of(current, thrown);

@@ -55,7 +55,7 @@ record Statement(int number, int line, String text) {
         return SET_BEGIN.matcher(text).lookingAt() && !SET_END.matcher(text).find();
     }
 
-    private static String blank(String text) {
+    static String blank(String text) {
         StringBuilder spaces = new StringBuilder();
         text.chars().forEach(letter -> spaces.append(letter == '\n' ? '\n' : ' '));
         return spaces.toString();
