@@ -80,7 +80,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "sql-accepted" => sql::accepted(old)?,
         "sql-refused" => sql::refused(old)?,
         "sql-types" => sql::types(old),
-        "sql-functions" => sql::functions(page),
+        "sql-functions" => sql::functions(page)?,
         "sql-connectors" => sql::connectors(),
         "sql-connector-options" => sql::options_of_connectors(),
         "sql-formats" => sql::formats(),

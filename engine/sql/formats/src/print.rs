@@ -3,7 +3,7 @@
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_functions::{cast, decimal};
+use stormglass_sql_functions::{cast, datetime, decimal};
 
 /// Formats a change: `-U[eu, 1, null]`.
 pub(crate) fn line(kind: RowKind, types: impl Iterator<Item = SqlType>, row: &[Value]) -> String {
@@ -15,20 +15,14 @@ fn join(parts: impl Iterator<Item = String>) -> String {
 }
 
 fn text(value: &Value, ty: SqlType) -> String {
-    // Java leaves out a fraction of zero and, in local times, seconds of zero.
-    let short = |ty| {
-        let text = cast::to_text(value, ty).replace(' ', "T");
-        text.strip_suffix(".000").unwrap_or(&text).to_string()
-    };
-    let local = |ty| short(ty).strip_suffix(":00").map_or_else(|| short(ty), str::to_string);
     match (value, ty) {
         (Value::Null | Value::Bool(_), _) => value.to_string(),
         (_, SqlType::Decimal(_, scale)) => {
             decimal::to_java_text(decimal::unpack(value), scale.into())
         }
-        (_, SqlType::Time(_)) => local(SqlType::Time(3)),
-        (_, SqlType::Timestamp(_)) => local(SqlType::Timestamp(3)),
-        (_, SqlType::TimestampLtz(_)) => short(SqlType::Timestamp(3)) + "Z",
+        (Value::Int(time), SqlType::Time(_) | SqlType::Timestamp(_) | SqlType::TimestampLtz(_)) => {
+            datetime::to_java_text(*time, ty)
+        }
         (Value::Bytes(bytes), SqlType::Bytes) => {
             format!("[{}]", join(bytes.iter().map(|byte| byte.cast_signed().to_string())))
         }

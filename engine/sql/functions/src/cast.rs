@@ -27,12 +27,13 @@ pub fn can_cast(from: SqlType, to: SqlType) -> bool {
     from == to
         || from == SqlType::Null
         || to.is_text() && (from.is_nested() || matches!(from, SqlType::Bytes | SqlType::Bitmap))
+        || to.is_text() && matches!(from, SqlType::Interval | SqlType::Months)
         || from.is_text() && to == SqlType::Bytes
         || from.is_text() && (is_time(to) || is_number_or_bool(to) || to.is_text())
         || to.is_text() && (is_time(from) || is_number_or_bool(from))
         || is_number_or_bool(from) && is_number_or_bool(to)
         || from.is_timestamp() && is_time(to)
-        || from == SqlType::Date && to.is_timestamp()
+        || is_time(from) && to.is_timestamp()
         || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
 }
 
@@ -146,6 +147,9 @@ pub fn to_text(value: &Value, ty: SqlType) -> String {
         (Value::Float(number), _) => float_text(*number),
         (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),
         (Value::Int(number), ty) if ty.is_integer() => number.to_string(),
+        (Value::Int(length), SqlType::Interval | SqlType::Months) => {
+            datetime::interval_text(*length, ty)
+        }
         (Value::Int(number), ty) => datetime::to_text(*number, ty).into(),
         (Value::Bytes(bytes), _) => String::from_utf8_lossy(bytes).into_owned(),
         (Value::List(members), SqlType::Bitmap) => {
@@ -171,7 +175,8 @@ pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
                 return (ty.wrap(number) == number).then_some(Value::Int(number));
             }
             let (whole, fraction) = trimmed.split_once('.')?;
-            let number: i64 = whole.parse().ok()?;
+            let number: i64 =
+                if matches!(whole, "" | "+" | "-") { 0 } else { whole.parse().ok()? };
             let fits =
                 fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
             return fits.then_some(Value::Int(number));
@@ -198,20 +203,20 @@ pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
 }
 
 /// Parses a number that may end in a letter for its type, as in Java: `1.5d`.
-fn parse_double(text: &str) -> Option<f64> {
-    text.parse().ok().or_else(|| {
-        let number = text.strip_suffix(['d', 'D', 'f', 'F'])?;
-        number.parse().ok().filter(|_| !number.ends_with(char::is_alphabetic))
-    })
+pub(crate) fn parse_double(text: &str) -> Option<f64> {
+    let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
+    let is_name = text.ends_with("NaN") || text.ends_with("Infinity");
+    number.parse().ok().filter(|_| is_name || !number.ends_with(char::is_alphabetic))
 }
 
 /// Parses the texts that only `CAST` takes in Flink 2.3: dates and times without their last parts,
-/// and short decimals that end in one other character, such as `5k`.
+/// 30 February, and short decimals that end in one other character, such as `5k`.
 fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
     let completed = |rest: &&str| parse(&format!("{text}{rest}"), ty);
     match ty {
         SqlType::Date => ["-1", "-1-1"].iter().find_map(completed),
         SqlType::Time(_) => [":0", ":0:0"].iter().find_map(completed),
+        ty if ty.is_timestamp() => datetime::parse_loose_timestamp(text, false).map(Value::Int),
         SqlType::Decimal(..=18, _) if text.len() < 18 && !matches!(text, "+" | "-") => {
             let number =
                 text.strip_suffix(|last: char| last.is_ascii() && !last.is_ascii_digit())?;
@@ -253,6 +258,7 @@ pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
         (Value::Bool(flag), to) if to.is_float() => Value::Float(u8::from(*flag).into()),
         (Value::Bool(flag), to) => from_exact(i128::from(*flag), 0, to),
         (value, SqlType::Boolean) => Value::Bool(to_float(value, from) != 0.0),
+        (Value::Float(number), SqlType::Decimal(..)) if !number.is_finite() => return None,
         (Value::Float(number), to) => from_float(*number, to),
         (value, to) if to.is_float() => from_float(to_float(value, from), to),
         (value, to) if to.is_number() => {

@@ -40,6 +40,9 @@ fn days_from_civil(year: i64, month: i8, day: i8) -> Option<i64> {
 /// A calendar field that can be extracted from a timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Unit {
+    Millennium,
+    Century,
+    Decade,
     Year,
     Quarter,
     Month,
@@ -50,12 +53,17 @@ pub enum Unit {
     Hour,
     Minute,
     Second,
+    Millisecond,
 }
 
 impl Unit {
     pub fn parse(name: &str) -> Option<Unit> {
         let name = name.to_ascii_uppercase();
-        Some(match name.strip_suffix('S').unwrap_or(&name) {
+        let name = name.strip_prefix("SQL_TSI_").unwrap_or(&name);
+        Some(match name.strip_suffix('S').unwrap_or(name) {
+            "MILLENNIUM" => Unit::Millennium,
+            "CENTURY" => Unit::Century,
+            "DECADE" => Unit::Decade,
             "YEAR" => Unit::Year,
             "QUARTER" => Unit::Quarter,
             "MONTH" => Unit::Month,
@@ -64,6 +72,7 @@ impl Unit {
             "HOUR" => Unit::Hour,
             "MINUTE" => Unit::Minute,
             "SECOND" => Unit::Second,
+            "MILLISECOND" => Unit::Millisecond,
             _ => return None,
         })
     }
@@ -76,12 +85,16 @@ impl Unit {
             Unit::Hour => 3_600_000,
             Unit::Minute => 60_000,
             Unit::Second => 1_000,
-            Unit::Year | Unit::Quarter | Unit::Month => return None,
+            Unit::Millisecond => 1,
+            _ => return None,
         })
     }
     /// Returns the length in months, for month-based units.
     pub fn months(self) -> Option<i64> {
         Some(match self {
+            Unit::Millennium => 12_000,
+            Unit::Century => 1_200,
+            Unit::Decade => 120,
             Unit::Year => 12,
             Unit::Quarter => 3,
             Unit::Month => 1,
@@ -101,7 +114,9 @@ impl Unit {
             }
             (None, months) => {
                 let ((year, date), months) = (civil_from_days(timestamp.div_euclid(DAY)), months?);
-                let month = date.month() - (date.month() - 1) % months as i8;
+                let month = date.month() - (date.month() - 1) % months.min(12) as i8;
+                // Centuries begin with the year 1, decades with the year 0.
+                let year = year - (year - i64::from(months > 120)).rem_euclid((months / 12).max(1));
                 let start = days_from_civil(year, month, 1)? * DAY;
                 (start, add_months(start, months)?)
             }
@@ -115,6 +130,9 @@ impl Unit {
         let year = || civil_from_days(timestamp.div_euclid(DAY)).0;
         let date = || civil_from_days(timestamp.div_euclid(DAY)).1;
         match self {
+            Unit::Millennium => (year() + 999) / 1_000,
+            Unit::Century => (year() + 99) / 100,
+            Unit::Decade => year() / 10,
             Unit::Year => year(),
             Unit::Quarter => i64::from(date().month() + 2) / 3,
             Unit::Month => date().month().into(),
@@ -125,6 +143,19 @@ impl Unit {
             Unit::Hour => time / 3_600_000,
             Unit::Minute => time / 60_000 % 60,
             Unit::Second => time / 1_000 % 60,
+            Unit::Millisecond => time % 1_000,
+        }
+    }
+
+    /// Extracts this field from an interval, which counts months or milliseconds as the unit does.
+    pub(crate) fn extract_from_interval(self, length: i64) -> i64 {
+        match self {
+            Unit::Quarter => (length % 12 - 1) / 3 + 1,
+            Unit::Month => length % 12,
+            Unit::Hour | Unit::Minute | Unit::Second | Unit::Millisecond => {
+                self.extract(length.saturating_abs()) * length.signum()
+            }
+            _ => length / self.months().or(self.length()).unwrap_or(1),
         }
     }
 }
@@ -182,6 +213,27 @@ pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
         (SqlType::Time(_), _) => text[11..].into(),
         (_, 0..=9_999) => text.into(),
         _ => format!("{year:04}{}", &text[4..]).into(),
+    }
+}
+
+/// Formats a time or a timestamp like Java's `toString`, which leaves out a fraction of zero and,
+/// in local times, seconds of zero.
+pub fn to_java_text(value: i64, ty: SqlType) -> String {
+    let precise = if ty.is_timestamp() { SqlType::Timestamp(3) } else { SqlType::Time(3) };
+    let text = to_text(value, precise).replace(' ', "T");
+    let text = text.strip_suffix(".000").unwrap_or(&text);
+    match ty {
+        SqlType::TimestampLtz(_) => format!("{text}Z"),
+        _ => text.strip_suffix(":00").unwrap_or(text).into(),
+    }
+}
+
+/// Formats an interval: `+1 02:00:00.000`, or `-2-06` for years and months.
+pub(crate) fn interval_text(value: i64, ty: SqlType) -> String {
+    let (sign, length) = (if value < 0 { '-' } else { '+' }, value.saturating_abs());
+    match ty {
+        SqlType::Months => format!("{sign}{}-{:02}", length / 12, length % 12),
+        _ => format!("{sign}{} {}", length / DAY, to_text(length % DAY, SqlType::Time(3))),
     }
 }
 
@@ -271,6 +323,19 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
     let (date, time) = split(text, b' ').unwrap_or((text, "00:00:00"));
     Some(parse_date(date)? * DAY + parse_time(time)?)
+}
+
+/// Like [`parse_timestamp`], but each month has 31 days. A day after the end of its month lies in
+/// the next month if it `carries`, and else is the last day.
+pub(crate) fn parse_loose_timestamp(text: &str, carries: bool) -> Option<i64> {
+    parse_timestamp(text).or_else(|| {
+        let (year, rest) = split(text, b'-')?;
+        let (month, rest) = split(rest, b'-')?;
+        let months = parse_digits(month, 2).filter(|month| (1..=12).contains(month))? - 1;
+        let in_january = parse_timestamp(&format!("{year}-1-{rest}"))?;
+        let start = if carries { Unit::Month.round(in_january, false)? } else { in_january };
+        Some(add_months(start, months)? + in_january - start)
+    })
 }
 
 /// Parses a timestamp of ISO 8601 such as `2026-01-31T10:00`. One with an offset becomes UTC.

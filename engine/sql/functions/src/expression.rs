@@ -108,6 +108,10 @@ fn result_for(results: &[bool; 3], order: Ordering) -> bool {
     results[(order as i8 + 1) as usize]
 }
 
+fn is_nan(value: &Value) -> bool {
+    matches!(value, Value::Float(number) if number.is_nan())
+}
+
 fn error(message: impl Into<String>) -> ComponentError {
     ComponentError(message.into())
 }
@@ -278,6 +282,7 @@ impl Expression {
             Node::Call(Operation::Cast { .. }, args) => {
                 is_instant(self.ty) != is_instant(args[0].ty)
             }
+            Node::Call(Operation::Function(function), args) => function.lacks_zone(args),
             Node::Call(Operation::RoundTime { .. }, _) => is_instant(self.ty),
             _ => false,
         }
@@ -501,6 +506,12 @@ impl Expression {
                 match operation {
                     Operation::IsDistinct => Value::Bool(order() != Ordering::Equal),
                     _ if *a == Value::Null || *b == Value::Null => Value::Null,
+                    // NaN is neither less nor greater. It equals itself, as it does as a key.
+                    Operation::Compare([less, _, greater])
+                        if less != greater && (is_nan(a) || is_nan(b)) =>
+                    {
+                        Value::Bool(false)
+                    }
                     Operation::Compare(orders) => Value::Bool(result_for(orders, order())),
                     Operation::Arithmetic(op) => {
                         eval_arithmetic(*op, a, args[0].ty, b, args[1].ty, self.ty)?

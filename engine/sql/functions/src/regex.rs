@@ -65,8 +65,7 @@ impl Regex {
     pub(crate) fn split<'a>(&self, text: &'a str, limit: usize) -> Result<Vec<&'a str>, String> {
         self.check(text)?;
         let (mut parts, mut start) = (Vec::new(), 0);
-        for found in self.compiled.find_iter(text).filter(|found| !found.is_empty()).take(limit - 1)
-        {
+        for found in self.compiled.find_iter(text).filter(|found| found.end() > 0).take(limit - 1) {
             parts.push(&text[start..found.start()]);
             start = found.end();
         }

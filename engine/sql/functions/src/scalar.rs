@@ -17,6 +17,7 @@ use crate::{cast, decimal};
 pub(crate) mod bitmap;
 pub mod collections;
 pub mod json;
+mod printf;
 mod registry;
 pub mod text;
 pub mod time;
@@ -77,7 +78,7 @@ impl ScalarFunction {
     /// Whether the function reads the calendar fields of a time, which depend on the zone.
     pub fn reads_local_time(&self) -> bool {
         const NAMES: &str = "DATE_FORMAT YEAR QUARTER MONTH WEEK DAYOFYEAR DAYOFMONTH DAYOFWEEK \
-                             ISODOW HOUR MINUTE SECOND";
+                             ISODOW HOUR MINUTE SECOND ISOYEAR DECADE CENTURY MILLENNIUM";
         NAMES.split(' ').any(|name| name == self.name)
     }
 
@@ -103,6 +104,11 @@ impl BoundFunction {
         self.function.is_strict
     }
 
+    /// Whether the call still needs the zone of the session as its last argument.
+    pub(crate) fn lacks_zone(&self, args: &[Expression]) -> bool {
+        self.function.name == time::PARSE_INSTANT_LENIENTLY.name && args.len() == 2
+    }
+
     /// Whether a call that fails with sample values beside its literals fails for every row.
     pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
         let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
@@ -110,7 +116,8 @@ impl BoundFunction {
             "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => {
                 self.compiled.is_none() && !self.is_pattern_variable
             }
-            "CONVERT_TZ" | "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" | "SHA2" => are_options_fixed,
+            "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" | "SHA2" => are_options_fixed,
+            name if name == json::VARIANT_ITEM.name => false,
             _ => true,
         }
     }
@@ -227,6 +234,17 @@ const TIME_TO_INT: TypeRule = |types| {
     fits.then_some(SqlType::BigInt)
 };
 
+/// For the fields that intervals have, too.
+const MONTHS_TO_INT: TypeRule =
+    |t| TIME_TO_INT(t).or((t[0] == SqlType::Months).then_some(SqlType::BigInt));
+const DURATION_TO_INT: TypeRule =
+    |t| TIME_TO_INT(t).or((t[0] == SqlType::Interval).then_some(SqlType::BigInt));
+
+/// Converts a string of Java. Half of a surrogate pair becomes `?`.
+fn from_utf16(units: impl Iterator<Item = u16>) -> String {
+    char::decode_utf16(units).map(|letter| letter.unwrap_or('?')).collect()
+}
+
 fn short_text_result(text: SmolStr) -> Result<Value, String> {
     check_length(text.len())?;
     Ok(Value::Str(text))
@@ -244,7 +262,10 @@ fn milliseconds(args: &[Argument]) -> i64 {
 }
 
 fn extract_field(args: &[Argument], unit: Unit) -> Result<Value, String> {
-    Ok(unit.extract(milliseconds(args)).into())
+    Ok(Value::Int(match args[0].1 {
+        SqlType::Interval | SqlType::Months => unit.extract_from_interval(int_arg(args, 0)),
+        _ => unit.extract(milliseconds(args)),
+    }))
 }
 
 /// Reduces an unscaled number from the first scale to the second.
@@ -255,7 +276,9 @@ type Rounding = fn(i128, u8, u8) -> Option<i128>;
 fn round_to_scale(args: &[Argument], ty: SqlType, rounding: Rounding) -> Result<Value, String> {
     let (places, (value, from)) = (int_arg(args, 1).clamp(-400, 400), &args[0]);
     let (units, scale) = match value {
-        Value::Float(number) if !number.is_finite() => return Ok(value.clone()),
+        Value::Float(number) if !number.is_finite() => {
+            return Err(format!("{} cannot be rounded", cast::float_text(*number)));
+        }
         Value::Float(number) => {
             let text = format!("{number:e}");
             let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
@@ -308,7 +331,12 @@ fn ceil_units(units: i128, from: u8, to: u8) -> Option<i128> {
 
 /// `SPLIT_INDEX`: an empty string has no parts, and an empty separator means white space.
 fn split_index(args: &[Argument]) -> Result<Value, String> {
-    let (text, separator) = (string_arg(args, 0), string_arg(args, 1));
+    let separator: &str = match args[1].0 {
+        Value::Int(code @ 1..=255) => &char::from(code as u8).to_string(),
+        Value::Int(_) => return Ok(Value::Null),
+        _ => string_arg(args, 1),
+    };
+    let text = string_arg(args, 0);
     let at = usize::try_from(int_arg(args, 2)).ok().filter(|_| !text.is_empty());
     let part = at.and_then(|at| match separator {
         "" => text.split(char::is_whitespace).nth(at),
@@ -356,20 +384,48 @@ enum Side {
 fn pad(args: &[Argument], side: Side) -> Result<Value, String> {
     let (text, length, fill) = (string_arg(args, 0), int_arg(args, 1), string_arg(args, 2));
     let Ok(length) = usize::try_from(length) else { return Ok(Value::Null) };
-    let missing = length.saturating_sub(text.chars().count());
+    let missing = length.saturating_sub(text.encode_utf16().count());
     if fill.is_empty() {
         return Ok(Value::Null);
     }
     check_length(length)?;
-    let padding: String = fill.chars().cycle().take(missing).collect();
-    let truncated: String = text.chars().take(length).collect();
+    let padding = from_utf16(fill.encode_utf16().cycle().take(missing));
+    let truncated = from_utf16(text.encode_utf16().take(length));
     text_result(if side == Side::Left { padding + &truncated } else { truncated + &padding })
 }
 
-/// Returns the 1-based position of `needle` in `haystack`, or 0 if it is absent.
-fn position(needle: &str, haystack: &str) -> Result<Value, String> {
-    let found = haystack.find(needle).map_or(0, |at| haystack[..at].chars().count() as i64 + 1);
-    Ok(found.into())
+/// Returns the first position of `needle` from `start` on, or 0. Positions count from 1.
+fn position(needle: &str, haystack: &str, start: i64) -> i64 {
+    if needle.is_empty() {
+        return 1;
+    }
+    let skipped = start.max(1) - 1;
+    let rest = haystack.char_indices().nth(skipped as usize).map_or("", |(at, _)| &haystack[at..]);
+    rest.find(needle).map_or(0, |at| skipped + rest[..at].chars().count() as i64 + 1)
+}
+
+fn locate(args: &[Argument], _: SqlType) -> Result<Value, String> {
+    Ok(position(string_arg(args, 0), string_arg(args, 1), int_arg(args, 2)).into())
+}
+
+/// `INSTR(text, needle, start, occurrence)`. A negative start searches backwards from the end.
+fn instr(args: &[Argument], _: SqlType) -> Result<Value, String> {
+    let [start, occurrence] = [2, 3].map(|at| if at < args.len() { int_arg(args, at) } else { 1 });
+    if occurrence < 1 {
+        return Err(format!("INSTR counts occurrences from 1, not from {occurrence}"));
+    }
+    let [text, needle] = [0, 1].map(|at| match start {
+        ..0 => string_arg(args, at).chars().rev().collect(),
+        _ => string_arg(args, at).to_string(),
+    });
+    let next = |last: i64, _| Some(position(&needle, &text, last + 1)).filter(|at| *at > 0);
+    let [length, width] = [&text, &needle].map(|part| part.chars().count() as i64);
+    let found = (0..occurrence.min(length + 1)).try_fold(start.saturating_abs() - 1, next);
+    Ok(Value::Int(match (found, start) {
+        (Some(at), 1..) => at,
+        (Some(at), ..0) => length + 2 - at - width,
+        _ => 0,
+    }))
 }
 
 fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
@@ -377,27 +433,25 @@ fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
     let input_pattern = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
     Ok(Arc::new(move |args| {
         // For a string, Flink uses `SimpleDateFormat`, and reads a date and whole seconds.
-        let moment = match &args[0].0 {
-            Value::Str(_) if pattern.has_letter('u') => {
-                return Err("DATE_FORMAT of a string cannot write `u`: cast it to TIMESTAMP".into());
-            }
-            Value::Str(text) => input_pattern.parse(text),
-            value => value.as_int(),
+        let text = match &args[0].0 {
+            Value::Str(text) => input_pattern.parse(text).map(|time| pattern.format_legacy(time)),
+            value => value.as_int().map(|time| pattern.format(time)),
         };
-        Ok(moment.map_or(Value::Null, |moment| pattern.format(moment).into()))
+        Ok(text.map_or(Value::Null, Value::from))
     }))
 }
 
 /// `TO_TIMESTAMP`: as in Flink, a text that does not fit the pattern is tried as a SQL timestamp.
 fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
-    let is_given = pattern.is_some();
-    let pattern = DatePattern::new(pattern.unwrap_or(time::DEFAULT_PATTERN), PatternUse::Parse)?;
+    let pattern =
+        pattern.map(|pattern| DatePattern::new(pattern, PatternUse::Parse)).transpose()?;
+    let default = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::Parse)?;
     Ok(Arc::new(move |args| {
         let text = string_arg(args, 0);
-        let moment = match is_given {
-            true => pattern.parse(text).or_else(|| datetime::parse_timestamp(text)),
-            // Both orders give one result, and this one is faster.
-            false => datetime::parse_timestamp(text).or_else(|| pattern.parse(text)),
+        let as_sql = || datetime::parse_loose_timestamp(text, pattern.is_some());
+        let moment = match &pattern {
+            Some(pattern) => pattern.parse(text).or_else(as_sql),
+            None => as_sql().or_else(|| default.parse(text)),
         };
         Ok(moment.map_or(Value::Null, Value::Int))
     }))
@@ -569,22 +623,22 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict(
         "SPLIT_INDEX",
         (3, 3),
-        |t| texts_then_ints(2, t).then_some(STRING),
+        |t| (texts_then_ints(2, t) || texts_then_ints(1, t)).then_some(STRING),
         |a, _| split_index(a),
     ),
-    strict("POSITION", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 0), string_arg(a, 1))),
-    strict(
-        "LOCATE",
-        (2, 3),
-        |t| texts_then_ints(2, t).then_some(SqlType::Int),
-        |a, _| {
-            let skipped = int_arg(a, 2).max(1) - 1;
-            let rest: String = string_arg(a, 1).chars().skip(skipped as usize).collect();
-            let found = position(string_arg(a, 0), &rest)?.as_int().filter(|at| *at > 0);
-            Ok(found.map_or(0, |at| at + skipped).into())
+    strict("POSITION", (2, 3), |t| texts_then_ints(2, t).then_some(SqlType::Int), locate),
+    strict("LOCATE", (2, 3), |t| texts_then_ints(2, t).then_some(SqlType::Int), locate),
+    strict("INSTR", (2, 4), |t| texts_then_ints(2, t).then_some(SqlType::Int), instr),
+    lenient(
+        "PRINTF",
+        (1, collections::MANY),
+        |t| {
+            // Java would print the addresses of the others.
+            let is_plain = |ty: &SqlType| !ty.is_nested() && *ty != SqlType::Bytes;
+            (t[0].is_text() && t.iter().all(is_plain)).then_some(STRING)
         },
+        printf::printf,
     ),
-    strict("INSTR", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 1), string_arg(a, 0))),
     strict("ABS", (1, 1), SAME_NUMERIC, |a, ty| {
         Ok(match &a[0].0 {
             Value::Float(number) => number.abs().into(),
@@ -604,7 +658,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("EXP", (1, 1), TO_DOUBLE, |a, _| Ok(libm::exp(float_arg(a, 0)).into())),
     strict("LN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log(float_arg(a, 0)).into())),
     strict("LOG10", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log10(float_arg(a, 0)).into())),
-    strict("LOG2", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log2(float_arg(a, 0)).into())),
+    strict("LOG2", (1, 1), TO_DOUBLE, |a, _| {
+        Ok((libm::log(float_arg(a, 0)) / std::f64::consts::LN_2).into())
+    }),
     strict("LOG", (1, 2), TO_DOUBLE, |a, _| {
         let log_of_base = if a.len() > 1 { libm::log(float_arg(a, 0)) } else { 1.0 };
         Ok((libm::log(float_arg(a, a.len() - 1)) / log_of_base).into())
@@ -627,7 +683,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("PI", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::PI.into())),
     strict("E", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::E.into())),
     strict("POWER", (2, 2), TO_DOUBLE, |a, _| {
-        Ok(libm::pow(float_arg(a, 0), float_arg(a, 1)).into())
+        let (base, exponent) = (float_arg(a, 0), float_arg(a, 1));
+        let is_undefined = base.abs() == 1.0 && !exponent.is_finite();
+        Ok(Value::Float(if is_undefined { f64::NAN } else { libm::pow(base, exponent) }))
     }),
     strict("ROUND", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, round_units)),
     strict("TRUNCATE", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, truncate_units)),
@@ -642,16 +700,16 @@ const FUNCTIONS: &[ScalarFunction] = &[
         coerces_args: true,
         ..strict("LEAST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, -1))
     },
-    strict("YEAR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Year)),
-    strict("QUARTER", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Quarter)),
-    strict("MONTH", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Month)),
+    strict("YEAR", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Year)),
+    strict("QUARTER", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Quarter)),
+    strict("MONTH", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Month)),
     strict("WEEK", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Week)),
     strict("DAYOFYEAR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::DayOfYear)),
-    strict("DAYOFMONTH", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::DayOfMonth)),
+    strict("DAYOFMONTH", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::DayOfMonth)),
     strict("DAYOFWEEK", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::DayOfWeek)),
-    strict("HOUR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Hour)),
-    strict("MINUTE", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Minute)),
-    strict("SECOND", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Second)),
+    strict("HOUR", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Hour)),
+    strict("MINUTE", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Minute)),
+    strict("SECOND", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Second)),
     with_pattern(
         "DATE_FORMAT",
         (2, 2),

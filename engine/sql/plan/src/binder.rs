@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::DAY;
@@ -11,7 +10,9 @@ use stormglass_sql_functions::expression::{
 };
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::user_function::UserFunction;
-use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, error_at, fail_at};
+use stormglass_sql_syntax::{
+    Expr, ExprKind, Ident, SqlResult, TextRange, WHEN_LIST, error_at, fail_at,
+};
 
 use self::literals::{interval_literal, number_literal, typed_literal};
 
@@ -222,9 +223,12 @@ impl Binder<'_> {
     ) -> SqlResult<Expression> {
         let mut args = Vec::new();
         for (condition, result) in when {
-            args.push(match operand {
-                Some(operand) => self.compare(EQUAL, operand, condition, location)?,
-                None => self.bind_condition(condition)?,
+            args.push(match (operand, &condition.kind) {
+                (Some(operand), ExprKind::Call(list)) if list.name.name == WHEN_LIST => {
+                    self.bind_in(operand, &list.args, location)?
+                }
+                (Some(operand), _) => self.compare(EQUAL, operand, condition, location)?,
+                (None, _) => self.bind_condition(condition)?,
             });
             args.push(self.bind_expr(result)?);
         }
@@ -315,13 +319,21 @@ impl Binder<'_> {
             (SqlType::Interval, SqlType::Interval) if is_additive => Some(SqlType::Interval),
             (SqlType::Interval, ty) if ty.is_timestamp() && op == Arithmetic::Plus => Some(ty),
             (ty, SqlType::Interval) if ty.is_timestamp() && is_additive => Some(ty),
+            (SqlType::Months, SqlType::Months) if is_additive => Some(SqlType::Months),
+            (SqlType::Interval | SqlType::Months, ty) if op == Arithmetic::Plus && is_time(ty) => {
+                return self.build_arithmetic(op, b, a, location);
+            }
+            (ty @ SqlType::Time(_), SqlType::Interval | SqlType::Months) if is_additive => {
+                return Ok(self
+                    .build_arithmetic(op, a.cast(SqlType::Timestamp(3)), b, location)?
+                    .cast(ty));
+            }
             (SqlType::Date, SqlType::Interval) if is_additive => {
-                let length = b.as_literal().and_then(Value::as_int);
-                let Some(ms) = length.filter(|ms| ms % DAY == 0) else {
-                    let help = "cast the date to TIMESTAMP(3)";
-                    return fail_at(location, "a date has whole days", help);
-                };
-                let days = Expression::literal(ms / DAY, SqlType::Interval);
+                // Only the whole days of the interval count.
+                let parts = vec![b, Expression::literal(DAY, SqlType::BigInt)];
+                let divide = Operation::Arithmetic(Arithmetic::Divide);
+                let days =
+                    fold_constants(Expression::call(divide, parts, SqlType::BigInt), location)?;
                 return Ok(Expression::call(operation, vec![a, days], SqlType::Date));
             }
             (ty, SqlType::Months) if is_additive && (ty.is_timestamp() || ty == SqlType::Date) => {
@@ -349,6 +361,10 @@ impl Binder<'_> {
         };
         Ok(Expression::call(operation, vec![a.typed_if_null(ty), b.typed_if_null(ty)], ty))
     }
+}
+
+fn is_time(ty: SqlType) -> bool {
+    ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_))
 }
 
 /// Folds constants, so that an invalid literal is rejected before the run.

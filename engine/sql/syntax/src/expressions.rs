@@ -33,6 +33,18 @@ fn in_last_unit(text: &str, first: &str, last: &str) -> Option<String> {
     parts.next().is_none().then(|| format!("{sign}{total}{fraction}"))
 }
 
+/// Returns both parts of an operand of `OVERLAPS`.
+fn period(expr: &Expr) -> SqlResult<&[Expr]> {
+    match &expr.kind {
+        ExprKind::Call(row) if row.name.name.eq_ignore_ascii_case("ROW") && row.args.len() == 2 => {
+            Ok(&row.args)
+        }
+        _ => {
+            fail_at(&expr.location, "this is no period", "write (start, end) or (start, interval)")
+        }
+    }
+}
+
 impl Parser<'_> {
     fn finish_expr(&self, start: usize, kind: ExprKind) -> Expr {
         Expr { kind, location: self.range_from(start) }
@@ -123,10 +135,10 @@ impl Parser<'_> {
         let negations = ["NOT BETWEEN", "NOT IN", "NOT LIKE", "NOT SIMILAR"];
         let not = negations.iter().any(|words| self.at_keyword(words)) && self.eat_keyword("NOT");
         let kind = if self.eat_keyword("BETWEEN") {
-            let _ = self.eat_keyword("ASYMMETRIC");
-            let low = self.sum()?;
-            self.expect_keyword("AND")?;
-            ExprKind::Between(Box::new([left.clone(), low, self.sum()?]))
+            self.between(left)?
+        } else if self.eat_keyword("OVERLAPS") {
+            let periods = [period(left)?, period(&self.sum()?)?].concat();
+            plain_call("OVERLAPS", &location, periods)
         } else if self.eat_keyword("IN") {
             self.expect_symbol("(")?;
             let kind = if self.at_query() {
@@ -145,6 +157,17 @@ impl Parser<'_> {
             return Ok(None);
         };
         Ok(Some(negated(kind, not)))
+    }
+
+    fn between(&mut self, value: &Expr) -> SqlResult<ExprKind> {
+        let is_symmetric = !self.eat_keyword("ASYMMETRIC") && self.eat_keyword("SYMMETRIC");
+        let low = self.sum()?;
+        self.expect_keyword("AND")?;
+        let operands = [value.clone(), low, self.sum()?];
+        Ok(match is_symmetric {
+            true => plain_call("BETWEEN SYMMETRIC", &value.location, operands.into()),
+            false => ExprKind::Between(Box::new(operands)),
+        })
     }
 
     /// Returns `text`, followed by a pattern and its optional escape character.
@@ -365,7 +388,15 @@ impl Parser<'_> {
         let operand = if self.at_keyword("WHEN") { None } else { Some(Box::new(self.expr()?)) };
         let mut when = Vec::new();
         while self.eat_keyword("WHEN") {
-            let condition = self.expr()?;
+            let values =
+                if operand.is_some() { self.list(Self::expr)? } else { vec![self.expr()?] };
+            let condition = match &values[..] {
+                [only] => only.clone(),
+                _ => {
+                    let location = self.range_from(values[0].location.start);
+                    Expr { kind: plain_call(crate::WHEN_LIST, &location, values), location }
+                }
+            };
             self.expect_keyword("THEN")?;
             when.push((condition, self.expr()?));
         }
@@ -427,7 +458,9 @@ impl Parser<'_> {
             "POSITION" => {
                 let needle = self.sum()?;
                 self.expect_keyword("IN")?;
-                plain_call(&upper, &location, vec![needle, self.expr()?])
+                let mut args = vec![needle, self.expr()?];
+                args.extend(self.clause("FROM", Self::expr)?);
+                plain_call(&upper, &location, args)
             }
             "TRIM" => {
                 let sides = [("LEADING", "LTRIM"), ("TRAILING", "RTRIM"), ("BOTH", "BTRIM")];

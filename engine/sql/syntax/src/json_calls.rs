@@ -65,7 +65,7 @@ impl Parser<'_> {
     fn json_member(&mut self) -> SqlResult<(Expr, Expr)> {
         self.eat_keyword("KEY");
         let key = self.expr()?;
-        if !self.eat_symbol(",") {
+        if !self.eat_symbol(",") && !self.eat_symbol(":") {
             self.expect_keyword("VALUE")?;
         }
         Ok((key, self.expr()?))

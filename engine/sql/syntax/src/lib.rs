@@ -96,6 +96,9 @@ pub enum ExprKind {
     UserCall(Ident, Vec<Expr>, Option<Arc<UserFunction>>),
 }
 
+/// Name of the call that holds the values of `CASE x WHEN 1, 2`.
+pub const WHEN_LIST: &str = "WHEN LIST";
+
 #[derive(Clone, Debug)]
 pub struct FunctionCall {
     pub name: Ident,

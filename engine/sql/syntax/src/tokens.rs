@@ -29,9 +29,9 @@ impl Token {
 }
 
 /// Operators and punctuation, longest first.
-const SYMBOLS: [&str; 27] = [
+const SYMBOLS: [&str; 28] = [
     "<>", "!=", "<=", ">=", "=>", "||", "{-", "-}", "(", ")", ",", ".", ";", "+", "-", "*", "/",
-    "%", "=", "<", ">", "?", "{", "}", "|", "[", "]",
+    "%", "=", "<", ">", "?", "{", "}", "|", "[", "]", ":",
 ];
 
 /// Keywords that must be quoted to be used as identifiers.

@@ -64,23 +64,28 @@ pub(super) fn types(old: &str) -> String {
 }
 
 /// Sorts Flink's functions. Those with a syntax or place of their own have an example in the page.
-pub(super) fn functions(page: &str) -> String {
+pub(super) fn functions(page: &str) -> Result<String, String> {
     let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '_';
     let shown = BTreeSet::from_iter(first_cells(page).flat_map(|sql| sql.split(is_separator)));
     let names = BTreeSet::from_iter(built_in::names()).into_iter();
     let (aggregates, rest): (Vec<_>, Vec<_>) = names.partition(|name| built_in::is_aggregate(name));
-    let (scalars, mut refused): (Vec<_>, Vec<_>) =
+    let (scalars, mut others): (Vec<_>, Vec<_>) =
         rest.into_iter().partition(|name| built_in::is_scalar(name) || has_plain_call(name));
-    refused.retain(|name| !shown.contains(name));
+    others.retain(|name| !shown.contains(name) && built_in::refusal(name).is_none());
+    if !others.is_empty() {
+        return Err(format!("{} need an example, or a reason for a refusal", code_list(others)));
+    }
+    let refusal = |(names, reason): &(&str, &str)| [code_list(names.split(' ')), escaped(reason)];
     let section =
         |title, names: Vec<&str>| format!("## {title}\n\n{}", paragraph(&code_list(names)));
-    section("Scalar functions", scalars)
+    Ok(section("Scalar functions", scalars)
         + &section("Aggregates and functions with OVER", aggregates)
-        + &section("Functions that are refused", refused)
+        + "## Functions that are refused\n\n"
+        + &table(["function", "reason"], built_in::REFUSED.iter().map(refusal)))
 }
 
 fn has_plain_call(name: &str) -> bool {
-    let arguments = ["", "n", "ts", "n, n", "n > 0, n, n"];
+    let arguments = ["", "n", "ts", "n, n", "n > 0, n, n", "s, n", "s, s, s"];
     arguments.iter().any(|arguments| plan(&format!("SELECT {name}({arguments}) FROM t")).is_ok())
 }
 

@@ -82,7 +82,7 @@ fn the_settings_of_storm_are_accounted_for() {
 #[test]
 fn a_built_in_function_without_code_is_refused() {
     let output = Folder::new("built-in").run(&["run", &case("built-in-function.sql")]);
-    assert_shows(&output, 64, &["the function BITMAP_BUILD_AGG is not supported"]);
+    assert_shows(&output, 64, &["APPROX_COUNT_DISTINCT is not supported", "batch", "--flink"]);
 }
 
 #[test]

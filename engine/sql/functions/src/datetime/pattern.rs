@@ -39,6 +39,8 @@ enum PatternItem {
     Literal(char),
     /// A letter and the number of its repetitions.
     Field(char, usize),
+    /// `[`: the start of an optional part, with the index of its end.
+    Optional(usize),
 }
 
 pub struct DatePattern {
@@ -71,9 +73,9 @@ fn is_fixed(letter: char, width: usize) -> bool {
 
 fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), String> {
     let known = match usage {
-        PatternUse::Format => "yuYQMLwdDEaHkKhmsS",
-        PatternUse::Parse => "yuMLdDEaHkKhmsSXxZ",
-        PatternUse::ParseLeniently => "yMLdDEaHkKhmsSXZ",
+        PatternUse::Format => "yuYQMLwWdDEeaHkKhmsSAn",
+        PatternUse::Parse => "yuYMLdDEaHkKhmsSXxZ",
+        PatternUse::ParseLeniently => "yYMLdDEaHkKhmsSXZ",
     };
     let max_width = match letter {
         _ if !known.contains(letter) => {
@@ -82,7 +84,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
                  ''T'' within a literal"
             ));
         }
-        'y' if usage == PatternUse::ParseLeniently && width <= 2 => {
+        'y' | 'Y' if usage == PatternUse::ParseLeniently && width <= 2 => {
             return Err("in Flink, the century of a short year depends on today's date here; \
                         write yyyy, or use TO_TIMESTAMP"
                 .into());
@@ -90,7 +92,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
         'y' | 'u' | 'Y' | 'S' => 9,
         'M' | 'L' | 'E' => 4,
         'D' | 'X' | 'x' | 'Z' => 3,
-        'a' => 1,
+        'a' | 'W' => 1,
         _ => 2,
     };
     match width > max_width {
@@ -104,9 +106,18 @@ impl DatePattern {
         let verb = if usage == PatternUse::Format { "write" } else { "read" };
         let refuse = |why: String| format!("cannot {verb} a time as '{pattern}': {why}");
         let (mut items, mut chars, mut is_quoted) = (Vec::new(), pattern.chars().peekable(), false);
+        let mut open_parts = Vec::new();
         while let Some(letter) = chars.next() {
             if letter == '\'' && chars.next_if_eq(&'\'').is_none() {
                 is_quoted = !is_quoted;
+            } else if !is_quoted && letter == '[' && usage == PatternUse::Parse {
+                open_parts.push(items.len());
+                items.push(PatternItem::Optional(usize::MAX));
+            } else if !is_quoted
+                && letter == ']'
+                && let Some(start) = open_parts.pop()
+            {
+                items[start] = PatternItem::Optional(items.len());
             } else if !is_quoted && (letter.is_ascii_alphabetic() || "[]{}#".contains(letter)) {
                 let width = 1 + std::iter::from_fn(|| chars.next_if_eq(&letter)).count();
                 check_field(letter, width, usage).map_err(refuse)?;
@@ -128,13 +139,27 @@ impl DatePattern {
     }
 
     pub fn format(&self, timestamp: i64) -> String {
+        self.write(|text, letter, width| {
+            write_field(text, letter, width, field_value(letter, timestamp))
+        })
+    }
+
+    /// Formats like `SimpleDateFormat`: `u` is the day of the week, and a long year has no sign.
+    pub(crate) fn format_legacy(&self, timestamp: i64) -> String {
+        self.write(|text, letter, width| match (letter, field_value(letter, timestamp)) {
+            ('u', _) => write_field(text, 'e', width, (field_value('e', timestamp) + 5) % 7 + 1),
+            ('y' | 'Y', year) if width > 2 => _ = write!(text, "{year:0width$}"),
+            (_, value) => write_field(text, letter, width, value),
+        })
+    }
+
+    fn write(&self, write_field: impl Fn(&mut String, char, usize)) -> String {
         let mut text = String::new();
         for item in &self.items {
             match *item {
                 PatternItem::Literal(letter) => text.push(letter),
-                PatternItem::Field(letter, width) => {
-                    write_field(&mut text, letter, width, field_value(letter, timestamp));
-                }
+                PatternItem::Field(letter, width) => write_field(&mut text, letter, width),
+                PatternItem::Optional(_) => {}
             }
         }
         text
@@ -147,27 +172,47 @@ impl DatePattern {
 
     /// Also returns the offset from UTC in milliseconds, if the pattern has one.
     pub(crate) fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
-        let (mut fields, mut offset) = (Vec::new(), None);
-        for (at, item) in self.items.iter().enumerate() {
-            match *item {
-                PatternItem::Literal(letter) => text = text.strip_prefix(letter)?,
-                PatternItem::Field('X' | 'x' | 'Z', _) => {
-                    let is_part = |byte: &u8| byte.is_ascii_digit() || *byte == b':';
-                    let length = 1 + text.bytes().skip(1).take_while(is_part).count();
-                    offset = Some(i64::from(parse_offset(text.get(..length)?)?) * 1_000);
-                    text = &text[length..];
-                }
-                PatternItem::Field(letter, width) => {
-                    let (value, length) = match names(letter, width) {
-                        Some(names) => self.read_name(text, names, width)?,
-                        None => self.read_number(text, letter, width, &self.items[at + 1..])?,
-                    };
-                    fields.push((letter, value));
-                    text = &text[length..];
-                }
+        let (mut fields, mut optional, mut at) = (Vec::new(), Vec::new(), 0);
+        while let Some(item) = self.items.get(at) {
+            if let PatternItem::Optional(end) = *item {
+                optional.push((end, text, fields.len()));
             }
+            (at, text) = match self.read_item(at, text, &mut fields) {
+                Some(rest) => (at + 1, rest),
+                None => {
+                    // The innermost optional part is absent.
+                    let &(end, rest, count) = optional.iter().rfind(|(end, ..)| *end > at)?;
+                    fields.truncate(count);
+                    (end, rest)
+                }
+            };
         }
+        let offset = fields.iter().find(|(letter, _)| *letter == 'X').map(|(_, offset)| *offset);
         Some((self.resolve(&fields).filter(|_| self.is_lenient || text.is_empty())?, offset))
+    }
+
+    /// Reads the item with this index, and returns the rest of the text.
+    fn read_item<'a>(
+        &self,
+        at: usize,
+        text: &'a str,
+        fields: &mut Vec<(char, i64)>,
+    ) -> Option<&'a str> {
+        let (letter, (value, length)) = match self.items[at] {
+            PatternItem::Optional(_) => return Some(text),
+            PatternItem::Literal(letter) => return text.strip_prefix(letter),
+            PatternItem::Field('X' | 'x' | 'Z', _) => {
+                let is_part = |byte: &u8| byte.is_ascii_digit() || *byte == b':';
+                let length = 1 + text.bytes().skip(1).take_while(is_part).count();
+                ('X', (i64::from(parse_offset(text.get(..length)?)?) * 1_000, length))
+            }
+            PatternItem::Field(letter, width) => match names(letter, width) {
+                Some(names) => (letter, self.read_name(text, names, width)?),
+                None => (letter, self.read_number(text, letter, width, &self.items[at + 1..])?),
+            },
+        };
+        fields.push((letter, value));
+        Some(&text[length..])
     }
 
     /// Returns the value and the length of the name at the start of `text`.
@@ -230,12 +275,18 @@ impl DatePattern {
         let (year, month, day) = (get("yu"), get("ML"), get("d"));
         let new_year = days_from_civil(year.unwrap_or(1970), 1, 1)? * DAY;
         let date = match (get("D"), month.unwrap_or(1) - 1, day.unwrap_or(1) - 1) {
+            // A week-based year means its first week to `SimpleDateFormat`, and else nothing.
+            _ if self.is_lenient && get("Y").is_some() => {
+                let sunday = Unit::Week.round(days_from_civil(get("Y")?, 1, 1)? * DAY, false)?;
+                sunday + (get("E").unwrap_or(1) - 1) * DAY
+            }
             (Some(day), ..) => new_year + (day - 1) * DAY,
             (None, months, days) if self.is_lenient => add_months(new_year, months)? + days * DAY,
             // The 31st of a shorter month is its last day.
             (None, months, days) => add_months(new_year + days * DAY, months)?,
         };
         let is_valid = |&(letter, value): &(char, i64)| match letter {
+            'd' if year.is_none() => field_value('d', date) == value,
             'd' => (1..=31).contains(&value),
             'H' => value < 24 || time == DAY,
             'k' => value <= 24,
@@ -243,7 +294,7 @@ impl DatePattern {
             'K' => value < 12,
             'm' | 's' => value < 60,
             'E' if year.is_none() || day.or(get("D")).is_none() => true,
-            'a' | 'S' => true,
+            'a' | 'S' | 'X' | 'Y' => true,
             _ => field_value(letter, date) == value,
         };
         (self.is_lenient || fields.iter().all(is_valid)).then_some(date + time)
@@ -264,7 +315,10 @@ fn field_value(letter: char, timestamp: i64) -> i64 {
         'M' | 'L' => get(Unit::Month),
         'd' => get(Unit::DayOfMonth),
         'D' => get(Unit::DayOfYear),
-        'E' => get(Unit::DayOfWeek),
+        'E' | 'e' => get(Unit::DayOfWeek),
+        'W' => (get(Unit::DayOfMonth) - get(Unit::DayOfWeek) + 13) / 7,
+        'A' => timestamp.rem_euclid(DAY),
+        'n' => get(Unit::Millisecond) * 1_000_000,
         'a' => get(Unit::Hour) / 12 + 1,
         'H' => get(Unit::Hour),
         'k' => (get(Unit::Hour) + 23) % 24 + 1,

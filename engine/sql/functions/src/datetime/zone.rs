@@ -12,6 +12,15 @@ use stormglass_sim::sorted::SortedMap;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Zone(&'static TimeZone);
 
+/// The abbreviations of `ZoneId.SHORT_IDS` that the database lacks.
+const SHORT_NAMES: &str = "\
+    ACT=Australia/Darwin AET=Australia/Sydney AGT=America/Argentina/Buenos_Aires ART=Africa/Cairo \
+    AST=America/Anchorage BET=America/Sao_Paulo BST=Asia/Dhaka CAT=Africa/Harare \
+    CNT=America/St_Johns CST=America/Chicago CTT=Asia/Shanghai EAT=Africa/Addis_Ababa \
+    ECT=Europe/Paris IET=America/Indiana/Indianapolis IST=Asia/Kolkata JST=Asia/Tokyo \
+    MIT=Pacific/Apia NET=Asia/Yerevan NST=Pacific/Auckland PLT=Asia/Karachi PNT=America/Phoenix \
+    PRT=America/Puerto_Rico PST=America/Los_Angeles SST=Pacific/Guadalcanal VST=Asia/Ho_Chi_Minh";
+
 /// Parses `Z`, `+02`, `+0200`, `+2:00` or `+02:00` to seconds.
 pub(crate) fn parse_offset(text: &str) -> Option<i32> {
     let (sign, rest) = match text.split_at_checked(1)? {
@@ -55,6 +64,33 @@ impl Zone {
         let zone = Zone(Box::leak(Box::new(rules)));
         known.insert(name.to_string(), zone);
         Some(zone)
+    }
+
+    /// Like [`Zone::find`], but case matters, as for Java's `ZoneId`.
+    pub(crate) fn find_exactly(name: &str) -> Option<Zone> {
+        let is_exact = |zone: &Zone| {
+            zone.0.iana_name().is_none_or(|own| own == name || !own.eq_ignore_ascii_case(name))
+        };
+        Zone::find(name).filter(is_exact)
+    }
+
+    /// Returns the zone that Java's `TimeZone` knows by a name. An offset needs the prefix `GMT`.
+    pub(crate) fn find_legacy(name: &str) -> Option<Zone> {
+        let short =
+            SHORT_NAMES.split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+        let is_bare_offset = parse_offset(name.trim_start_matches("UTC")).is_some();
+        Zone::find_exactly(short.unwrap_or(name)).filter(|_| !is_bare_offset)
+    }
+
+    /// Returns a name that [`Zone::find`] knows.
+    pub fn name(self) -> String {
+        let offset = || format!("GMT{}", self.0.to_offset(Timestamp::UNIX_EPOCH));
+        self.0.iana_name().map_or_else(offset, str::to_string)
+    }
+
+    /// Like [`Zone::to_instant`], but a repeated time is the later one, as in `SimpleDateFormat`.
+    pub(crate) fn to_later_instant(self, local: i64) -> i64 {
+        self.to_instant(local).max(self.last_instant(local))
     }
 
     /// Converts an instant to the time that clocks show in this zone.

@@ -3,17 +3,29 @@
 use std::fmt::Write as _;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{PAD, STANDARD};
+use base64::engine::{DecodePaddingMode, GeneralPurpose};
 use sha2::Digest;
 use stormglass_api::value::Value;
 
 use super::{
-    Argument, ScalarFunction, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, int_arg, lenient, strict,
-    string_arg, text_result, texts_then_ints,
+    Argument, ScalarFunction, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, from_utf16, int_arg, lenient,
+    strict, string_arg, text_result, texts_then_ints,
 };
 use crate::types::{STRING, SqlType};
+use crate::{cast, decimal};
 
-const TEXT_TO_BOOLEAN: TypeRule = |t| texts_then_ints(t.len(), t).then_some(SqlType::Boolean);
+/// Java's decoder needs no padding.
+const BASE64_DECODER: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true),
+);
+
+const TEXTS_OR_BYTES: TypeRule =
+    |t| TEXT_TO_TEXT(t).or(t.iter().all(|ty| *ty == SqlType::Bytes).then_some(SqlType::Bytes));
+const AFFIX_TEST: TypeRule = |t| TEXTS_OR_BYTES(t).and(Some(SqlType::Boolean));
+const CLASS_TEST: TypeRule = |t| (t[0].is_text() || t[0].is_number()).then_some(SqlType::Boolean);
 const INT_TO_TEXT: TypeRule = |t| texts_then_ints(0, t).then_some(STRING);
 const BYTES_TO_TEXT: TypeRule = |t| (t[0].is_text() || t[0] == SqlType::Bytes).then_some(STRING);
 
@@ -75,7 +87,7 @@ fn url_part<'a>(url: &'a str, part: &str, key: Option<&str>) -> Option<&'a str> 
         ("REF", _) => fragment,
         ("PROTOCOL", _) => Some(protocol),
         ("FILE", _) => Some(file),
-        ("AUTHORITY", _) => Some(authority),
+        ("AUTHORITY", _) => rest.starts_with("//").then_some(authority),
         ("USERINFO", _) => user,
         _ => None,
     }
@@ -101,13 +113,101 @@ fn url_encode(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Returns the highest code of a character set with one byte per character; `None` for UTF-8.
-fn highest_code(args: &[Argument]) -> Result<Option<u8>, String> {
-    match string_arg(args, 1).to_ascii_uppercase().as_str() {
-        "UTF-8" | "UTF8" => Ok(None),
-        "US-ASCII" => Ok(Some(0x7f)),
-        "ISO-8859-1" => Ok(Some(0xff)),
-        other => Err(format!("the character set '{other}' is none of UTF-8, US-ASCII, ISO-8859-1")),
+enum Charset {
+    Utf8,
+    /// One byte per character, with this highest code.
+    Narrow(u8),
+    Utf16 {
+        is_little_endian: bool,
+        has_mark: bool,
+    },
+}
+
+const BYTE_ORDER_MARK: u16 = 0xfeff;
+
+fn charset_arg(args: &[Argument]) -> Result<Charset, String> {
+    Ok(match string_arg(args, 1).to_ascii_uppercase().as_str() {
+        "UTF-8" | "UTF8" => Charset::Utf8,
+        "US-ASCII" | "ASCII" => Charset::Narrow(0x7f),
+        "ISO-8859-1" | "LATIN1" => Charset::Narrow(0xff),
+        name @ ("UTF-16" | "UTF-16BE" | "UTF-16LE") => {
+            Charset::Utf16 { is_little_endian: name == "UTF-16LE", has_mark: name == "UTF-16" }
+        }
+        other => {
+            let known = "UTF-8, UTF-16, UTF-16BE, UTF-16LE, US-ASCII, ISO-8859-1";
+            return Err(format!("the character set '{other}' is none of {known}"));
+        }
+    })
+}
+
+fn encode(args: &[Argument], _: SqlType) -> Result<Value, String> {
+    let text = string_arg(args, 0);
+    Ok(Value::Bytes(match charset_arg(args)? {
+        Charset::Utf8 => text.as_bytes().into(),
+        Charset::Narrow(highest) => {
+            let code = |letter| u8::try_from(letter).ok().filter(|code| *code <= highest);
+            text.chars().map(|letter| code(letter).unwrap_or(b'?')).collect()
+        }
+        Charset::Utf16 { is_little_endian, has_mark } => {
+            let mark = (has_mark && !text.is_empty()).then_some(BYTE_ORDER_MARK);
+            let write = if is_little_endian { u16::to_le_bytes } else { u16::to_be_bytes };
+            mark.into_iter().chain(text.encode_utf16()).flat_map(write).collect()
+        }
+    }))
+}
+
+fn decode(args: &[Argument], _: SqlType) -> Result<Value, String> {
+    let (bytes, unknown) = (bytes_arg(args), char::REPLACEMENT_CHARACTER);
+    text_result(match charset_arg(args)? {
+        Charset::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
+        Charset::Narrow(highest) => bytes
+            .iter()
+            .map(|&code| if code <= highest { char::from(code) } else { unknown })
+            .collect(),
+        Charset::Utf16 { mut is_little_endian, has_mark } => {
+            is_little_endian |= has_mark && bytes.starts_with(&BYTE_ORDER_MARK.to_le_bytes());
+            let read = if is_little_endian { u16::from_le_bytes } else { u16::from_be_bytes };
+            let unit = |pair: &[u8]| pair.try_into().map_or(unknown as u16, read);
+            let units = Vec::from_iter(bytes.chunks(2).map(unit));
+            let unmarked = units.strip_prefix(&[BYTE_ORDER_MARK]).filter(|_| has_mark);
+            String::from_utf16_lossy(unmarked.unwrap_or(&units))
+        }
+    })
+}
+
+/// `INET_ATON`. The last part is always the lowest byte: `127.1` is `127.0.0.1`.
+fn parse_address(text: &str) -> Option<i64> {
+    let byte = |part: &str| part.parse::<u8>().ok().filter(|_| !part.starts_with('+'));
+    let parts: Vec<u8> = text.split('.').map(byte).collect::<Option<_>>()?;
+    let (last, leading) = parts.split_last().filter(|_| parts.len() <= 4)?;
+    let mut bytes = [0, 0, 0, *last];
+    bytes[..leading.len()].copy_from_slice(leading);
+    Some(u32::from_be_bytes(bytes).into())
+}
+
+/// `HASH_CODE`: Java's `hashCode` of Flink's internal value. That of a text loses its sign.
+fn hash_code((value, ty): &Argument) -> i32 {
+    let add = |hash: i32, part: i32| hash.wrapping_mul(31).wrapping_add(part);
+    let of_long = |bits: i64| (bits ^ (bits >> 32)) as i32;
+    match (value, ty) {
+        (Value::Str(text), _) => text.encode_utf16().map(i32::from).fold(0, add).wrapping_abs(),
+        (Value::Bool(flag), _) => {
+            if *flag {
+                1231
+            } else {
+                1237
+            }
+        }
+        (Value::Float(number), SqlType::Float) => (*number as f32).to_bits() as i32,
+        (Value::Float(number), _) => of_long(number.to_bits() as i64),
+        (Value::Int(number), SqlType::BigInt) => of_long(*number),
+        (Value::Int(time), _) if ty.is_timestamp() => add(of_long(*time), 0),
+        (_, SqlType::Decimal(_, scale)) => {
+            let units = decimal::unpack(value);
+            let words = [96, 64, 32, 0].map(|shift: u32| (units.unsigned_abs() >> shift) as i32);
+            add(words.into_iter().fold(0, add).wrapping_mul(units.signum() as i32), (*scale).into())
+        }
+        _ => value.as_int().unwrap_or(0) as i32,
     }
 }
 
@@ -124,13 +224,14 @@ fn initcap(text: &str) -> String {
 /// `OVERLAY(text PLACING new FROM start FOR length)`.
 fn overlay(args: &[Argument]) -> String {
     let (text, new, start) = (string_arg(args, 0), string_arg(args, 1), int_arg(args, 2));
-    let length = if args.len() > 3 { int_arg(args, 3) } else { new.chars().count() as i64 };
-    if !(1..=text.chars().count() as i64).contains(&start) {
+    let (units, new) = (text.encode_utf16(), new.encode_utf16());
+    let length = if args.len() > 3 { int_arg(args, 3) } else { new.clone().count() as i64 };
+    if !(1..=units.clone().count() as i64).contains(&start) {
         return text.to_string();
     }
     let kept = start as usize - 1;
-    let rest = text.chars().skip(kept.saturating_add(length as usize)).filter(|_| length > 0);
-    text.chars().take(kept).chain(new.chars()).chain(rest).collect()
+    let rest = units.clone().skip(kept.saturating_add(length as usize)).filter(|_| length > 0);
+    from_utf16(units.take(kept).chain(new).chain(rest))
 }
 
 /// Whether the first argument is a text that is not empty, and whose characters all pass a test.
@@ -147,36 +248,29 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         Ok(url_decode(string_arg(a, 0)).map_or(Value::Null, Value::from))
     }),
     strict("URL_ENCODE", (1, 1), TEXT_TO_TEXT, |a, _| text_result(url_encode(string_arg(a, 0)))),
-    strict(
-        "ENCODE",
-        (2, 2),
-        |t| texts_then_ints(2, t).then_some(SqlType::Bytes),
-        |a, _| {
-            let Some(highest) = highest_code(a)? else {
-                return Ok(Value::Bytes(bytes_arg(a).into()));
-            };
-            let code = |letter| u8::try_from(letter).ok().filter(|code| *code <= highest);
-            Ok(Value::Bytes(
-                string_arg(a, 0).chars().map(|letter| code(letter).unwrap_or(b'?')).collect(),
-            ))
-        },
-    ),
+    strict("ENCODE", (2, 2), |t| texts_then_ints(2, t).then_some(SqlType::Bytes), encode),
     strict(
         "DECODE",
         (2, 2),
         |t| (t[0] == SqlType::Bytes && t[1].is_text()).then_some(STRING),
-        |a, _| {
-            let Some(highest) = highest_code(a)? else {
-                return text_result(String::from_utf8_lossy(bytes_arg(a)));
-            };
-            let letter = |code: &u8| if *code <= highest { char::from(*code) } else { '\u{fffd}' };
-            text_result(bytes_arg(a).iter().map(letter).collect::<String>())
-        },
+        decode,
     ),
+    strict(
+        "INET_ATON",
+        (1, 1),
+        |t| TEXT_TO_TEXT(t).and(Some(SqlType::BigInt)),
+        |a, _| Ok(parse_address(string_arg(a, 0)).map_or(Value::Null, Value::Int)),
+    ),
+    strict("INET_NTOA", (1, 1), INT_TO_TEXT, |a, _| match u32::try_from(int_arg(a, 0)) {
+        Ok(bits) => text_result(std::net::Ipv4Addr::from_bits(bits).to_string()),
+        Err(_) => Ok(Value::Null),
+    }),
     strict("TO_BASE64", (1, 1), BYTES_TO_TEXT, |a, _| text_result(to_base64(bytes_arg(a)))),
-    strict("FROM_BASE64", (1, 1), BYTES_TO_TEXT, |a, _| match STANDARD.decode(bytes_arg(a)) {
-        Ok(bytes) => text_result(String::from_utf8_lossy(&bytes)),
-        Err(_) => Err(format!("'{}' is no Base64", String::from_utf8_lossy(bytes_arg(a)))),
+    strict("FROM_BASE64", (1, 1), BYTES_TO_TEXT, |a, _| {
+        match BASE64_DECODER.decode(bytes_arg(a)) {
+            Ok(bytes) => text_result(String::from_utf8_lossy(&bytes)),
+            Err(_) => Err(format!("'{}' is no Base64", String::from_utf8_lossy(bytes_arg(a)))),
+        }
     }),
     strict(
         "HEX",
@@ -202,17 +296,18 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         },
     ),
     strict("BIN", (1, 1), INT_TO_TEXT, |a, _| text_result(format!("{:b}", int_arg(a, 0)))),
-    strict("MD5", (1, 1), TEXT_TO_TEXT, digest::<md5::Md5>),
-    strict("SHA1", (1, 1), TEXT_TO_TEXT, digest::<sha1::Sha1>),
-    strict("SHA224", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha224>),
-    strict("SHA256", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha256>),
-    strict("SHA384", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha384>),
-    strict("SHA512", (1, 1), TEXT_TO_TEXT, digest::<sha2::Sha512>),
+    strict("MD5", (1, 1), BYTES_TO_TEXT, digest::<md5::Md5>),
+    strict("SHA1", (1, 1), BYTES_TO_TEXT, digest::<sha1::Sha1>),
+    strict("SHA224", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha224>),
+    strict("SHA256", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha256>),
+    strict("SHA384", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha384>),
+    strict("SHA512", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha512>),
     strict(
         "SHA2",
         (2, 2),
         |t| texts_then_ints(1, t).then_some(STRING),
         |a, ty| match int_arg(a, 1) {
+            1 => digest::<sha1::Sha1>(a, ty),
             224 => digest::<sha2::Sha224>(a, ty),
             256 => digest::<sha2::Sha256>(a, ty),
             384 => digest::<sha2::Sha384>(a, ty),
@@ -231,16 +326,21 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     lenient(
         "ELT",
         (2, usize::MAX),
-        |t| INT_TO_TEXT(&t[..1]).and(TEXT_TO_TEXT(&t[1..])),
+        |t| INT_TO_TEXT(&t[..1]).and(TEXTS_OR_BYTES(&t[1..])),
         |a, _| {
             let at = usize::try_from(int_arg(a, 0)).ok().filter(|at| *at > 0);
             Ok(at.and_then(|at| a.get(at)).map_or(Value::Null, |(text, _)| text.clone()))
         },
     ),
-    strict("HASH_CODE", (1, 1), TEXT_TO_INT, |a, _| {
-        let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(unit.into());
-        Ok(i64::from(string_arg(a, 0).encode_utf16().fold(0, add).wrapping_abs()).into())
-    }),
+    strict(
+        "HASH_CODE",
+        (1, 1),
+        |t| {
+            let is_other = t[0].is_timestamp() || matches!(t[0], SqlType::Date | SqlType::Boolean);
+            (t[0].is_text() || t[0].is_number() || is_other).then_some(SqlType::Int)
+        },
+        |a, _| Ok(i64::from(hash_code(&a[0])).into()),
+    ),
     strict("ASCII", (1, 1), TEXT_TO_INT, |a, _| {
         Ok(bytes_arg(a).first().map_or(0, |byte| i64::from(*byte as i8)).into())
     }),
@@ -255,17 +355,22 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         |t| texts_then_ints(2, t).then_some(STRING),
         |a, _| text_result(overlay(a)),
     ),
-    strict("STARTSWITH", (2, 2), TEXT_TO_BOOLEAN, |a, _| {
-        Ok(string_arg(a, 0).starts_with(string_arg(a, 1)).into())
+    strict("STARTSWITH", (2, 2), AFFIX_TEST, |a, _| {
+        Ok(bytes_arg(a).starts_with(bytes_arg(&a[1..])).into())
     }),
-    strict("ENDSWITH", (2, 2), TEXT_TO_BOOLEAN, |a, _| {
-        Ok(string_arg(a, 0).ends_with(string_arg(a, 1)).into())
+    strict("ENDSWITH", (2, 2), AFFIX_TEST, |a, _| {
+        Ok(bytes_arg(a).ends_with(bytes_arg(&a[1..])).into())
     }),
-    lenient("IS_DIGIT", (1, 1), TEXT_TO_BOOLEAN, |a, _| {
-        consists_of(a, |letter| letter.is_ascii_digit())
+    lenient("IS_DIGIT", (1, 1), CLASS_TEST, |a, _| match a[0] {
+        (Value::Int(_), ty) => Ok(ty.is_integer().into()),
+        _ => consists_of(a, |letter| letter.is_ascii_digit()),
     }),
-    lenient("IS_ALPHA", (1, 1), TEXT_TO_BOOLEAN, |a, _| consists_of(a, char::is_alphabetic)),
-    lenient("IS_DECIMAL", (1, 1), TEXT_TO_BOOLEAN, |a, _| {
-        Ok(string_arg(a, 0).trim().parse::<f64>().is_ok_and(f64::is_finite).into())
+    lenient("IS_ALPHA", (1, 1), CLASS_TEST, |a, _| consists_of(a, char::is_alphabetic)),
+    lenient("IS_DECIMAL", (1, 1), CLASS_TEST, |a, _| {
+        Ok(Value::Bool(match &a[0] {
+            (Value::Str(text), _) => cast::parse_double(text.trim()).is_some(),
+            // As in Flink, a `DECIMAL` is none.
+            (value, ty) => *value != Value::Null && (ty.is_integer() || ty.is_float()),
+        }))
     }),
 ];

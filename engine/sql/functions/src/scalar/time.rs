@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stormglass_api::value::Value;
 
 use super::{
-    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, int_arg, milliseconds, strict,
-    string_arg, texts_then_ints, with_pattern,
+    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, extract_field, int_arg,
+    milliseconds, strict, string_arg, texts_then_ints, with_pattern,
 };
 use crate::datetime::pattern::{DatePattern, PatternUse};
 use crate::datetime::zone::Zone;
@@ -15,57 +15,98 @@ use crate::types::SqlType;
 
 pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
 
-fn zone_arg(args: &[Argument], at: usize) -> Result<Zone, String> {
-    let name = string_arg(args, at);
-    let help = "write a name such as 'Europe/Berlin', or an offset such as 'GMT+08:00'";
-    Zone::find(name).ok_or_else(|| format!("'{name}' is no time zone: {help}"))
-}
-
 /// Compiles a function that parses a text. An offset in the text is subtracted; without one, the
 /// zone in the optional third argument is.
 fn parser(pattern: Option<&str>, usage: PatternUse) -> Result<CompiledFn, String> {
-    let pattern = DatePattern::new(pattern.unwrap_or(DEFAULT_PATTERN), usage)?;
+    let Some(pattern) = pattern else {
+        return Ok(Arc::new(|args| {
+            let text = string_arg(args, 0);
+            let instant = datetime::parse_loose_timestamp(text, false);
+            instant.map(Value::Int).ok_or_else(|| format!("'{text}' is no timestamp"))
+        }));
+    };
+    let pattern = DatePattern::new(pattern, usage)?;
     Ok(Arc::new(move |args| {
-        let text = string_arg(args, 0);
-        let zone = args.get(2).map(|_| zone_arg(args, 2)).transpose()?;
-        let as_sql = || datetime::parse_timestamp(text).filter(|_| usage == PatternUse::Parse);
-        Ok(match pattern.parse_with_offset(text).or_else(|| Some((as_sql()?, None))) {
-            Some((local, Some(offset))) => (local - offset).into(),
-            Some((local, None)) => zone.map_or(local, |zone| zone.to_instant(local)).into(),
-            None => Value::Null,
-        })
+        let (text, is_strict) = (string_arg(args, 0), usage == PatternUse::Parse);
+        let as_sql = || datetime::parse_loose_timestamp(text, true).filter(|_| is_strict);
+        let to_instant = if is_strict { Zone::to_instant } else { Zone::to_later_instant };
+        let instant = match pattern.parse_with_offset(text).or_else(|| Some((as_sql()?, None))) {
+            Some((local, None)) if args.len() > 2 => {
+                Zone::find_exactly(string_arg(args, 2)).map(|zone| to_instant(zone, local))
+            }
+            parsed => parsed.map(|(local, offset)| local - offset.unwrap_or(0)),
+        };
+        Ok(instant.map_or(Value::Null, Value::Int))
     }))
 }
 
-/// `TO_TIMESTAMP_LTZ` of a text. The binder applies the zone of the session.
+/// `TO_TIMESTAMP_LTZ` of a text. Its default zone is UTC, not that of the session.
 pub const PARSE_INSTANT: ScalarFunction = with_pattern(
     "TO_TIMESTAMP_LTZ",
     (1, 3),
-    |t| texts_then_ints(3, t).then_some(SqlType::Timestamp(3)),
+    |t| texts_then_ints(3, t).then_some(SqlType::TimestampLtz(3)),
     |pattern| parser(pattern, PatternUse::Parse),
 );
 
-/// The parsing of `UNIX_TIMESTAMP`. The binder applies the zone of the session.
+/// The parsing of `UNIX_TIMESTAMP`. The planner appends the zone of the session.
 pub const PARSE_INSTANT_LENIENTLY: ScalarFunction = with_pattern(
     "UNIX_TIMESTAMP",
     (1, 2),
-    |t| texts_then_ints(2, t).then_some(SqlType::Timestamp(3)),
+    |t| texts_then_ints(2, t).then_some(SqlType::TimestampLtz(3)),
     |pattern| parser(pattern, PatternUse::ParseLeniently),
+);
+
+/// The instant of `FROM_UNIXTIME`, which can lie after the year 9999.
+pub const FROM_SECONDS: ScalarFunction = strict(
+    "FROM_UNIXTIME",
+    (1, 1),
+    |_| Some(SqlType::TimestampLtz(3)),
+    |a, _| {
+        let instant = int_arg(a, 0).saturating_mul(1_000);
+        let fits = instant.saturating_abs() <= datetime::MAX_TIME_MS;
+        Ok(if fits { instant.into() } else { Value::Null })
+    },
+);
+
+/// The formatting of `FROM_UNIXTIME`.
+pub const FORMAT_LEGACY: ScalarFunction = with_pattern(
+    "DATE_FORMAT",
+    (2, 2),
+    |t| TEXT_TO_TEXT(&t[1..]),
+    |pattern| {
+        let pattern = DatePattern::new(pattern.unwrap_or_default(), PatternUse::Format)?;
+        Ok(Arc::new(move |a| Ok(pattern.format_legacy(int_arg(a, 0)).into())))
+    },
 );
 
 pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     with_pattern("CONVERT_TZ", (3, 3), TEXT_TO_TEXT, |_| {
         let pattern = DatePattern::new(DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
         Ok(Arc::new(move |a| {
-            let (from, to) = (zone_arg(a, 1)?, zone_arg(a, 2)?);
-            // Unlike a cast, it takes the later of two instants with the same local time.
-            let instant = |at| from.to_instant(at).max(from.last_instant(at));
-            let local = pattern.parse(string_arg(a, 0)).map(|at| to.to_local(instant(at)));
+            // As in Java, an unknown zone is UTC.
+            let [from, to] = [1, 2].map(|at| Zone::find_legacy(string_arg(a, at)));
+            let given = pattern.parse(string_arg(a, 0));
+            let instant = given.map(|at| from.map_or(at, |zone| zone.to_later_instant(at)));
+            let local = instant.map(|at| to.map_or(at, |zone| zone.to_local(at)));
             Ok(local.map_or(Value::Null, |local| pattern.format(local).into()))
         }))
     }),
     strict("EPOCH", (1, 1), TIME_TO_INT, |a, _| Ok(milliseconds(a).div_euclid(1_000).into())),
-    strict("MILLISECOND", (1, 1), TIME_TO_INT, |a, _| Ok(milliseconds(a).rem_euclid(1_000).into())),
+    strict("MILLISECOND", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Millisecond)),
+    strict("MICROSECOND", (1, 1), TIME_TO_INT, |a, _| {
+        Ok((Unit::Millisecond.extract(milliseconds(a)) * 1_000).into())
+    }),
+    strict("NANOSECOND", (1, 1), TIME_TO_INT, |a, _| {
+        Ok((Unit::Millisecond.extract(milliseconds(a)) * 1_000_000).into())
+    }),
+    strict("DECADE", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Decade)),
+    strict("CENTURY", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Century)),
+    strict("MILLENNIUM", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Millennium)),
+    strict("ISOYEAR", (1, 1), TIME_TO_INT, |a, _| {
+        // A week belongs to the year of its Thursday.
+        let since_monday = (Unit::DayOfWeek.extract(milliseconds(a)) + 5) % 7;
+        Ok(Unit::Year.extract(milliseconds(a) + (3 - since_monday) * datetime::DAY).into())
+    }),
     strict("ISODOW", (1, 1), TIME_TO_INT, |a, _| {
         // The count starts with 1 on Monday instead of Sunday.
         Ok(((Unit::DayOfWeek.extract(milliseconds(a)) + 5) % 7 + 1).into())

@@ -4,7 +4,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::datetime::{DAY, Unit};
-use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
+use stormglass_sql_functions::expression::{AT_MOST, EQUAL, Expression, Operation};
 use stormglass_sql_functions::scalar::{self, ScalarFunction};
 use stormglass_sql_functions::types::{Arithmetic, MAX_PRECISION, SqlType};
 use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, SqlResult, TextRange, fail_at};
@@ -97,10 +97,10 @@ impl Binder<'_> {
         fail_at(location, message, help)
     }
 
-    /// Binds an argument of the function `name` that must be a timestamp or a date.
+    /// Binds an argument of the function `name` that must be a timestamp, a date or a time.
     fn bind_time(&self, name: &str, expr: &Expr) -> SqlResult<Expression> {
         let bound = self.bind_expr(expr)?;
-        if bound.ty.is_timestamp() || bound.ty == SqlType::Date {
+        if super::is_time(bound.ty) {
             return Ok(bound);
         }
         let message = format!("takes a TIMESTAMP or a DATE, not {}", bound.ty);
@@ -118,6 +118,16 @@ impl Binder<'_> {
         match (name, &args[..]) {
             ("MOD", [a, b]) => {
                 self.build_arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), location)
+            }
+            ("BETWEEN SYMMETRIC", [_, _, _]) => {
+                let args = self.coerce_with(SqlType::comparison_type, args, location)?;
+                let at_most = |a: usize, b: usize| {
+                    Expression::predicate(AT_MOST, vec![args[a].clone(), args[b].clone()])
+                };
+                let between = |low, high| {
+                    Expression::predicate(Operation::And, vec![at_most(low, 0), at_most(0, high)])
+                };
+                Ok(Expression::predicate(Operation::Or, vec![between(1, 2), between(2, 1)]))
             }
             ("NULLIF", [value, _]) => {
                 let both = self.coerce_with(SqlType::comparison_type, args.clone(), location)?;
@@ -208,12 +218,20 @@ impl Binder<'_> {
 /// Builds `FLOOR` or `CEIL` of a time. A date is rounded as a timestamp.
 fn round_time(time: Expression, unit: Unit, up: bool) -> Expression {
     let ty = time.ty;
-    let time = if ty == SqlType::Date { time.cast(SqlType::Timestamp(3)) } else { time };
+    let time = if ty.is_timestamp() { time } else { time.cast(SqlType::Timestamp(3)) };
     let rounded_type = time.ty;
     Expression::call(Operation::RoundTime { unit, up }, vec![time], rounded_type).cast(ty)
 }
 
 fn timestamp_diff(unit: Unit, from: Expression, to: Expression) -> Expression {
+    if unit == Unit::Millisecond {
+        // As in Flink, only whole seconds count.
+        let factors = vec![
+            timestamp_diff(Unit::Second, from, to),
+            Expression::literal(1_000_i64, SqlType::Int),
+        ];
+        return Expression::call(Operation::Arithmetic(Arithmetic::Times), factors, SqlType::Int);
+    }
     let ty = match (from.ty, to.ty, unit.length()) {
         (SqlType::TimestampLtz(_), SqlType::TimestampLtz(_), Some(_)) => SqlType::TimestampLtz(3),
         _ => SqlType::Timestamp(3),
@@ -235,6 +253,9 @@ fn timestamp_add(
     mut time: Expression,
     location: &TextRange,
 ) -> SqlResult<Expression> {
+    if let ty @ SqlType::Time(_) = time.ty {
+        return Ok(timestamp_add(unit, count, time.cast(SqlType::Timestamp(3)), location)?.cast(ty));
+    }
     let plus = Operation::Arithmetic(Arithmetic::Plus);
     let (operation, length, ty) = match (unit.length(), time.ty) {
         (None, _) => (Operation::AddMonths, unit.months().unwrap_or(1), SqlType::Months),

@@ -2,7 +2,7 @@
 
 use stormglass_sql_functions::expression::{AT_LEAST, AT_MOST, EQUAL, Expression, Operation};
 use stormglass_sql_functions::scalar;
-use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_syntax::{Expr, SqlResult, TextRange, error_at, fail_at};
 
 use super::{Binder, CAST_HELP, fold_constants, special_calls};
@@ -39,6 +39,10 @@ impl Binder<'_> {
             }
         }
         let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        if !is_equality && both[0].ty.is_opaque() {
+            let message = format!("{} has no order", both[0].ty);
+            return fail_at(location, message, "convert it to a string first");
+        }
         Ok(Expression::predicate(Operation::Compare(orders), both))
     }
 
@@ -63,6 +67,38 @@ impl Binder<'_> {
         let at_least = self.compare(AT_LEAST, value, low, location)?;
         let at_most = self.compare(AT_MOST, value, high, location)?;
         Ok(Expression::predicate(Operation::And, vec![at_least, at_most]))
+    }
+
+    /// Builds `OVERLAPS` of two periods, each a time and either another time or an interval.
+    pub(super) fn build_overlaps(
+        &self,
+        args: &[Expression],
+        location: &TextRange,
+    ) -> SqlResult<Expression> {
+        let mut times = args.to_vec();
+        for at in [1, 3] {
+            if matches!(args[at].ty, SqlType::Interval | SqlType::Months) {
+                let (start, length) = (args[at - 1].clone(), args[at].clone());
+                times[at] = self.build_arithmetic(Arithmetic::Plus, start, length, location)?;
+            }
+        }
+        let times = self.coerce(times, location)?;
+        let ty = times[0].ty;
+        if !super::is_time(ty) {
+            return fail_at(location, format!("OVERLAPS cannot take {ty}"), CAST_HELP);
+        }
+        // The ends of a period can be in either order.
+        let end = |period: &[Expression], at: usize| {
+            let is_ordered = Expression::predicate(AT_MOST, period.to_vec());
+            let args = vec![is_ordered, period[at].clone(), period[1 - at].clone()];
+            Expression::call(Operation::Case, args, ty)
+        };
+        let reaches = |a, b| Expression::predicate(AT_LEAST, vec![end(a, 1), end(b, 0)]);
+        let (first, second) = times.split_at(2);
+        Ok(Expression::predicate(
+            Operation::And,
+            vec![reaches(first, second), reaches(second, first)],
+        ))
     }
 
     pub(super) fn bind_in(

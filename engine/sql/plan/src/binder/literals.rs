@@ -62,7 +62,8 @@ pub(super) fn interval_literal(
         let help = "write a number and a unit, such as INTERVAL '10' SECOND";
         return fail_at(location, format!("'{text}' is no number"), help);
     };
-    let Some(unit) = Unit::parse(&name.name) else {
+    let is_allowed = |unit: &Unit| *unit != Unit::Millisecond && unit.months() <= Some(12);
+    let Some(unit) = Unit::parse(&name.name).filter(is_allowed) else {
         return fail_at(&name.location, format!("`{}` is no unit of time", name.name), UNITS_HELP);
     };
     let (length, ty, max, smallest) = match (unit.length(), unit.months()) {

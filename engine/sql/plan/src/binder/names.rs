@@ -47,8 +47,8 @@ impl Binder<'_> {
         {
             return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
         }
-        if let Some(clock) = special_calls::clock_function(name).filter(|_| table.is_none()) {
-            return Ok(clock);
+        if let Some(call) = special_calls::bare_function(name).filter(|_| table.is_none()) {
+            return Ok(call);
         }
         // As in Flink, a field of a `ROW` column is found without the name of that column.
         let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (qualifier, column))| {

@@ -5,7 +5,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::environment::Reading;
 use stormglass_sql_functions::expression::{Expression, Operation};
-use stormglass_sql_functions::scalar::{self, collections, json, time};
+use stormglass_sql_functions::scalar::{collections, json, time};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, fail_at};
 
@@ -13,9 +13,11 @@ use super::{Binder, CAST_HELP, fold_constants};
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
 
-/// Returns the function of the clock with this name. These need no parentheses.
-pub(super) fn clock_function(name: &str) -> Option<Expression> {
+/// Returns the function with this name, if it needs no parentheses.
+pub(super) fn bare_function(name: &str) -> Option<Expression> {
     Some(Expression::now().cast(match name.to_ascii_uppercase().as_str() {
+        "PI" => return Some(Expression::literal(std::f64::consts::PI, SqlType::Double)),
+        "UNKNOWN" => return Some(Expression::null(SqlType::Boolean)),
         "CURRENT_TIMESTAMP" => INSTANT,
         "LOCALTIMESTAMP" => SqlType::Timestamp(3),
         "CURRENT_DATE" => SqlType::Date,
@@ -66,6 +68,7 @@ impl Binder<'_> {
         let read = |reading, ty| Expression::call(Operation::Read(reading), Vec::new(), ty);
         let function =
             |function, args: &[Expression]| self.build_function(function, args.to_vec(), location);
+        let default_pattern = || Expression::literal(time::DEFAULT_PATTERN, STRING);
         Ok(Some(match (name, args) {
             ("NOW" | "PROCTIME" | "CURRENT_ROW_TIMESTAMP", []) => Expression::now(),
             ("UUID", []) => read(Reading::Uuid, SqlType::Char(36)),
@@ -76,13 +79,16 @@ impl Binder<'_> {
                     .cast(SqlType::Int)
             }
             ("RAND", [_]) | ("RAND_INTEGER", [_, _]) => {
-                let help = "remove the seed: random numbers come from the seed of the run";
+                let help =
+                    "random numbers come from the seed of the run: remove it, or add --flink";
                 return fail_at(location, format!("{name} with a seed is not supported"), help);
             }
             ("UNIX_TIMESTAMP", []) => call("EPOCH", vec![Expression::now()])?,
             ("UNIX_TIMESTAMP", [text, ..]) => {
-                let parsed = function(&time::PARSE_INSTANT_LENIENTLY, args)?;
-                let seconds = call("EPOCH", vec![to_instant(parsed, args)])?;
+                let mut args = args.to_vec();
+                args.resize_with(args.len().max(2), default_pattern);
+                let seconds =
+                    call("EPOCH", vec![function(&time::PARSE_INSTANT_LENIENTLY, &args)?])?;
                 // A text that does not fit gives the smallest number.
                 let literal = |value: Value| Expression::literal(value, SqlType::BigInt);
                 let is_null = Expression::predicate(Operation::IsNull, vec![text.clone()]);
@@ -91,7 +97,7 @@ impl Binder<'_> {
                 self.build_case(vec![is_null, literal(Value::Null), either], location)?
             }
             ("TO_TIMESTAMP_LTZ", [text, ..]) if text.ty.is_text() => {
-                to_instant(function(&time::PARSE_INSTANT, args)?, args)
+                function(&time::PARSE_INSTANT, args)?
             }
             ("FROM_UNIXTIME", [seconds, pattern @ ..]) if pattern.len() < 2 => {
                 if !seconds.ty.is_number() && seconds.ty != SqlType::Null {
@@ -99,11 +105,16 @@ impl Binder<'_> {
                     return fail_at(location, message, CAST_HELP);
                 }
                 let whole = seconds.clone().cast(SqlType::BigInt);
-                let digits = Expression::literal(0_i64, SqlType::Int);
-                let default = Expression::literal(time::DEFAULT_PATTERN, STRING);
-                let instant = call("TO_TIMESTAMP_LTZ", vec![whole, digits])?;
-                call("DATE_FORMAT", vec![instant, pattern.first().cloned().unwrap_or(default)])?
+                let pattern = pattern.first().cloned().unwrap_or_else(default_pattern);
+                function(
+                    &time::FORMAT_LEGACY,
+                    &[function(&time::FROM_SECONDS, &[whole])?, pattern],
+                )?
             }
+            ("TRANSLATE3", _) => call("TRANSLATE", args.to_vec())?,
+            // Flink also writes the label and the value to the output of the worker.
+            ("PRINT", [label, value]) if label.ty.is_text() => value.clone(),
+            ("OVERLAPS", [_, _, _, _]) => self.build_overlaps(args, location)?,
             ("MAP", [_, _, ..]) if args.len().is_multiple_of(2) => {
                 let every_other = |from: usize| args[from..].iter().step_by(2).cloned().collect();
                 let arrays = vec![call("ARRAY", every_other(0))?, call("ARRAY", every_other(1))?];
@@ -128,7 +139,7 @@ impl Binder<'_> {
                 let value = self.coerce(both, location)?.remove(1);
                 call(name, vec![array.clone().cast(SqlType::array(value.ty)), value])?
             }
-            (_, []) => return Ok(clock_function(name)),
+            (_, []) => return Ok(bare_function(name)),
             _ => return Ok(None),
         }))
     }
@@ -186,6 +197,12 @@ impl Binder<'_> {
             (SqlType::Row(_), Some(Value::Str(name))) => {
                 return field(collection, &Ident::new(name, location));
             }
+            (SqlType::Variant, None) if index.ty.is_text() => {
+                return fail_at(location, "the key of a VARIANT is a literal", "write ['name']");
+            }
+            (SqlType::Variant, _) => {
+                return self.build_function(&json::VARIANT_ITEM, vec![collection, index], location);
+            }
             (SqlType::Array(_), Some(Value::Int(..1))) => {
                 let help = "the first element is [1]";
                 return fail_at(location, "positions in an array count from 1", help);
@@ -201,15 +218,5 @@ impl Binder<'_> {
             _ => vec![collection, index],
         };
         self.build_function(&collections::ITEM, args, location)
-    }
-}
-
-/// Turns a parsed time into an instant. Unless a zone is given or the pattern has an offset, the
-/// time is in the zone of the session.
-fn to_instant(parsed: Expression, args: &[Expression]) -> Expression {
-    let pattern = args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
-    match args.len() > 2 || pattern.is_some_and(scalar::has_offset) {
-        true => Expression { ty: INSTANT, ..parsed },
-        false => parsed.cast(INSTANT),
     }
 }

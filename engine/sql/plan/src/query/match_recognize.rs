@@ -224,9 +224,17 @@ impl PatternBinder<'_> {
             }
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";
-                return fail_at(location, format!("{name} is not supported"), help);
+                return fail_at(location, format!("{name} is not supported, as in Flink"), help);
             }
             ("MATCH_ROWTIME", []) => self.add_ref(None, SqlType::Timestamp(3), MatchSelector::Time),
+            ("MATCH_ROWTIME", [time]) => {
+                let time = self.plain.bind_expr(time)?;
+                if self.plain.role(&time) != Role::Rowtime {
+                    let help = "name the first column of ORDER BY";
+                    return fail_at(location, "MATCH_ROWTIME takes an event time", help);
+                }
+                self.add_ref(None, time.ty, MatchSelector::Time)
+            }
             ("FIRST" | "LAST", [arg, rest @ ..]) => {
                 let (variable, value) = self.bind_over_rows(arg)?;
                 let select =

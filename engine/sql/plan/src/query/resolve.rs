@@ -353,6 +353,10 @@ impl Resolver<'_> {
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
             return Expression::call(operation, args, ty);
         };
+        if let Operation::Function(_) = operation {
+            args.push(Expression::literal(zone.name(), SqlType::STRING));
+            return Expression::call(operation, args, ty);
+        }
         let [to_local, to_instant] =
             [true, false].map(|to_local| Operation::Shift { zone, to_local });
         if let SqlType::TimestampLtz(digits) = args[0].ty {

@@ -36,7 +36,7 @@ enum NavigationKind {
     },
     Aggregate(Box<Aggregator>),
     /// `MATCH_ROWTIME`.
-    Time,
+    Time(SqlType),
 }
 
 /// A definition or a measure: a formula over the values of its navigations.
@@ -60,7 +60,7 @@ impl MatchFormula {
                 NavigationKind::Aggregate(aggregator) => {
                     aggregator.of_sequence(rows.iter().map(|row| &lines[*row]))
                 }
-                NavigationKind::Time => time.clone(),
+                NavigationKind::Time(_) => time.clone(),
             }
         };
         self.formula.eval(&Vec::from_iter(self.navigations.iter().map(navigate)))
@@ -74,7 +74,7 @@ impl MatchFormula {
                 Cell::union(&values, origin).or_null(origin)
             }
             NavigationKind::Aggregate(aggregator) => aggregator.of_any_subset(lines, origin),
-            NavigationKind::Time => Cell::any(origin),
+            NavigationKind::Time(_) => Cell::any(origin),
         };
         self.formula.eval(&Vec::from_iter(self.navigations.iter().map(navigate)))
     }
@@ -95,7 +95,7 @@ impl PatternBinder<'_> {
                     value.ty()
                 }
                 NavigationKind::Aggregate(aggregator) => aggregator.call.ty,
-                NavigationKind::Time => SqlType::Timestamp(3),
+                NavigationKind::Time(ty) => *ty,
             };
             navigations.borrow_mut().push(navigation);
             Expression::column(navigations.borrow().len() - 1, ty)
@@ -140,7 +140,10 @@ impl PatternBinder<'_> {
                 value: formula(&call.args[0])?,
                 skipped: skipped(&call.args)?,
             },
-            ("MATCH_ROWTIME", _) => NavigationKind::Time,
+            ("MATCH_ROWTIME", Some(call)) => NavigationKind::Time(match call.args.first() {
+                Some(time) => formula(time)?.ty(),
+                None => SqlType::Timestamp(3),
+            }),
             (_, Some(call)) if is_aggregate(expr) => {
                 let mut aggregator =
                     self.context.aggregator(bind_aggregate(call, &binder)?, &expr.location);
@@ -180,7 +183,7 @@ impl Context<'_> {
         let mut measures = Vec::new();
         for (expr, name) in &clause.measures {
             let measure = binder.bind(expr)?;
-            let role = if expr.is_call_of("MATCH_ROWTIME") {
+            let role = if function_name(expr) == "MATCH_ROWTIME" {
                 input.column(time).role
             } else {
                 Role::Plain
