@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::column::Column;
@@ -41,6 +42,8 @@ pub struct Table {
     /// The columns declared `NOT NULL`. Primary key columns cannot be null either.
     pub not_null: Vec<usize>,
     pub mode: ChangelogMode,
+    /// The column in which `FROM_CHANGELOG` reads changes from the inserts, and their codes.
+    pub change_codes: Option<(usize, Vec<(RowKind, Value)>)>,
     /// Name of the topic; `None` for the scenario's `input`.
     pub topic: Option<String>,
     /// Time without records after which a partition no longer holds back the watermark.
@@ -94,6 +97,7 @@ impl Table {
             key: Vec::new(),
             not_null: Vec::new(),
             mode: ChangelogMode::Insert,
+            change_codes: None,
             topic: None,
             idle_timeout: None,
             topic_tables: Vec::new(),
@@ -103,6 +107,11 @@ impl Table {
             parts: record_parts::RecordParts::default(),
             initial: None,
         }
+    }
+
+    /// Whether [`Table::encode`] can write updates and deletes.
+    pub fn encodes_changes(&self) -> bool {
+        self.mode != ChangelogMode::Insert || self.change_codes.is_some()
     }
 
     /// Changes the name of the table in the topology.

@@ -23,6 +23,7 @@ use crate::sort::EventTimeSort;
 use crate::state::expiry::{Expiring, KeyTtl};
 use crate::stateless::Step;
 use crate::stateless::chain::Chain;
+use crate::stateless::changelog::ChangeCodes;
 use crate::upserts::Upserts;
 use crate::window::processing_time::ClockAggregate;
 use crate::window::sessions::SessionWindows;
@@ -54,7 +55,7 @@ macro_rules! operators {
 }
 
 operators! {
-    PassThrough CurrentWatermark MatchMeasures
+    PassThrough CurrentWatermark MatchMeasures ChangeCodes
     GroupAggregate SliceAggregate ClockAggregate SessionWindows OverTime OverValue
     RegularJoin SemiJoin WindowJoin IntervalJoin TemporalJoin LookupJoin
     TopN KeepFirstRow KeepLastRow EventTimeSort Upserts FirstRowWins

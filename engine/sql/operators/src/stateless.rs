@@ -1,4 +1,5 @@
-//! Stateless steps, which a [`chain`] applies to each row.
+//! Stateless steps, which a [`chain`] applies to each row. A step keeps the kind of a change, so
+//! the functions of [`changelog`] are operators.
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use crate::join::JoinType;
 use crate::window::WindowAssigner;
 
 pub mod chain;
+pub mod changelog;
 pub mod constraints;
 pub mod unnest;
 

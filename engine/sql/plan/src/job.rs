@@ -8,10 +8,12 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::stateless::constraints::SinkConstraints;
 use stormglass_sql_syntax::{Expr, Ident, OnConflict, Query};
 
 use crate::relation::pruning::{Pruning, prune_columns};
+use crate::relation::upsert_keys::projection;
 use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{FlinkVersion, ScriptSettings};
 
@@ -121,6 +123,7 @@ impl Job {
             job.fit_changelog_mode(at);
             job.tables[at].set_used_columns(used);
         }
+        job.inserts.iter().for_each(|insert| set_change_codes(&insert.relation, &mut job.tables));
         job.shorten_table_names();
         job.name_sinks();
         job
@@ -221,6 +224,28 @@ fn prune_inserts(inserts: &mut [Insert], tables: &[Table], pass: Pruning<'_>) ->
         prune_columns(&mut insert.relation, &needed, pass, &mut used);
     }
     used
+}
+
+/// Marks the tables from whose columns `FROM_CHANGELOG` reads retractions.
+fn set_change_codes(relation: &Relation, tables: &mut [Table]) {
+    if let Operator::Changelog(call, _) = &relation.operator
+        && call.codes.iter().any(|(kind, _)| !kind.adds())
+        && let Some((table, at)) =
+            call.read_from.and_then(|at| scanned_column(&relation.inputs[0], at))
+        && tables[table].computed[at].is_none()
+    {
+        tables[table].change_codes = Some((at, call.codes.clone()));
+    }
+    relation.inputs.iter().for_each(|input| set_change_codes(input, tables));
+}
+
+/// Returns the table and its column that a column repeats through projections and filters.
+fn scanned_column(relation: &Relation, at: usize) -> Option<(usize, usize)> {
+    match relation.operator {
+        Operator::Table(table) => Some((table, at)),
+        Operator::Step(Step::Filter(_)) => scanned_column(&relation.inputs[0], at),
+        _ => scanned_column(relation.inputs.first()?, projection(relation)?[at].as_column()?),
+    }
 }
 
 fn looks_up(relation: &Relation, table: usize) -> bool {

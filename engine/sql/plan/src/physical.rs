@@ -321,6 +321,9 @@ impl<'a> PhysicalPlanner<'a> {
             Operator::Join { .. } => self.plan_join(relation, steps),
             Operator::LookupJoin { .. } => self.plan_lookup_join(relation, steps),
             Operator::Match(pattern, _) => self.plan_match(relation, pattern, steps),
+            Operator::Changelog(codes, location) => {
+                self.plan_changelog(relation, codes, location, steps)
+            }
             Operator::CurrentWatermark => self.plan_current_watermark(relation, steps),
         }
     }
@@ -385,8 +388,10 @@ impl<'a> PhysicalPlanner<'a> {
             });
         }
         self.topology.describe_states(|| state_types(relation, &self.job.tables));
-        let ignores_late_rows =
-            matches!(relation.operator, Operator::Table(_) | Operator::Step(_) | Union | Match(..));
+        let ignores_late_rows = matches!(
+            relation.operator,
+            Operator::Table(_) | Operator::Step(_) | Operator::Changelog(..) | Union | Match(..)
+        );
         self.can_be_late |=
             !ignores_late_rows && self.tables.iter().any(|table| table.watermark.is_some());
     }

@@ -1,10 +1,10 @@
 //! Logical planning: turns parsed queries into relations.
 //!
 //! The clauses of a `SELECT` are planned in their logical order: `from` (with `using`, `unnest`,
-//! `temporal_joins`, `windows` and `match_recognize`), `WHERE` with its `subqueries`, `aggregation`
-//! (with `grouping_sets` and `group_windows`), `over`, and the `selection`. Other queries are
-//! `values` and `sets`. `hints` and `size` are checked on the way. Finally `resolve` adds what
-//! depends on the session.
+//! `temporal_joins`, `windows`, `changelogs` and `match_recognize`), `WHERE` with its `subqueries`,
+//! `aggregation` (with `grouping_sets` and `group_windows`), `over`, and the `selection`. Other
+//! queries are `values` and `sets`. `hints` and `size` are checked on the way. Finally `resolve`
+//! adds what depends on the session.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_syntax::{
-    Expr, Ident, Select, SortKey, SqlResult, TextRange, fail_at, parse_query,
+    Expr, Ident, Select, SortKey, SqlResult, TextRange, fail_at, or_use_flink, parse_query,
 };
 
 pub use self::aggregation::bind_aggregate;
@@ -23,6 +23,7 @@ use crate::relation::Relation;
 use crate::session::Session;
 
 mod aggregation;
+mod changelogs;
 mod clauses;
 mod from;
 mod group_windows;
@@ -107,7 +108,7 @@ fn check_uncorrelated(expression: &Expression, location: &TextRange) -> SqlResul
         return Ok(());
     }
     let message = "a column of the query around is not supported here";
-    fail_at(location, message, "it can stand in a comparison in WHERE; or use a join")
+    fail_at(location, message, or_use_flink("it can stand in a comparison in WHERE, or use a join"))
 }
 
 /// Rejects comparing whole rows if they have a processing-time column.

@@ -20,6 +20,7 @@ use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::MatchSpec;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::changelog::ChangeCodes;
 use stormglass_sql_syntax::TextRange;
 
 pub mod changelog_mode;
@@ -110,6 +111,8 @@ pub enum Operator {
     Sort(Vec<Order>),
     /// Appends the watermark at the time when a row is processed.
     CurrentWatermark,
+    /// `TO_CHANGELOG` or `FROM_CHANGELOG`. Keeps all columns.
+    Changelog(ChangeCodes, TextRange),
     /// `MATCH_RECOGNIZE`.
     Match(Arc<MatchSpec>, TextRange),
     /// Session windows: appends window start, end and time.
@@ -133,6 +136,7 @@ impl Operator {
             | Operator::Over { location, .. }
             | Operator::Rank { location, .. }
             | Operator::Sessions { location, .. }
+            | Operator::Changelog(_, location)
             | Operator::Match(_, location) => (!location.is_empty()).then_some(location),
             _ => None,
         }
@@ -214,7 +218,10 @@ impl Relation {
         };
         let waits = match &self.operator {
             Operator::Step(step) => matches!(step, Step::Windows(..)),
-            Operator::Table(_) | Operator::Values(_) | Operator::Union => false,
+            Operator::Table(_)
+            | Operator::Values(_)
+            | Operator::Union
+            | Operator::Changelog(..) => false,
             // For a window aggregate, the window operator in the input counts.
             Operator::Group { .. } | Operator::LookupJoin { .. } => false,
             Operator::Join { as_of, .. } => as_of.is_some() || self.inputs.iter().all(has_time),

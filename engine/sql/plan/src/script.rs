@@ -136,9 +136,13 @@ impl Script {
         let text = redact_secrets(text);
         for parsed in stormglass_sql_syntax::parse(&text, is_user_function, &options.functions) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
-                let refused = &parsed.findings.refused_by_flink;
-                let is_syntax = parsed.statement.is_err()
-                    || refused.iter().any(|other| other.span == error.span);
+                let mut refused = parsed
+                    .findings
+                    .refused_by_flink
+                    .iter()
+                    .chain(&parsed.findings.refused_by_flink_1);
+                let is_syntax =
+                    parsed.statement.is_err() || refused.any(|other| other.span == error.span);
                 let phase = if is_syntax { ScriptPhase::Parse } else { ScriptPhase::Plan };
                 errors.push(ScriptError { statement: parsed.number, phase, error });
             }

@@ -3,7 +3,7 @@
 use stormglass_sql_functions::types::SqlType;
 
 use crate::tokens::{Parser, Token};
-use crate::{Ident, SqlResult, error_at, fail_at};
+use crate::{Ident, SqlResult, error_at, fail_at, or_use_flink};
 
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, BYTES, DATE, TIME, TIMESTAMP(3), \
@@ -103,7 +103,7 @@ impl Parser<'_> {
         }
         ty.ok_or_else(|| {
             let message = format!("the type {type_text} is not supported");
-            error_at(&self.range_from(start), message, TYPES_HELP)
+            error_at(&self.range_from(start), message, or_use_flink(TYPES_HELP))
         })
     }
 }

@@ -1,10 +1,11 @@
 //! Parser for `CREATE` and `ALTER TABLE`.
 
+use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableOption;
 
 use crate::statements::{Definition, Modifiers, ObjectKind, ObjectName, Statement};
 use crate::tokens::{Parser, Token};
-use crate::{ColumnDef, CreateTable, Ident, SqlResult, error_at, fail_at};
+use crate::{ColumnDef, CreateTable, Ident, SqlResult, error_at, fail_at, unsupported};
 
 /// The parts of a table that `LIKE` copies.
 const FEATURES: [&str; 7] =
@@ -15,6 +16,22 @@ const RESERVED_BY_FLINK: &str = "AVG CLOSE COMMENT CONDITION COUNT CURRENT DATE 
     FILTER FUNCTION HOUR INSERT INTERVAL LANGUAGE MATCH MAX MEMBER METHOD MIN MINUTE MODULE MONTH \
     NEW OLD OPEN PARTITION PERIOD POSITION POWER RANGE RANK RESULT ROW ROWS SECOND SET START SUM \
     SYSTEM TIME TIMESTAMP TO UPDATE USER VALUE YEAR";
+
+/// Flink's `materialized-table.default-freshness.continuous`.
+const DEFAULT_FRESHNESS: Span = Span::secs(3 * 60);
+/// Flink's `materialized-table.refresh-mode.freshness-threshold`.
+const FULL_REFRESH_FROM: Span = Span::secs(30 * 60);
+
+/// The changes after `ALTER TABLE` that only Flink can make.
+const OTHER_CHANGES: [&str; 7] = [
+    "DROP",
+    "RESET",
+    "RENAME",
+    "ADD PARTITION",
+    "ADD IF NOT EXISTS",
+    "ADD DISTRIBUTION",
+    "MODIFY DISTRIBUTION",
+];
 
 impl Parser<'_> {
     /// Parses the kind of object after `CREATE` or `DROP`.
@@ -60,8 +77,10 @@ impl Parser<'_> {
                 self.given.extend(code.map(|code| (name.name.name.clone(), code)));
                 self.clause("LANGUAGE", Self::expect_ident)?;
                 self.list_after("USING", |parser| {
+                    parser.needs_flink_2(parser.at_keyword("ARTIFACT"), "USING ARTIFACT");
                     parser.expect_ident().and_then(|_| parser.expect_text())
                 })?;
+                self.needs_flink_2(self.at_keyword("WITH"), "options of a function");
                 self.clause("WITH", Self::options)?;
                 Definition::Function(class)
             }
@@ -87,6 +106,8 @@ impl Parser<'_> {
             change.name = self.object_name()?.name;
         } else if self.eat_keyword("SET") {
             change.options = self.options()?;
+        } else if let Some(words) = OTHER_CHANGES.iter().find(|words| self.at_keyword(words)) {
+            return unsupported(&self.location(), &format!("ALTER TABLE ... {words}"));
         } else if !self.eat_keyword("ADD") && !self.eat_keyword("MODIFY") {
             return self.expected("SET, ADD, MODIFY or RENAME TO");
         } else if self.at_symbol("(") {
@@ -97,7 +118,62 @@ impl Parser<'_> {
         Ok(Statement::Alter(name, modifiers, Box::new(change)))
     }
 
-    fn create_table(&mut self, name: &Ident) -> SqlResult<Definition> {
+    /// Parses the rest of `CREATE MATERIALIZED TABLE`. In continuous mode, one job fills the table.
+    pub(super) fn materialized_table(&mut self, modifiers: Modifiers) -> SqlResult<Statement> {
+        let name = self.object_name()?;
+        self.findings.created = Some(name.clone());
+        let mut table = self.table_declaration(&name.name)?;
+        let has_schema = !table.columns.is_empty() || table.watermark.is_some();
+        self.needs_flink_2(has_schema, "columns or WATERMARK of a MATERIALIZED TABLE");
+        self.needs_flink_2(
+            self.has_read("DISTRIBUTED", name.name.location.end),
+            "buckets of a MATERIALIZED TABLE",
+        );
+        if self.eat_keyword("START_MODE") {
+            self.needs_flink_2(true, "START_MODE");
+            self.expect_symbol("=")?;
+            if !self.eat_keyword("FROM_BEGINNING") && !self.eat_keyword("RESUME_OR_FROM_BEGINNING")
+            {
+                return unsupported(&self.location(), "a START_MODE after the beginning");
+            }
+        }
+        let freshness = self.clause("FRESHNESS", Self::freshness)?;
+        self.needs_flink_2(freshness.is_none(), "MATERIALIZED TABLE without FRESHNESS");
+        let is_full = self.clause("REFRESH_MODE", |parser| {
+            parser.expect_symbol("=")?;
+            Ok(parser.eat_keyword("FULL") || parser.expect_keyword("CONTINUOUS").map(|()| false)?)
+        })?;
+        if is_full.unwrap_or(freshness >= Some(FULL_REFRESH_FROM)) {
+            let message = "a MATERIALIZED TABLE in FULL mode is not supported";
+            let help = "write REFRESH_MODE = CONTINUOUS, the default only below 30 minutes";
+            return fail_at(&self.last_location(), message, help);
+        }
+        table.freshness = freshness.or(Some(DEFAULT_FRESHNESS));
+        self.expect_keyword("AS")?;
+        let query = Some(Box::new(self.query()?));
+        Ok(Statement::Create(name, modifiers, Definition::Table { table, like: None, query }))
+    }
+
+    fn freshness(&mut self) -> SqlResult<Span> {
+        self.expect_symbol("=")?;
+        self.expect_keyword("INTERVAL")?;
+        let count = self.expect_text()?.parse::<u16>().ok().filter(|count| *count > 0);
+        let unit = self.expect_ident()?;
+        let seconds = match unit.name.to_ascii_uppercase().trim_end_matches('S') {
+            "SECOND" => Some(1),
+            "MINUTE" => Some(60),
+            "HOUR" => Some(3_600),
+            "DAY" => Some(86_400),
+            _ => None,
+        };
+        let help = "write a positive whole number of SECOND, MINUTE, HOUR or DAY";
+        let span =
+            count.zip(seconds).map(|(count, seconds)| Span::secs(u64::from(count) * seconds));
+        span.ok_or_else(|| error_at(&unit.location, "this interval is no FRESHNESS", help))
+    }
+
+    /// Parses a table from its columns to its options.
+    fn table_declaration(&mut self, name: &Ident) -> SqlResult<Box<CreateTable>> {
         let mut table = Box::new(CreateTable::named(name.clone()));
         if self.at_symbol("(") {
             self.table_elements(&mut table)?;
@@ -118,6 +194,17 @@ impl Parser<'_> {
             table.partitioned_by = self.paren_list(Self::expect_ident)?;
         }
         table.options = self.clause("WITH", Self::options)?.unwrap_or_default();
+        Ok(table)
+    }
+
+    fn create_table(&mut self, name: &Ident) -> SqlResult<Definition> {
+        let has_elements = self.at_symbol("(");
+        let table = self.table_declaration(name)?;
+        let has_schema = has_elements || !table.partitioned_by.is_empty();
+        self.needs_flink_2(
+            has_schema && self.at_keyword("AS"),
+            "columns, keys or partitions in CREATE TABLE AS",
+        );
         let like = self.clause("LIKE", Self::like)?;
         let query = if self.eat_keyword("AS") { Some(Box::new(self.query()?)) } else { None };
         if table.columns.is_empty() && like.is_none() && query.is_none() {
@@ -194,6 +281,9 @@ impl Parser<'_> {
         }
         self.primary_key(table, Some(&column))?;
         self.comment()?;
+        if self.at_keyword("FIRST") || self.at_keyword("AFTER") {
+            return unsupported(&self.location(), "a position of a column with FIRST or AFTER");
+        }
         table.columns.push((column, column_def));
         Ok(())
     }

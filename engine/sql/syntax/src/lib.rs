@@ -1,7 +1,8 @@
 //! The SQL syntax tree, and its parser.
 //!
 //! The parser reads `tokens`, and then `statements`: `definitions` with their `data_types`, and
-//! `queries` with their `group_by`, `expressions` and `json_calls`. It resolves no name.
+//! `queries` with their `group_by`, `expressions`, `json_calls` and `changelog_calls`. It resolves
+//! no name. The rest of Flink's grammar is `unsupported`.
 //!
 //! `sqlparser` 0.64 with a small dialect reads 96 % of real queries, but not `ON CONFLICT DO
 //! DEDUPLICATE` and a quarter of the tables; its errors are texts without a range or a remedy, and
@@ -12,14 +13,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableOption;
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::user_function::UserFunction;
 
+pub use crate::changelog_calls::{ChangelogCall, Direction};
 pub use crate::statements::{
     Definition, InsertInto, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement,
 };
+pub use crate::unsupported::{USE_FLINK, or_use_flink, unsupported};
 
+mod changelog_calls;
 mod data_types;
 mod definitions;
 mod expressions;
@@ -28,6 +33,7 @@ mod json_calls;
 mod queries;
 mod statements;
 mod tokens;
+mod unsupported;
 
 /// Byte range in the SQL text.
 pub type TextRange = Range<usize>;
@@ -215,6 +221,7 @@ pub enum TableRefKind {
         has_ordinality: bool,
     },
     Matches(Box<TableRef>, Box<MatchRecognize>),
+    Changelog(Box<TableRef>, Box<ChangelogCall>),
 }
 
 /// A call of `TUMBLE`, `HOP`, `CUMULATE` or `SESSION`.
@@ -276,6 +283,8 @@ pub struct CreateTable {
     pub key: Vec<Ident>,
     pub not_null: Vec<Ident>,
     pub partitioned_by: Vec<Ident>,
+    /// Set for a materialized table.
+    pub freshness: Option<Span>,
     pub options: Vec<TableOption>,
 }
 
@@ -349,6 +358,7 @@ impl CreateTable {
         CreateTable {
             name: self.name,
             database: base.database,
+            freshness: None,
             columns: base.columns,
             watermark: self.watermark.or(base.watermark),
             key: or(self.key, base.key),

@@ -2,9 +2,9 @@
 
 use crate::tokens::{Parser, Token};
 use crate::{
-    Expr, ExprKind, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem,
-    SetOperator, SkipTo, SqlResult, TableRef, TableRefKind, Variable, WindowCall, error_at,
-    fail_at,
+    Direction, Expr, ExprKind, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select,
+    SelectItem, SetOperator, SkipTo, SqlResult, TableRef, TableRefKind, Variable, WindowCall,
+    error_at, fail_at, or_use_flink, unsupported,
 };
 
 impl Parser<'_> {
@@ -123,6 +123,7 @@ impl Parser<'_> {
             Ok((name, parser.over()?))
         };
         let windows = self.list_after("WINDOW", window)?;
+        self.needs_flink_2(self.at_keyword("QUALIFY"), "QUALIFY");
         let qualify = self.clause("QUALIFY", Self::expr)?;
         let location = self.range_from(start);
         Ok(QueryBody::Select(Box::new(Select {
@@ -212,7 +213,11 @@ impl Parser<'_> {
             // Databases disagree on whether the comma or the join comes first.
             if has_comma && keeps_right {
                 let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
-                return fail_at(&start, message, "write CROSS JOIN, or join in a subquery");
+                return fail_at(
+                    &start,
+                    message,
+                    or_use_flink("write CROSS JOIN, or join in a subquery"),
+                );
             }
             let source = self.table_ref()?;
             let using = match !is_natural && !cross && self.eat_keyword("USING") {
@@ -261,12 +266,17 @@ impl Parser<'_> {
             rows
         } else if self.at_keyword("TABLE") && matches!(self.peek_second(), Token::Symbol("(")) {
             self.next();
-            self.in_parens(Self::window_function)?
+            self.in_parens(Self::table_function)?
         } else if self.eat_keyword("UNNEST") {
-            let collection = self.in_parens(Self::expr)?;
+            let Ok([collection]) = <[Expr; 1]>::try_from(self.paren_list(Self::expr)?) else {
+                return unsupported(&self.range_from(start), "UNNEST of several collections");
+            };
+            self.needs_flink_2(self.at_keyword("WITH ORDINALITY"), "WITH ORDINALITY");
             TableRefKind::Unnest { collection, has_ordinality: self.eat_keyword("WITH ORDINALITY") }
-        } else if self.at_window_function() && matches!(self.peek_second(), Token::Symbol("(")) {
-            self.window_function()?
+        } else if !lateral && matches!(self.peek_second(), Token::Symbol("(")) {
+            let call = self.table_function()?;
+            self.needs_flink_2(true, "table function without TABLE(...) around it");
+            call
         } else {
             let name = self.table_name()?;
             TableRefKind::Table(name, self.clause("FOR SYSTEM_TIME AS OF", Self::expr)?)
@@ -274,30 +284,28 @@ impl Parser<'_> {
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }
 
-    fn at_window_function(&self) -> bool {
-        ["TUMBLE", "HOP", "CUMULATE", "SESSION"].iter().any(|name| self.at_keyword(name))
-    }
-
-    /// Parses a window function such as `TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND)`.
-    fn window_function(&mut self) -> SqlResult<TableRefKind> {
-        let is_window = self.at_window_function();
+    fn table_function(&mut self) -> SqlResult<TableRefKind> {
         let name = self.expect_ident()?;
-        if !is_window && self.is_user_call(&name) {
-            let location = name.location.clone();
-            let code = self.given_function(&name.name);
-            let kind = ExprKind::UserCall(name, self.paren_list(Self::expr)?, code);
-            let collection = Expr { kind, location };
-            return Ok(TableRefKind::Unnest { collection, has_ordinality: false });
+        let (function, location) = (name.name.to_ascii_uppercase(), name.location.clone());
+        if ["TUMBLE", "HOP", "CUMULATE", "SESSION"].contains(&&*function) {
+            return self.window_arguments(name);
         }
-        if !is_window {
-            let message = format!("the table function {} is not supported", name.name);
-            let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION; to make several rows \
-                        of one, write CROSS JOIN UNNEST(array)";
-            return fail_at(&name.location, message, help);
+        if let Some(direction) = Direction::ALL.into_iter().find(|it| it.function() == function) {
+            return self.changelog_arguments(direction);
         }
-        self.window_arguments(name)
+        if !self.is_user_call(&name) {
+            return unsupported(&location, &format!("the table function {}", name.name));
+        }
+        let args = self.paren_list(Self::expr);
+        if args.is_err() && (self.at_keyword("TABLE") || self.peek_second().is_word("TABLE")) {
+            return unsupported(&location, &format!("the process table function {}", name.name));
+        }
+        let code = self.given_function(&name.name);
+        let collection = Expr { kind: ExprKind::UserCall(name, args?, code), location };
+        Ok(TableRefKind::Unnest { collection, has_ordinality: false })
     }
 
+    /// Parses the arguments of a call like `TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR)`.
     fn window_arguments(&mut self, name: Ident) -> SqlResult<TableRefKind> {
         let (mut table, mut time, mut partition) = (None, None, Vec::new());
         let mut lengths = Vec::new();

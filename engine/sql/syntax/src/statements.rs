@@ -109,6 +109,8 @@ pub struct ParserFindings {
     pub passed_over: Vec<(TextRange, String)>,
     /// Mistakes that only Flink's parser refuses.
     pub refused_by_flink: Vec<SettingsError>,
+    /// Constructs that came after Flink 1.20.
+    pub refused_by_flink_1: Vec<SettingsError>,
     /// Mistakes that only the validator of Flink refuses.
     pub tolerated: Vec<SettingsError>,
 }
@@ -169,7 +171,10 @@ impl Parser<'_> {
             });
             self.skip_statement();
             let location = self.range_from(start);
-            let statement = statement.map_err(|error| self.lexical_error(start).unwrap_or(error));
+            let statement = statement.or_else(|error| match self.lexical_error(start) {
+                Some(lexical) => Err(lexical),
+                None => self.name_error(start, error),
+            });
             let (hints, findings) = (self.take_hints(), std::mem::take(&mut self.findings));
             statements.push(ParsedStatement {
                 number,
@@ -220,9 +225,15 @@ impl Parser<'_> {
             Ok(Statement::Query(Box::new(self.query()?)))
         } else if self.eat_keyword("INSERT") {
             self.insert()
+        } else if self.eat_keyword("CREATE MATERIALIZED TABLE") {
+            self.materialized_table(Modifiers::default())
+        } else if self.eat_keyword("CREATE OR ALTER MATERIALIZED TABLE") {
+            self.needs_flink_2(true, "CREATE OR ALTER");
+            self.materialized_table(Modifiers { replaces: true, ..Modifiers::default() })
         } else if self.eat_keyword("CREATE") || self.at_keyword("REPLACE TABLE") {
             self.create()
         } else if self.eat_keyword("DROP") {
+            self.eat_keyword("MATERIALIZED");
             let (kind, mut modifiers) = self.object_kind()?;
             modifiers.is_conditional = self.eat_keyword("IF EXISTS");
             let name = self.object_name()?;
@@ -254,14 +265,7 @@ impl Parser<'_> {
         } else if self.eat_keyword("USE") {
             Ok(Statement::UseDatabase(self.object_name()?))
         } else {
-            let others = ["UPDATE", "DELETE", "TRUNCATE", "CALL", "ALTER", "COMPILE", "STOP"];
-            match others.iter().find(|word| self.at_keyword(word)) {
-                Some(word) => {
-                    let help = "a script declares tables and views, and runs INSERT and SELECT";
-                    fail_at(&self.location(), format!("{word} is not supported"), help)
-                }
-                None => self.expected("CREATE, INSERT, SELECT or SET"),
-            }
+            self.expected("CREATE, INSERT, SELECT or SET")
         }
     }
 

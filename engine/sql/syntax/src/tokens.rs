@@ -323,9 +323,12 @@ impl<'a> Parser<'a> {
     }
     /// Whether `word` is among the consumed tokens from the byte offset `start` on.
     pub(super) fn has_read(&self, word: &str, start: usize) -> bool {
-        let mut read =
-            self.tokens[..self.position].iter().rev().take_while(|(_, at)| at.start >= start);
-        read.any(|(token, _)| token.is_word(word))
+        self.tokens_from(start).iter().any(|(token, _)| token.is_word(word))
+    }
+    /// Returns the consumed tokens from the byte offset `start` on.
+    pub(super) fn tokens_from(&self, start: usize) -> &[(Token, TextRange)] {
+        let read = &self.tokens[..self.position];
+        &read[read.partition_point(|(_, at)| at.start < start)..]
     }
     /// Runs `parse`. If that returns `None`, no token is consumed.
     pub(super) fn attempt<T>(&mut self, parse: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {

@@ -234,6 +234,15 @@ impl<'a> Analysis<'a> {
                     demands.is_grouped = true;
                 }
             }
+            Operator::Changelog(call, _) => {
+                for slot in call.read_from.iter().flat_map(|at| &row[*at].slots) {
+                    self.slots.demands_mut(*slot).code = call
+                        .codes
+                        .iter()
+                        .find(|(kind, _)| kind.adds())
+                        .map(|(_, code)| code.clone());
+                }
+            }
             Operator::Sessions { partition, gap, .. } => {
                 partition.iter().for_each(|at| self.group_by(&row[*at]));
                 self.session_gap = self.session_gap.max(*gap);

@@ -5,7 +5,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
 use stormglass_sql::job::Job;
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_formats::table::description::TableConnector;
 
 use crate::analysis::Analysis;
 use crate::values::{RowDraw, ValueSource};
@@ -182,7 +182,7 @@ impl<'a> HistorySource<'a> {
         if self.limits[index].is_some_and(|limit| earlier.len() >= limit) {
             return None;
         }
-        let has_changes = table.mode != ChangelogMode::Insert;
+        let has_changes = table.encodes_changes();
         let draw = RowDraw {
             position: earlier.len(),
             time,

@@ -20,7 +20,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
 use stormglass_sql::{SCRIPT_EPOCH, Script};
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::environment::FixedEnvironment;
@@ -240,7 +240,7 @@ impl TableWriter<'_, '_> {
     fn write_all(&mut self) -> Outcome {
         let description = &self.table.description;
         let is_generator = description.connector == TableConnector::Generator;
-        let has_changes = description.mode != ChangelogMode::Insert && !self.is_static;
+        let has_changes = self.table.encodes_changes() && !self.is_static;
         let has_key = !description.key.is_empty();
         // The rows that exist, by key or else by entity.
         let mut live: BTreeMap<Vec<Value>, Vec<Value>> = BTreeMap::new();

@@ -52,6 +52,8 @@ pub(super) struct Slot {
 pub(super) struct Demands {
     /// Values at and near the literals of conditions.
     pub(super) candidates: Vec<(Value, SqlType)>,
+    /// The code of an insert, if `FROM_CHANGELOG` reads the values.
+    pub(super) code: Option<Value>,
     /// Regular expressions that texts are matched against.
     pub(super) patterns: Vec<String>,
     /// Conditions of filters over column 0, each with the result that lets a row pass.
@@ -157,6 +159,7 @@ impl Slots {
             demands.tests.append(&mut other.tests);
             demands.is_identifier |= other.is_identifier;
             demands.is_grouped |= other.is_grouped;
+            demands.code = demands.code.take().or(other.code);
             demands.has_number |= other.has_number;
         }
     }

@@ -186,6 +186,11 @@ impl<'a> ValueSource<'a> {
 
     pub(super) fn draw(&mut self, slot: usize, mut row: RowDraw) -> Value {
         let slots = self.slots;
+        if let Some(code) = &slots.demands(slot).code
+            && self.options[slot].is_none()
+        {
+            return code.clone();
+        }
         let may_be_null = !row.is_required && !slots.any(slot, &|at| slots[at].is_required);
         let is_null = match &self.options[slot] {
             Some(options) => (self.random.below(1_000) as f64) < options.null_rate * 1_000.0,

@@ -6,8 +6,8 @@
 //! The plan says which calls with `OVER` run in event time, and so skip rows that have none.
 //!
 //! * A `context` reads `tables` and evaluates `queries`: `from` with `joins` (by a `join_index`),
-//!   `unnest`, `windows` and `patterns` (by a `matcher`), then `subqueries`, `grouping`, `over`
-//!   with its `frames`, `sets`, and the `sink`.
+//!   `unnest`, `windows`, `changelogs` and `patterns` (by a `matcher`), then `subqueries`,
+//!   `grouping`, `over` with its `frames`, `sets`, and the `sink`.
 //! * `names` binds expressions to a `formula`, which computes with open cells by `ranges`.
 //! * `partitions` groups open lines, `order` sorts them, and `fold` with `sums` aggregates them.
 
@@ -25,6 +25,7 @@ use crate::line::Line;
 use crate::meaning::{ClockRange, Meaning, NoMeaning};
 use crate::table_input::{InputGaps, ReadOrder, TableInput};
 
+mod changelogs;
 mod context;
 mod fold;
 mod formula;

@@ -194,6 +194,14 @@ impl Table {
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
     pub fn encode(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
+        if let Some((at, codes)) = self.change_codes.as_ref().filter(|_| kind != RowKind::Insert) {
+            // Without codes of its own, an update is a delete and an insert.
+            let alike = codes.iter().filter(|(other, _)| other.adds() == kind.adds());
+            let code = alike.min_by_key(|(other, _)| *other != kind);
+            let mut row = row.to_vec();
+            row[*at] = code.map_or(Value::Null, |(_, code)| code.clone());
+            return self.encode(RowKind::Insert, &row);
+        }
         let mut stored = pick(row, &self.parts.in_value);
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
@@ -215,7 +223,7 @@ impl Table {
             return Ok(vec![self.record_with(Some(event), RowKind::UpdateAfter, new)?]);
         }
         let old = old
-            .filter(|_| self.mode == ChangelogMode::All)
+            .filter(|_| self.mode == ChangelogMode::All || self.change_codes.is_some())
             .map(|old| self.encode(RowKind::UpdateBefore, old));
         old.into_iter().chain([self.encode(RowKind::UpdateAfter, new)]).collect()
     }

@@ -10,7 +10,9 @@ use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
-use stormglass_sql_syntax::{ColumnDef, CreateTable, Expr, Ident, SqlResult, error_at, fail_at};
+use stormglass_sql_syntax::{
+    ColumnDef, CreateTable, Expr, Ident, SqlResult, error_at, fail_at, or_use_flink,
+};
 
 use super::connector::{self, Declaration};
 use crate::binder::Scope;
@@ -90,7 +92,7 @@ fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> SqlResult 
     };
     let Some(delay) = delay else {
         let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
-        return fail_at(&expr.location, "this watermark is not supported", help);
+        return fail_at(&expr.location, "this watermark is not supported", or_use_flink(&help));
     };
     if delay > MAX_DELAY_MS {
         let message = "this watermark is too far behind its time";

@@ -68,6 +68,7 @@ impl PhysicalPlanner<'_> {
             Operator::Over { .. } => "OverAggregate".into(),
             Operator::Union => "Union".into(),
             Operator::Sort(_) => "Sort".into(),
+            Operator::Changelog(codes, _) => codes.function().into(),
             Operator::Match(..) => "Match".into(),
             _ => "Windows".into(),
         };

@@ -45,6 +45,7 @@ fn sql_name(operator: &Operator) -> &'static str {
         Operator::Rank { .. } => "ranking",
         Operator::Sort(_) => "ORDER BY",
         Operator::CurrentWatermark => "CURRENT_WATERMARK",
+        Operator::Changelog(codes, _) => codes.function(),
         Operator::Match(..) => "MATCH_RECOGNIZE",
         Operator::Sessions { .. } => "SESSION",
     }

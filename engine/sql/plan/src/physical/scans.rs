@@ -15,8 +15,10 @@ use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::definition::SpoutDefinition;
 use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::chain::Chain;
+use stormglass_sql_operators::stateless::changelog::ChangeCodes;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
+use stormglass_sql_syntax::{TextRange, fail_at};
 
 use super::bolts::{constant_key, field_names, output_fields_after};
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
@@ -50,6 +52,42 @@ impl PhysicalPlanner<'_> {
         let name =
             self.add_bolt("watermark", operator, &[input.by(&key)], &relation.columns, steps);
         let changes = input.changes.with_columns_after(child.width(), width);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
+    pub(super) fn plan_changelog(
+        &mut self,
+        relation: &Relation,
+        codes: &ChangeCodes,
+        location: &TextRange,
+        steps: &[Step],
+    ) -> PlanResult {
+        let input = self.plan(&relation.inputs[0], &[])?;
+        let (reads_updates, emits_updates) = (input.changes.has_updates, codes.read_from.is_some());
+        let refuse = |rule: &str, help: &str| {
+            fail_at(location, format!("{} {rule}", codes.function()), help)
+        };
+        if self.insert.settings.is_batch {
+            return refuse("needs a stream", "SET 'execution.runtime-mode' = 'streaming'");
+        } else if reads_updates && emits_updates {
+            return refuse(
+                "takes only inserts, but its table has updates",
+                "read a log of changes",
+            );
+        } else if codes.has_time && (reads_updates || emits_updates) {
+            return refuse("cannot have both `on_time` and updates", "remove the argument");
+        }
+        self.is_order_sensitive |= reads_updates;
+        let name = self.add_bolt(
+            "changelog",
+            codes.clone().into(),
+            &[input.by(&[])],
+            &relation.columns,
+            steps,
+        );
+        let changes = ChangelogTraits::inserts(relation.width())
+            .with_updates(emits_updates)
+            .following_watermark(input.changes.follows_watermark);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 

@@ -9,6 +9,7 @@ use stormglass_sql_functions::expression::{EQUAL, Expression, Node};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{
     Expr, ExprKind, FunctionCall, Select, SelectItem, SqlResult, TextRange, error_at, fail_at,
+    or_use_flink,
 };
 
 use super::group_windows::{
@@ -58,7 +59,7 @@ impl GroupKeys {
         let sets = GroupingSets(match &select.grouping_sets {
             Some(_) if !on.is_empty() => {
                 let message = "grouping sets are not supported where a query depends on another";
-                return fail_at(&select.location, message, "use a join");
+                return fail_at(&select.location, message, or_use_flink("use a join"));
             }
             Some(sets) => sets.iter().map(keys_of).collect(),
             None => vec![(0..exprs.len()).collect()],

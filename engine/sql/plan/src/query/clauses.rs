@@ -4,7 +4,7 @@ use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_syntax::{
-    ExprKind, Query, QueryBody, Select, SelectItem, SortKey, SqlResult, fail_at,
+    ExprKind, Query, QueryBody, Select, SelectItem, SortKey, SqlResult, fail_at, or_use_flink,
 };
 
 use super::aggregation::is_aggregation;
@@ -131,7 +131,7 @@ impl Planner<'_> {
         }
         if !subquery.on.is_empty() {
             let message = "DISTINCT is not supported where a query depends on the one around";
-            return fail_at(&select.location, message, "use GROUP BY");
+            return fail_at(&select.location, message, or_use_flink("use GROUP BY"));
         }
         if let Some((_, by)) =
             subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width)

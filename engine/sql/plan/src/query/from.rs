@@ -111,6 +111,9 @@ impl Planner<'_> {
                 let help = "put it into a query: (SELECT ... FROM t CROSS JOIN UNNEST(...))";
                 return fail_at(&source.location, "UNNEST cannot stand here", help);
             }
+            TableRefKind::Changelog(table, call) => {
+                Subquery::uncorrelated(self.plan_changelog(table, call, &source.location)?)
+            }
             TableRefKind::Matches(table, matches) => {
                 Subquery::uncorrelated(self.plan_match(table, matches)?)
             }

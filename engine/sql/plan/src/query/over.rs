@@ -10,7 +10,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_syntax::{
     Expr, ExprKind, FunctionCall, Ident, Over, Select, SortKey, SqlResult, TextRange, error_at,
-    fail_at,
+    fail_at, or_use_flink,
 };
 
 use super::aggregation::bind_aggregate;
@@ -85,7 +85,11 @@ impl OverCalls {
         if let Some(first) = calls.first() {
             if is_correlated {
                 let message = "OVER is not supported where a query depends on the one around";
-                return fail_at(&first.location, message, "use PARTITION BY and a join");
+                return fail_at(
+                    &first.location,
+                    message,
+                    or_use_flink("use PARTITION BY and a join"),
+                );
             }
             if let Some(other) =
                 calls.iter().find(|other| !other.window.is_same_window(&first.window))

@@ -5,7 +5,9 @@ use std::cell::RefCell;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_syntax::{Expr, ExprKind, Query, SqlResult, TextRange, conjuncts, fail_at};
+use stormglass_sql_syntax::{
+    Expr, ExprKind, Query, SqlResult, TextRange, conjuncts, fail_at, or_use_flink,
+};
 
 use super::{Planner, SelectBlock, Subquery, check_uncorrelated};
 use crate::binder::{Binder, Scope};
@@ -47,7 +49,7 @@ impl ScalarSubqueries {
         if let Some(empty) = subquery.empty.as_ref().filter(|empty| empty.value != Value::Null) {
             if empty.has_having {
                 let message = "HAVING is not supported here if it holds for no rows at all";
-                return fail_at(location, message, "use CASE WHEN instead");
+                return fail_at(location, message, or_use_flink("use CASE WHEN instead"));
             }
             // The last column is an equi-join key, so it is null only without a match.
             let last = Expression::column(at + 1, columns[columns.len() - 1].ty);

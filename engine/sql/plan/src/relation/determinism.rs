@@ -165,6 +165,8 @@ impl DeterminismCheck<'_> {
             _ if self.is_replay => {
                 inputs.iter().for_each(|input| self.visit(input, &passed_on(input.width())))
             }
+            // No retraction is compared with its row.
+            Operator::Changelog(..) => self.visit(&inputs[0], &ColumnSet::new()),
             _ => inputs.iter().for_each(|input| self.visit(input, &all_columns(input))),
         }
     }

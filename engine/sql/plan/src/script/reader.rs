@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{TableConnector, TableOption};
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_syntax::{
     CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
-    ParsedStatement, Query, SqlResult, Statement, TextRange, error_at, fail_at,
+    ParsedStatement, Query, SqlResult, Statement, TextRange, error_at, fail_at, unsupported,
 };
 
 use super::ScriptOptions;
@@ -131,6 +132,11 @@ impl<'a> ScriptReader<'a> {
             let help = "write it before INSERT, SELECT or STATEMENT SET";
             return Err(error_at(location, "this statement has no plan to EXPLAIN", help).into());
         }
+        if let Some(error) = parsed.findings.refused_by_flink_1.first()
+            && self.session.version == FlinkVersion::V1_20
+        {
+            return Err(error.clone().into());
+        }
         self.read_hints(parsed)?;
         for error in parsed.findings.refused_by_flink.iter().chain(&parsed.findings.tolerated) {
             self.notes.push(self.session.version.tolerate(error.clone())?);
@@ -149,6 +155,18 @@ impl<'a> ScriptReader<'a> {
             self.session.functions.insert(name.clone(), "neither built in nor declared".into());
         }
         match statement {
+            Statement::Create(name, modifiers, definition @ Definition::Table { table, .. })
+                if let Some(freshness) = table.freshness =>
+            {
+                if modifiers.replaces && self.find(name).is_ok() {
+                    unsupported::<()>(&name.name.location, "ALTER MATERIALIZED TABLE")?;
+                }
+                let settings = self.session.settings.clone();
+                self.set_refresh_options(freshness, &name.name.location);
+                let created = self.create(name, *modifiers, definition, parsed);
+                self.session.settings = settings;
+                created?;
+            }
             Statement::Create(name, modifiers, definition) => {
                 self.create(name, *modifiers, definition, parsed)?;
             }
@@ -230,6 +248,23 @@ impl<'a> ScriptReader<'a> {
         }
         self.sets.push(set.clone());
         Ok(())
+    }
+
+    /// Sets the options of the job that fills a materialized table. It is a stream, and by default
+    /// takes its checkpoints at the interval of the freshness.
+    fn set_refresh_options(&mut self, freshness: Span, location: &TextRange) {
+        let (interval, settings) = ("execution.checkpointing.interval", &self.session.settings);
+        let has_interval = settings.applied.iter().any(|option| option.key == interval);
+        let options = [
+            settings.is_batch.then(|| ("execution.runtime-mode", "streaming".to_string())),
+            (!has_interval).then(|| (interval, format!("{} s", freshness.as_millis() / 1_000))),
+        ];
+        for (key, value) in options.into_iter().flatten() {
+            self.change_sets(|sets| {
+                sets.retain(|earlier| earlier.key != key);
+                sets.push(TableOption { key: key.into(), value, location: location.clone() });
+            });
+        }
     }
 
     /// Changes the statements `SET` that are in force, and the settings with them.

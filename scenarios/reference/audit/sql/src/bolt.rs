@@ -41,6 +41,7 @@ models! {
     settings;
     PassThrough => stateless::Unchanged,
     CurrentWatermark => stateless::WithWatermark,
+    ChangeCodes => stateless::Coded,
     MatchMeasures => stateless::Measures,
     GroupAggregate if settings.window_end.is_some() => groups::WindowGroup,
     GroupAggregate => groups::UpdatingGroup,

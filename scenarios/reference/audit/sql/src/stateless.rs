@@ -1,6 +1,7 @@
 //! The operators that keep no rows.
 
-use stormglass_api::component::Outcome;
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
@@ -9,9 +10,10 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::bolt::{CurrentWatermark, InputChange, PassThrough};
 use stormglass_sql_operators::match_recognize::MatchMeasures;
 use stormglass_sql_operators::pattern::MatchSelector;
+use stormglass_sql_operators::stateless::changelog::ChangeCodes;
 
 use crate::aggregates::{Calls, Group};
-use crate::changes::nulls;
+use crate::changes::{concat, nulls};
 use crate::model::{Expectation, Incoming, Model};
 
 #[derive(Clone, Debug, Default)]
@@ -65,6 +67,39 @@ impl Model for WithWatermark {
         };
         cx.emit(input.change, row);
         Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Coded;
+
+impl Model for Coded {
+    type Settings = ChangeCodes;
+
+    hard_inputs! {
+        "codes of changes", new: Incoming<'_, Self>;
+        "retraction" => new.retracts();
+    }
+
+    fn on_change(
+        &mut self,
+        call: &ChangeCodes,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        for (kind, code) in &call.codes {
+            if call.read_from.is_some_and(|at| input.row[at] == *code) {
+                cx.emit(*kind, input.row);
+                return Ok(());
+            } else if call.read_from.is_none() && *kind == input.change {
+                cx.emit(RowKind::Insert, concat(input.row, std::slice::from_ref(code)));
+            }
+        }
+        call.read_from.map_or(Ok(()), |_| Err(ComponentError("the code is unknown".into())))
     }
 
     fn is_empty(&self) -> bool {

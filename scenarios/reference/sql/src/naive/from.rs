@@ -56,6 +56,9 @@ impl Context<'_> {
             TableRefKind::Table(name, _) => self.named(name)?,
             TableRefKind::Query { query, .. } => self.query(query)?,
             TableRefKind::Windows(input, call) => self.window_function(input, call)?.expanded()?,
+            TableRefKind::Changelog(input, call) => {
+                self.changelog(input, call, &source.location)?
+            }
             TableRefKind::Matches(input, clause) => self.matches(self.source(input)?, clause)?,
             TableRefKind::Unnest { .. } => unreachable!("UNNEST is always joined"),
         };
@@ -82,7 +85,7 @@ impl Context<'_> {
         }
     }
 
-    fn reader<'r>(&'r self, name: &'r Ident) -> Evaluated<TableReader<'r>> {
+    pub(super) fn reader<'r>(&'r self, name: &'r Ident) -> Evaluated<TableReader<'r>> {
         let index = match self.written.sources.get(&name.location.start) {
             Some(WrittenSource::Table(at)) => Some(*at),
             Some(WrittenSource::View(..)) => None,

@@ -84,6 +84,44 @@ impl<'a> TableReader<'a> {
         })
     }
 
+    /// Returns the changes that a scan emits, unless they depend on chance.
+    pub(super) fn history(&self) -> Option<Vec<(RowKind, Line)>> {
+        let settings = &self.context.insert?.settings;
+        if !settings.normalizes(self.table) {
+            let changes = self.changes.iter().enumerate();
+            return Some(changes.map(|(at, change)| (change.kind, self.line(at))).collect());
+        }
+        let mut history = Vec::new();
+        for changes in self.by_key() {
+            let lane = self.arrival(changes[0]).lane;
+            let is_open = |at: &usize| self.arrival(*at).lane != lane || self.is_in_gap(*at);
+            if settings.mini_batch().is_some()
+                || self.table.mode != ChangelogMode::Upsert
+                || changes.iter().any(is_open)
+            {
+                return None;
+            }
+            let mut live = None;
+            for at in changes {
+                let emitted = match (live, self.adds(at)) {
+                    (None, true) => vec![(RowKind::Insert, at)],
+                    (Some(old), false) => vec![(RowKind::Delete, old)],
+                    // With a time to live, an upsert that changes nothing is passed on, too.
+                    (Some(old), true)
+                        if settings.state_ttl.is_some() || !self.look_equal(old, at) =>
+                    {
+                        vec![(RowKind::UpdateBefore, old), (RowKind::UpdateAfter, at)]
+                    }
+                    _ => Vec::new(),
+                };
+                let line = |at| Line { arrival: None, ..self.line(at) };
+                history.extend(emitted.into_iter().map(|(kind, at)| (kind, line(at))));
+                live = self.adds(at).then_some(at);
+            }
+        }
+        self.recomputed.is_empty().then_some(history)
+    }
+
     fn grid(&self, lines: Vec<Line>) -> Grid {
         let has_updates = self.table.mode != ChangelogMode::Insert;
         Grid { scope: Scope::new(&self.table.columns, None), lines, has_updates }

@@ -67,7 +67,7 @@ pub(super) fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec
 fn keeps_rows_punctual(job: &Job, table: usize) -> bool {
     let emits_old_times = |part: &Relation| match part.operator {
         Operator::Table(at) => job.tables[at].mode != ChangelogMode::Insert,
-        Operator::Rank { .. } | Operator::Match(..) => true,
+        Operator::Rank { .. } | Operator::Match(..) | Operator::Changelog(..) => true,
         _ => false,
     };
     let queries = job.inserts.iter().map(|insert| &insert.relation);

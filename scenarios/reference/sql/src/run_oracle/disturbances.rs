@@ -207,6 +207,7 @@ impl<'a> Disturbances<'a> {
             Operator::Group { .. }
             | Operator::Join { .. }
             | Operator::Over { .. }
+            | Operator::Changelog(..)
             | Operator::Rank { .. } => Disturbances { query, ..self }.of_all_records(),
             _ => Vec::new(),
         })

@@ -116,6 +116,7 @@ fn outputs(relation: &Relation, side: usize, row: RowPattern) -> Vec<RowPattern>
         | Operator::Values(_)
         | Operator::Union
         | Operator::Sort(_)
+        | Operator::Changelog(..)
         | Operator::CurrentWatermark
         | Operator::LookupJoin { .. } => vec![row],
     }

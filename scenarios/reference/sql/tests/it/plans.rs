@@ -42,6 +42,18 @@ fn a_missing_on_conflict_is_a_note_unless_a_version_is_given() {
     assert_eq!(versions.map(is_noted), [Some(true), Some(false), None]);
 }
 
+#[test]
+fn flink_1_refuses_newer_syntax() {
+    for statement in [
+        "SELECT * FROM TO_CHANGELOG(TABLE a)",
+        "SELECT k FROM a QUALIFY ROW_NUMBER() OVER (ORDER BY v) = 1",
+        "CREATE MATERIALIZED TABLE m AS SELECT k FROM a",
+    ] {
+        parse(statement, FlinkVersion::V2_3).unwrap();
+        assert!(parse(statement, FlinkVersion::V1_20).unwrap_err().contains("1.20 has no"));
+    }
+}
+
 /// Returns valid changes of the tables `a`, `b` and `c`, including deletes of absent keys.
 fn changes(seed: u64) -> Vec<(&'static str, Record)> {
     let mut state = seed;

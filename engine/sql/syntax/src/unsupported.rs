@@ -1,0 +1,109 @@
+//! Names the parts of Flink's grammar at which the parser fails.
+
+use stormglass_sim::settings::SettingsError;
+
+use crate::tokens::{Parser, Token};
+use crate::{SqlResult, TextRange, error_at};
+
+/// Remedy for all that only Flink can run.
+pub const USE_FLINK: &str = "run the script on Flink, with `--flink DIR`";
+
+/// The first words of statements. `|` separates alternatives.
+const STATEMENTS: &[&str] = &[
+    "CREATE|ALTER|DROP MODEL|CONNECTION",
+    "CREATE|DROP TEMPORARY|SYSTEM MODEL|CONNECTION",
+    "CREATE|DROP TEMPORARY SYSTEM CONNECTION",
+    "DESCRIBE|DESC MODEL|CONNECTION|CATALOG|DATABASE|FUNCTION|JOB",
+    "ALTER MATERIALIZED TABLE",
+    "ALTER VIEW|FUNCTION",
+    "ALTER TEMPORARY FUNCTION",
+    "ALTER TEMPORARY SYSTEM FUNCTION",
+    "COMPILE|EXECUTE PLAN",
+    "COMPILE AND EXECUTE PLAN",
+    "STOP JOB",
+    "TRUNCATE TABLE",
+    "UPDATE|DELETE|MERGE|UPSERT|CALL|TABLE",
+];
+
+/// Tokens around an error, and the name of their construct. `^` precedes the token of the error;
+/// without it, the error is at the first token or later. `_` is any token, and `'` any text.
+const CONSTRUCTS: &[(&str, &str)] = &[
+    ("TABLESAMPLE BERNOULLI|SYSTEM|SUBSTITUTE", "TABLESAMPLE"),
+    ("PIVOT (", "PIVOT"),
+    ("UNPIVOT (|INCLUDE|EXCLUDE", "UNPIVOT"),
+    ("WITH RECURSIVE", "WITH RECURSIVE"),
+    ("=|<>|!=|<|<=|>|>= ALL|ANY|SOME (", "a comparison with ALL, ANY or SOME"),
+    ("BETWEEN SYMMETRIC", "BETWEEN SYMMETRIC"),
+    ("^OVERLAPS", "OVERLAPS"),
+    ("MULTISET [", "the constructor MULTISET"),
+    ("ARRAY|MAP|MULTISET ( ^SELECT", "a collection of the rows of a query"),
+    ("N|E|_UTF8|_UTF16|_LATIN1|DECIMAL ^'", "a literal with this prefix"),
+    ("TIMESTAMP WITH LOCAL TIME ZONE '", "a literal WITH LOCAL TIME ZONE"),
+    ("^{ FN|D|T|TS", "the escape syntax of JDBC"),
+    ("IGNORE|RESPECT ^NULLS", "IGNORE NULLS or RESPECT NULLS"),
+    ("GROUP BY ^DISTINCT|ALL _", "GROUP BY with DISTINCT or ALL"),
+    ("FINAL|RUNNING ^_ (", "FINAL or RUNNING"),
+    ("^SUBSET", "SUBSET"),
+    ("FROM|JOIN ( ^TABLE", "TABLE as a query"),
+    ("FROM|JOIN ( ^_ JOIN|INNER|LEFT|RIGHT|FULL|CROSS|AS", "a join in parentheses"),
+    ("FROM|JOIN ( ^_ _ JOIN|INNER|LEFT|RIGHT|FULL|CROSS", "a join in parentheses"),
+    (". _ ^(", "a call of a function with its database"),
+    ("(|, _ ^=>", "a named argument of this function"),
+    ("RAW ( ^'", "the type RAW"),
+    ("TABLE _ ( _ ^,", "a list of columns without types"),
+];
+
+pub fn unsupported<T>(location: &TextRange, name: &str) -> SqlResult<T> {
+    Err(error_at(location, format!("{name} is not supported"), USE_FLINK))
+}
+
+/// Adds Flink as a second remedy.
+pub fn or_use_flink(remedy: &str) -> String {
+    format!("{remedy}; or {USE_FLINK}")
+}
+
+/// Returns the range of the leading tokens, if they fit a pattern.
+fn matched(pattern: &str, tokens: &[(Token, TextRange)]) -> Option<TextRange> {
+    let tokens = tokens.get(..pattern.split(' ').count())?;
+    let fits = pattern.split(' ').zip(tokens).all(|(part, (token, _))| {
+        part.trim_start_matches('^').split('|').any(|wanted| match token {
+            _ if wanted == "_" => true,
+            Token::Symbol(symbol) => *symbol == wanted,
+            Token::Text(_) => wanted == "'",
+            _ => token.is_word(wanted),
+        })
+    });
+    fits.then_some(tokens.first()?.1.start..tokens.last()?.1.end)
+}
+
+impl Parser<'_> {
+    /// Refuses the statement that has been read from `start` by the name of the construct that has
+    /// caused its error. Returns that error if Flink has no such construct.
+    pub(super) fn name_error<T>(&self, start: usize, error: SettingsError) -> SqlResult<T> {
+        let tokens = self.tokens_from(start);
+        if let Some(location) = STATEMENTS.iter().find_map(|words| matched(words, tokens)) {
+            let words = Vec::from_iter(self.text[location.clone()].split_whitespace());
+            return unsupported(&location, &words.join(" ").to_ascii_uppercase());
+        }
+        let failed = tokens.partition_point(|(_, at)| at.start < error.span.start);
+        for (pattern, name) in CONSTRUCTS {
+            let from = |first: usize| matched(pattern, &tokens[first..]);
+            let found = match pattern.split(' ').position(|part| part.starts_with('^')) {
+                Some(before) => failed.checked_sub(before).and_then(from),
+                None => (0..=failed).find_map(from),
+            };
+            if let Some(location) = found {
+                return unsupported(&location, name);
+            }
+        }
+        Err(error)
+    }
+
+    /// Notes a construct at the last token that Flink 1.20 lacks, if it `is_used`.
+    pub(super) fn needs_flink_2(&mut self, is_used: bool, name: &str) {
+        if is_used {
+            let (message, help) = (format!("Flink 1.20 has no {name}"), "use Flink 2");
+            self.findings.refused_by_flink_1.push(error_at(&self.last_location(), message, help));
+        }
+    }
+}
