@@ -48,7 +48,7 @@ pub struct ChildFailure {
 }
 
 impl ChildFailure {
-    pub(crate) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         match self.last_output.as_str() {
             "" => self.why.clone(),
             output => format!("{}. Last output:\n{output}", self.why),

@@ -57,6 +57,8 @@ struct Shell {
     child: Child,
     /// See [`StormJob::tasks`]. Empty until the child has started.
     tasks: Vec<Option<TaskId>>,
+    /// Set by the first error. The child gets no request after it.
+    error: Option<ComponentError>,
 }
 
 fn host(cx: &mut dyn Collector) -> Result<&mut dyn TaskHost, ComponentError> {
@@ -73,6 +75,7 @@ impl Shell {
             child: Child::new(Arc::clone(&spec.program)),
             spec: Arc::new(spec),
             tasks: Vec::new(),
+            error: None,
         }
     }
 
@@ -113,6 +116,7 @@ impl Shell {
         host: &mut dyn TaskHost,
         mut handle: impl FnMut(&Answer, Option<Routed>, &mut dyn TaskHost) -> Result<(), String>,
     ) -> Outcome {
+        self.error.clone().map_or(Ok(()), Err)?;
         let mut next = Some(request);
         while let Some(request) = next.take() {
             let turn = self.child.ask(request);
@@ -130,7 +134,7 @@ impl Shell {
                     }),
                     Answer::Ack(_) | Answer::Fail(_) => handle(answer, None, host),
                 };
-                handled.map_err(ComponentError)?;
+                handled.map_err(|why| self.error.insert(ComponentError(why)).clone())?;
             }
         }
         Ok(())

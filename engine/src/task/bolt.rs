@@ -48,6 +48,8 @@ pub(crate) struct BoltTask {
     /// Whether the task has taken its snapshot for a savepoint that ends the job. Its timers are in
     /// that savepoint, and fire in the job that starts from it.
     pub(crate) is_stopped: bool,
+    /// The error of a child process, which ends the worker after [`EXIT_DELAY`].
+    pub(crate) child_error: Option<ComponentError>,
     /// Look-ups in a service, if the bolt declares any.
     pub(crate) lookups: Option<Box<TaskLookups>>,
     /// Reads of other components' state, if the bolt declares any.
@@ -57,7 +59,36 @@ pub(crate) struct BoltTask {
 /// Delay before a task under back-pressure tries to fire its timers again.
 const STALLED_RETRY_DELAY: Span = Span::millis(10);
 
+/// Time for which Storm's worker outlives the error of a bolt's child. Meanwhile it delivers the
+/// tuples, acks and failures that the child has sent before.
+const EXIT_DELAY: Span = Span::millis(300);
+
+/// Fails the task. With acking, the first error of a child is only `kept` for [`BoltTask::exit`].
+#[cold]
+fn fail(error: ComponentError, kept: &mut Option<ComponentError>, cx: &mut Emitter) -> TaskResult {
+    let task = cx.task();
+    if !cx.env.component(task).is_external
+        || cx.env.cluster.recovery.has_barriers()
+        || cx.has_failed()
+    {
+        return Err(cx.on_error(error));
+    }
+    if kept.is_none() {
+        *kept = Some(error);
+        cx.env.set_timer(task, EXIT_DELAY, TaskTimer::ProcessingTime);
+    }
+    Ok(())
+}
+
 impl BoltTask {
+    /// Fails the task if its child has failed.
+    pub(crate) fn exit(&mut self, task: TaskId, outbox: &mut Outbox, env: &mut Env) -> TaskResult {
+        let Some(error) = self.child_error.take() else { return Ok(()) };
+        let mut cx = Emitter::new(task, env.component(task), None, None, outbox, env);
+        begin_round(&mut self.timer_rounds, &mut cx);
+        Err(cx.on_error(error))
+    }
+
     /// Sets a machine timer for the bolt's next processing-time timer.
     pub(crate) fn arm_timer(&mut self, task: TaskId, stalled: bool, env: &mut Env) {
         let keyed = self.states.keyed.as_mut().map(Arc::make_mut);
@@ -154,7 +185,7 @@ impl BoltTask {
             true => cx.step(|| (StepKind::Timer { domain, at }, None), |cx| self.bolt.on_tick(cx)),
             false => cx.call(|cx| self.bolt.on_start(cx)),
         };
-        result.map_err(|error| cx.on_error(error))?;
+        result.or_else(|error| fail(error, &mut self.child_error, &mut cx))?;
         env.flush_observations();
         Ok(())
     }
@@ -271,7 +302,8 @@ impl BoltTask {
                     });
                 }
                 if outcome.is_err() || cx.has_failed() {
-                    return Err(cx.on_error(outcome.err().unwrap_or_else(ComponentError::failed)));
+                    let error = outcome.err().unwrap_or_else(ComponentError::failed);
+                    fail(error, &mut self.child_error, &mut cx)?;
                 }
                 cx.finish_tuple(head, from);
             }

@@ -82,6 +82,7 @@ impl TaskRuntime {
                     key_buffer: Key::new(),
                     armed_for: None,
                     // The first timer starts a host that gets no input.
+                    child_error: None,
                     hosted_timer: component.is_hosted().then_some(0),
                     timer_rounds: 0,
                     has_started: false,

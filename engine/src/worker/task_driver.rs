@@ -265,6 +265,7 @@ impl Task {
         if bolt.is_stopped {
             return Ok(());
         }
+        bolt.exit(*id, outbox, env)?;
         bolt.armed_for = None;
         if may_execute {
             let now = (env.cx.wall_clock().nanos() / 1_000_000) as i64;

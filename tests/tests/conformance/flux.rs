@@ -27,11 +27,25 @@ fn describe(component: &FluxComponent) -> Value {
         .streams
         .iter()
         .map(|(name, fields)| (name, json!({ "direct": false, "fields": fields })));
-    json!({
-        "class": component.class, "command": component.command, "env": component.env,
-        "parallelism": component.parallelism, "conf": component.conf,
+    let mut json = json!({
+        "class": component.class, "parallelism": component.parallelism, "conf": component.conf,
         "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
-    })
+    });
+    if component.kind.is_program() {
+        json["command"] = json!(component.command);
+        json["env"] = json!(component.env);
+    }
+    json
+}
+
+/// Replaces each wrapper of Storm by the class in it, which is the one that the file names.
+fn unwrapped(mut built: Value) -> Value {
+    for bolt in built["bolts"].as_object_mut().into_iter().flat_map(|bolts| bolts.values_mut()) {
+        if let Some(class) = bolt.as_object_mut().and_then(|fields| fields.remove("wraps")) {
+            bolt["class"] = class;
+        }
+    }
+    built
 }
 
 fn build(case: &Value) -> Result<Value, Diagnostic> {
@@ -99,7 +113,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
         return execute(case).unwrap_or_else(Outcome::Skipped);
     };
     match build(case) {
-        Ok(got) => compare(built, &got),
+        Ok(got) => compare(&unwrapped(built.clone()), &got),
         Err(_) if built["error"].is_object() => Outcome::Equal,
         Err(error) if error.message.contains("Java class") => {
             Outcome::DiffersByDesign("a Java class is refused by name")

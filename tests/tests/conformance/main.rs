@@ -53,13 +53,13 @@ const SYSTEMS: &[System] = &[
         name: "multilang",
         handles_case: |folder, _| folder.starts_with("multilang"),
         run: multilang::run,
-        expected: [38, 4, 0],
+        expected: [41, 4, 0],
     },
     System {
         name: "flux",
         handles_case: |folder, _| folder.starts_with("flux"),
         run: flux::run,
-        expected: [21, 1, 0],
+        expected: [22, 1, 0],
     },
     System {
         name: "flink-config",

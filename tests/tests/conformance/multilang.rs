@@ -140,6 +140,8 @@ impl Bolt for Sink {
             "component": &*topology.component_of(task).name,
             "task": number,
             "stream": tuple.stream,
+            // The first call without a tuple is the start of the bolt.
+            "tick": tuple.root.is_timer().then(|| tuple.root.offset() as u32 - 1),
             "values": Vec::from_iter(tuple.values.iter().map(printed)),
             "types": Vec::from_iter(tuple.values.iter().map(java_class)),
         });
@@ -312,6 +314,16 @@ fn comparable_input(case: &Json, input: &str) -> BTreeSet<String> {
     input.split("\nend\n").filter_map(|json| Some(line(json.parse().ok()?)?.to_string())).collect()
 }
 
+/// Returns the highest number of ticks that a child has received.
+fn recorded_ticks(case: &Json) -> Option<u64> {
+    let ticks = |rows: &Json| {
+        let sent = items(rows).iter().filter(|row| row[1] == "storm");
+        String::from_iter(sent.map(|row| text(&row[2]))).matches(r#""stream":"__tick""#).count()
+            as u64
+    };
+    case["dialogue"].as_object()?.values().map(ticks).max()
+}
+
 pub(crate) fn run(case: &Json) -> Outcome {
     if items(&case["input"])
         .iter()
@@ -333,6 +345,8 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let registry = Registry::default().with("case", java_side).with_programs(Programs::Allowed);
     let outcome = setup_with(&Arc::new(scenario), &registry, 0).run();
     let mut events = EVENTS.take();
+    // Ticks never end, so the run counts only as far as the recording goes.
+    events.retain(|event| event["tick"].as_u64() <= recorded_ticks(case));
     match &outcome.verdict {
         _ if outcome.program_failure().is_some() => events.push(json!({ "event": "workerExit" })),
         Verdict::CouldNotJudge(unjudged) if matches!(unjudged.why, Why::NotRepeatable { .. }) => {

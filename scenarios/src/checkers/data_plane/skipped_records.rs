@@ -56,7 +56,7 @@ pub(crate) struct PoisonInputChecker {
     /// The error of the task that is about to fail, and whether it came from a callback.
     pending_error: Option<(ComponentError, bool)>,
     /// The cause of that error, if it is the failure of a child process.
-    child_failure: Option<ChildFailure>,
+    child_failures: Vec<ChildFailure>,
     /// By component and record: the number of failures, and the last error.
     failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,
     /// By component and error.
@@ -101,7 +101,7 @@ impl Checker for PoisonInputChecker {
             scenario: Arc::clone(&run.scenario),
             trim_requested: false,
             pending_error: None,
-            child_failure: None,
+            child_failures: Vec::new(),
             repeated: SortedMap::new(),
             permanent_error: None,
             last_failure: None,
@@ -142,18 +142,20 @@ impl Checker for PoisonInputChecker {
 
 impl PoisonInputChecker {
     pub(crate) fn on_child_failure(&mut self, failure: &ChildFailure) {
-        self.child_failure = Some(failure.clone());
+        self.child_failures.push(failure.clone());
     }
 
     /// Handles an error that a spout or bolt returned for the record that it was executing.
     fn on_task_failed(&mut self, task: TaskId, now: Instant) {
-        let child_failure = self.child_failure.take();
+        let mut failures = std::mem::take(&mut self.child_failures);
         let Some((error, in_callback)) = self.pending_error.take() else { return };
         let Some((_, root)) = self.last_executed.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
         let Some(component) = dataflow.component(task) else { return };
-        if component.is_external || child_failure.is_some() {
-            let failure = child_failure.unwrap_or_else(|| error.0.into());
+        // A bolt outlives its child, so other children can have failed since.
+        failures.retain(|failure| !component.is_external || failure.message() == error.0);
+        if component.is_external || !failures.is_empty() {
+            let failure = failures.pop().unwrap_or_else(|| error.0.into());
             let [error, output] = [failure.why, failure.last_output].map(UserText);
             self.permanent_error
                 .get_or_insert((now, Why::ProgramFails { component: component.id, error, output }));
