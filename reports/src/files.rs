@@ -99,20 +99,25 @@ impl Files {
 }
 
 fn open_input(path: &Path) -> std::io::Result<InputFile> {
+    if path.is_dir() {
+        let names = path.read_dir()?.map(|entry| Ok(entry?.file_name().to_string_lossy().into()));
+        let mut entries = names.collect::<std::io::Result<Vec<String>>>()?;
+        entries.sort();
+        let fail = |_, _: &mut _| Err(describe_io_error(&ErrorKind::IsADirectory.into()));
+        return Ok(InputFile { reader: Box::new(fail), store: None, entries: Some(entries) });
+    }
     let file = std::fs::File::open(path)?;
     let metadata = file.metadata()?;
-    if metadata.is_dir() {
-        return Err(ErrorKind::IsADirectory.into());
-    }
     let is_large = !metadata.is_file() || metadata.len() > spill::MAX_RESIDENT_BYTES;
     let read = move |wanted, bytes: &mut _| {
         (&file).take(wanted as u64).read_to_end(bytes).map_err(|error| error.to_string())
     };
-    Ok(InputFile { reader: Box::new(read), store: is_large.then(spill::create).flatten() })
+    let store = is_large.then(spill::create).flatten();
+    Ok(InputFile { reader: Box::new(read), store, entries: None })
 }
 
-/// Resolves `name` to a regular file inside `folder`. A case is untrusted: it could name an endless
-/// pipe, or a symlink to a private file.
+/// Resolves `name` to a regular file or a folder inside `folder`. A case is untrusted: it could
+/// name an endless pipe, or a symlink to a private file.
 fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     let path = folder.join(name);
     let base = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
@@ -132,7 +137,7 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
              copy the file there if you trust it"
         ));
     }
-    match real.is_file() {
+    match real.is_file() || real.is_dir() {
         true => Ok(path),
         false => Err(format!("`{}` is not an ordinary file", path.display())),
     }

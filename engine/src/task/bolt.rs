@@ -63,14 +63,11 @@ const STALLED_RETRY_DELAY: Span = Span::millis(10);
 /// tuples, acks and failures that the child has sent before.
 const EXIT_DELAY: Span = Span::millis(300);
 
-/// Fails the task. With acking, the first error of a child is only `kept` for [`BoltTask::exit`].
+/// Fails the task. The first error of a child is only `kept` for [`BoltTask::exit`].
 #[cold]
 fn fail(error: ComponentError, kept: &mut Option<ComponentError>, cx: &mut Emitter) -> TaskResult {
     let task = cx.task();
-    if !cx.env.component(task).is_external
-        || cx.env.cluster.recovery.has_barriers()
-        || cx.has_failed()
-    {
+    if !cx.env.component(task).is_external || cx.has_failed() {
         return Err(cx.on_error(error));
     }
     if kept.is_none() {

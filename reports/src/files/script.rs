@@ -6,7 +6,7 @@ use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{FileReader, Override, Scenario, ScenarioScript};
 use stormglass_multilang::Programs;
-use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
+use stormglass_sql::{FlinkVersion, TableConnector, is_hidden, redact_secrets};
 use stormglass_topologies::Registry;
 
 /// Setting that `--flink` stands for.
@@ -33,8 +33,9 @@ pub(super) fn implied_scenario(
     let Some(script) = scenario.origin.script() else { return Ok(scenario) };
     for (table, topic) in scenario.script_topics() {
         // A file that cannot be read is reported with the input.
-        let Some(Ok(records)) = topic.source.file().map(read) else { continue };
-        let records = records.lines().count().max(1) as u64;
+        let Some(records) = topic.source.file().map(|file| count_lines(file, read).max(1)) else {
+            continue;
+        };
         let rate = match table.connector {
             // A scan of a database reads all rows at once.
             TableConnector::Jdbc if !script.script().is_looked_up(&table.name) => {
@@ -48,6 +49,18 @@ pub(super) fn implied_scenario(
         None => Ok(scenario),
         Some(_) => Scenario::job_from_tree(keys, file, settings, read, registry),
     }
+}
+
+/// Counts the lines of a file, or of the visible files below a folder.
+fn count_lines(path: &str, read: &FileReader<'_>) -> u64 {
+    let Ok(entries) = std::fs::read_dir(path) else {
+        return read(path).map_or(0, |text| text.lines().count() as u64);
+    };
+    let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+    names
+        .filter(|name| !is_hidden(name))
+        .map(|name| count_lines(&format!("{path}/{name}"), read))
+        .sum()
 }
 
 /// Returns the output of a script that has `EXPLAIN` or `DESCRIBE`, but nothing to run.

@@ -96,7 +96,7 @@ impl<'a> SinkSample<'a> {
             sink: sink.sink.clone(),
             fields: sink.fields.clone(),
             changes: sink.changes.iter().take(limit).cloned().collect(),
-            inherited: 0,
+            ..SinkRows::default()
         };
         let is_cut = kept.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
         let mut rows = kept.table();
@@ -215,7 +215,7 @@ pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterato
 pub(crate) fn encoded(report: &Report<'_>, notes: &mut String) -> Vec<SinkRows> {
     let script = report.scenario.origin.script().map(|parsed| parsed.script());
     let encode = |rows: &SinkRows| {
-        rows.encoded(script).unwrap_or_else(|why| {
+        rows.encoded(script).map(SinkRows::in_files).unwrap_or_else(|why| {
             notes.push_str(&format!("note: the rows of `{}` are not encoded: {why}\n", rows.sink));
             rows.clone()
         })

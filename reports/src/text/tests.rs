@@ -806,6 +806,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             column: name("offset"),
             place: name("orders.jsonl"),
         },
+        Warning::RowsAfterCommit { sink: name("archive"), rows: 2, file: name("hr=1/part-3") },
+        Warning::PartitionCommitFails { sink: name("archive"), error: UserText("no time".into()) },
         Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
         Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },

@@ -30,6 +30,8 @@ pub struct InputFile {
     pub reader: ReadBytes,
     /// Takes the records of the file. With `None` they stay in memory.
     pub store: Option<Arc<dyn SegmentStore>>,
+    /// For a folder, whose reader fails: the sorted names in it.
+    pub entries: Option<Vec<String>>,
 }
 
 impl InputFile {
@@ -42,7 +44,7 @@ impl InputFile {
             start += count;
             Ok(count)
         });
-        InputFile { reader, store: None }
+        InputFile { reader, store: None, entries: None }
     }
 
     /// Reads the whole file. `name` appears in the error.

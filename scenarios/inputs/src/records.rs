@@ -118,7 +118,16 @@ fn build(
         (None, None) => Ok(line),
     };
     let read_file = |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
-        let InputFile { reader, store } = loader(name).map_err(|why| Diagnostic::new("", why))?;
+        let InputFile { reader, store, entries } =
+            loader(name).map_err(|why| Diagnostic::new("", why))?;
+        if let Some(table) = table.filter(|table| entries.is_some() && table.has_files()) {
+            let records = table.read_files(name, "", readers, loader);
+            let mut records =
+                records.map_err(|why| Diagnostic::new("", why))?.into_iter().take(max_rows(limit));
+            return Ok(distribute(input, readers, seed, None, None, |at, _| {
+                stamped(at, records.next())
+            }));
+        }
         let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
         let log = distribute(input, readers, seed, store, named_partitions.as_ref(), |at, _| {
             stamped(at, records.next())
@@ -141,7 +150,7 @@ fn build(
             let csv = CsvParser { name: file, layout, named, columns: None };
             let log =
                 read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
-            if log.is_empty() {
+            if log.is_empty() && table.is_none() {
                 let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
             }
@@ -153,12 +162,12 @@ fn build(
             let seen = BTreeSet::new();
             let mut parser = JsonlParser { name: file, readers, named, convert: &read_line, seen };
             let log = read_file(file, limit, &mut parser)?;
-            // A test may leave a table empty. Any other empty file is more likely a mistake.
-            if log.is_empty() && !(table.is_some() && file.ends_with(tables::PLAIN_ROWS)) {
+            // A table may be empty. Any other empty file is more likely a mistake.
+            if log.is_empty() && table.is_none() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs at least one line"));
             }
-            parser.finish().map(|()| log)
+            if log.is_empty() { Ok(log) } else { parser.finish().map(|()| log) }
         }
         InputSource::Rows { count, limit } => {
             let Some(table) = table else {

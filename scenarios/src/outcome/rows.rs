@@ -1,7 +1,8 @@
 //! The rows that sinks have made visible, and the table that they add up to.
 //!
 //! These are the rows that readers of the sink's target see, not those that the oracle computes: a
-//! row that was published twice appears twice. `recorder` collects them.
+//! row that was published twice appears twice. `recorder` collects them. A `filesystem` table shows
+//! them in `files`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +12,9 @@ use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 use stormglass_sql::Script;
+use stormglass_sql_reference::sink_files::VisibleFile;
 
+mod files;
 mod recorder;
 
 pub(crate) use recorder::RowRecorder;
@@ -54,6 +57,8 @@ pub struct SinkRows {
     pub changes: Vec<VisibleChange>,
     /// Number of leading changes that predate the savepoint from which the run started.
     pub inherited: usize,
+    /// The visible files of a `filesystem` table, each with the time of its commit.
+    pub files: Option<Vec<(Instant, VisibleFile)>>,
 }
 
 impl SinkRows {

@@ -192,6 +192,7 @@ pub(super) fn outcome(
     outcome.add_threshold_checks(&scenario.thresholds);
     outcome.checks.cold_sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    sink_rows::add_files(cluster, progress, &mut outcome);
     account_for_inputs(scenario, &mut outcome);
     if let (Some(tolerable), None) = (overload, severe_overload) {
         outcome.warnings.extend(tolerable.warning(cluster.setup.topology.name()));

@@ -65,6 +65,17 @@ pub(super) fn compare_with_whole_input(
     });
 }
 
+/// Puts the recorded rows of `filesystem` tables into files, unless they continue another run.
+pub(super) fn add_files(cluster: &SimulatedCluster, progress: &Progress, outcome: &mut RunOutcome) {
+    let (setup, recorder) = (&*cluster.setup, cluster.world.watcher().rows.as_ref());
+    let Some(log) = recorder.and_then(|recorder| recorder.checkpoints.as_ref()) else { return };
+    for rows in &mut outcome.rows {
+        if setup.savepoint.is_none() && setup.has_all_rows(&rows.sink) {
+            outcome.warnings.extend(log.add_files(rows, setup, progress.complete_at.is_some()));
+        }
+    }
+}
+
 fn moves_clock(setup: &Setup) -> bool {
     setup.plan.faults.iter().any(|fault| {
         matches!(

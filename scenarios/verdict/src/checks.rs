@@ -186,6 +186,13 @@ named! {
     MetadataIgnored { table: Name, column: Name, place: Name } = "metadata-ignored":
         "metadata column `{column}` of table {table} does not get the values in {place}: a line \
         sets only the timestamp and the headers of its record, with values of the column's type",
+    /// A file sink has added rows to a partition that its watermark had committed.
+    RowsAfterCommit { sink: Name, rows: u64, file: Name } = "rows-after-commit":
+        "{sink} shows {rows:row} after the commit of their partition, first in {file}: a reader \
+        that starts at the commit misses them; raise `sink.partition-commit.delay`",
+    /// A file sink cannot tell when to commit a partition.
+    PartitionCommitFails { sink: Name, error: UserText } = "partition-commit-fails":
+        "with these rows, Flink fails at a checkpoint of {sink}: {error}",
     /// A setting of the receiver has no effect on this job.
     SettingUnused { setting: Name, is_database: bool } = "setting-unused":
         "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
@@ -217,6 +224,8 @@ impl Warning {
         | Warning::NothingToLookUp { bolt: name, .. }
         | Warning::ParseErrorsIgnored { table: name, .. }
         | Warning::MetadataIgnored { table: name, .. }
+        | Warning::RowsAfterCommit { sink: name, .. }
+        | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::MiscasedColumn { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self

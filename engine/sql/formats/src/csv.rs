@@ -253,6 +253,11 @@ impl RowFormat for CsvFormat {
         Ok(())
     }
 
+    fn continues(&self, text: &str) -> bool {
+        let is_comment = self.allows_comments && text.trim_ascii_start().starts_with('#');
+        !is_comment && self.split(text).is_err()
+    }
+
     fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {
         let has_options =
             !self.is_standard() || self.allows_comments || self.null_literal.is_some();

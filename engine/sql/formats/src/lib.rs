@@ -118,6 +118,11 @@ pub trait RowFormat: Debug + Send + Sync {
         None
     }
 
+    /// Whether the record of a file goes beyond this text and the end of its line.
+    fn continues(&self, _text: &str) -> bool {
+        false
+    }
+
     /// Whether records update and delete rows. Otherwise each row is an insert.
     fn has_changes(&self) -> bool {
         false

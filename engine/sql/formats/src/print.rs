@@ -14,7 +14,7 @@ fn join(parts: impl Iterator<Item = String>) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-fn text(value: &Value, ty: SqlType) -> String {
+pub(crate) fn text(value: &Value, ty: SqlType) -> String {
     match (value, ty) {
         (Value::Null | Value::Bool(_), _) => value.to_string(),
         (_, SqlType::Decimal(_, scale)) => {

@@ -2,7 +2,7 @@
 //!
 //! [`description`] is its public view. `record_parts` and `metadata` place its columns in a record,
 //! and `records` decodes and encodes them. `scan_range` limits what a scan reads, and
-//! `initial_rows` fills a look-up table before the job starts.
+//! `initial_rows` fills a look-up table before the job starts. [`files`] have partitions.
 
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use crate::options::exported_csv;
 use crate::{FormatColumn, RowFormat};
 
 pub mod description;
+pub mod files;
 mod initial_rows;
 mod metadata;
 mod plain_rows;

@@ -1,5 +1,5 @@
 //! Reads `CREATE TABLE`: columns, key and watermark in `declare`, and the options of the
-//! `connector`, among them those of [`datagen`].
+//! `connector`, among them those of [`datagen`] and the [`file_policy`].
 
 pub use self::connector::{
     CONNECTORS, Declaration, FORMATS, RECORD_KEY, TopicFormats, connector_options, is_equivalent,
@@ -10,3 +10,4 @@ pub use self::declare::{bind_over_columns, column_index, connect_table, declare_
 mod connector;
 pub mod datagen;
 mod declare;
+pub mod file_policy;

@@ -30,6 +30,7 @@ pub use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnDescription, ColumnOrigin, TableConnector, TableDescription, TableFormat,
     TableOption,
 };
+pub use stormglass_sql_formats::table::files::is_hidden;
 pub use stormglass_sql_functions::datetime::{timestamp_millis, timestamp_text};
 pub use stormglass_sql_functions::types::SqlType;
 pub use stormglass_sql_functions::user_function::UserFunction;
@@ -46,7 +47,7 @@ pub use crate::script::{
 pub use crate::settings::{
     AppliedOption, FlinkVersion, IgnoredInput, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote,
     ScriptNoteKind, ScriptSettings, SetEffect, UpsertMaterialize, duration_text, flink_duration,
-    parse_duration,
+    flink_size, parse_duration,
 };
 
 pub mod binder;

@@ -202,6 +202,21 @@ pub fn parse_duration(text: &str) -> Option<Span> {
         .or_else(|| Span::parse(text.trim()).ok().filter(|span| span.0 <= MAX_NANOS))
 }
 
+/// Parses a number of bytes as Flink does: `512`, `64 kb` or `128MB`.
+pub fn flink_size(text: &str) -> Option<i64> {
+    let text = text.trim().to_ascii_lowercase();
+    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let units = [
+        ["", "b", "bytes"],
+        ["k", "kb", "kibibytes"],
+        ["m", "mb", "mebibytes"],
+        ["g", "gb", "gibibytes"],
+        ["t", "tb", "tebibytes"],
+    ];
+    let power = units.iter().position(|names| names.contains(&unit.trim()))?;
+    text.strip_suffix(unit)?.parse::<i64>().ok()?.checked_mul(1 << (10 * power))
+}
+
 /// Parses a duration as Flink does: `3s`, `10 s`, `60sec`, `5 min`, or milliseconds. Since Flink 2
 /// also `PT1H30M`.
 pub fn flink_duration(text: &str, version: FlinkVersion) -> Option<Span> {

@@ -17,6 +17,7 @@ use stormglass_sql::{
     FlinkVersion, Script, ScriptError, ScriptPhase, TableConnector, TableDescription,
 };
 use stormglass_sql_reference::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
+use stormglass_sql_reference::sink_files::SinkFiles;
 
 /// The wall clock at the first step: 2026-01-01.
 pub(super) const START_MS: i64 = 1_767_225_600_000;
@@ -106,7 +107,26 @@ fn inputs_of(case: &Json, table: &CaseTable) -> Vec<Input> {
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     let places = case["inputs"].as_object().into_iter().flatten();
-    let records = places.filter(|(place, _)| is_read(place)).flat_map(|(_, all)| list(all));
+    let places = places.filter(|(place, _)| is_read(place));
+    if table.connector == TableConnector::Filesystem
+        && let Ok(script) = parse(case)
+        && let Some(codec) = script.codec(&table.name)
+    {
+        let mut inputs = Vec::new();
+        for (place, lines) in places {
+            let path = place[table.place.len()..].trim_start_matches('/');
+            let text = String::from_iter(
+                list(lines)
+                    .iter()
+                    .flat_map(|line| [line["value"].as_str().unwrap_or_default(), "\n"]),
+            );
+            for record in codec.0.file_records(path, &text) {
+                inputs.push((step_of(&lines[0]), Root(inputs.len() as u64), record));
+            }
+        }
+        return inputs;
+    }
+    let records = places.flat_map(|(_, all)| list(all));
     let mut offsets = BTreeMap::new();
     let input = |json: &Json| {
         let partition = Partition(json["partition"].as_u64().unwrap_or(0) as u16);
@@ -182,6 +202,37 @@ impl CaseTable {
             _ => records.push(record),
         }
     }
+}
+
+/// Changes with their steps, by the name of their table.
+pub(super) type TableChanges = BTreeMap<String, Vec<(usize, Vec<Value>)>>;
+
+/// Replaces the records of file sinks by the lines of their visible files.
+pub(super) fn with_files(
+    case: &Json,
+    script: &Script,
+    changes: &TableChanges,
+    (mut outputs, mut error): JobResult,
+) -> JobResult {
+    for (at, table) in script.job.tables.iter().enumerate() {
+        let own = changes
+            .get(&table.name)
+            .filter(|_| table.description.connector == TableConnector::Filesystem);
+        let written = own.and_then(|own| SinkFiles::of(&script.job, at, &steps(case, script), own));
+        let Some(SinkFiles { files, failure }) = written else { continue };
+        let lines = outputs.entry(table.description.place.clone()).or_default();
+        let records = std::mem::take(lines);
+        for file in files {
+            let values = file.lines.iter().filter_map(|line| records.get(*line)?.get("value"));
+            for value in values.chain(file.lines.is_empty().then_some(&Json::Null)) {
+                lines.push(json!({ "step": file.step, "file": file.path, "value": value }));
+            }
+        }
+        if let Some((step, why)) = failure.filter(|_| error.is_null()) {
+            error = json!({ "phase": "run", "step": step, "message": why.0 });
+        }
+    }
+    (outputs, error)
 }
 
 /// Inserts, updates or deletes a row of a database. An update keeps the columns that it lacks.
@@ -269,12 +320,14 @@ pub fn run_script(case: &Json) -> JobResult {
     let targets = BTreeMap::from_iter(targets);
     let mut outputs = initial_outputs(case, targets.values().copied().map(CaseTable::from));
     let mut driver = ScheduleDriver::new(&script.job, &topology);
+    let mut written = TableChanges::new();
     let mut run_step = |step: u64, input: &InputStep| -> Result<(), ComponentError> {
         for (sink, changes) in driver.step(input)? {
             let Some(&table) = targets.get(sink.as_str()) else { continue };
             let Some(codec) = script.codec(&table.name) else { continue };
             for change in changes {
                 CaseTable::from(table).write(&mut outputs, step, &change, &codec.write(&change)?);
+                written.entry(table.name.clone()).or_default().push((step as usize, change));
             }
         }
         Ok(())
@@ -284,7 +337,7 @@ pub fn run_script(case: &Json) -> JobResult {
         Some(json!({ "phase": "run", "step": step, "message": why.0 }))
     });
     assert_eq!(driver.violation().map(|violation| violation.to_string()), None);
-    (outputs, error.unwrap_or_default())
+    with_files(case, &script, &written, (outputs, error.unwrap_or_default()))
 }
 
 /// Describes the first difference from the recorded outputs in the steps before `end`.

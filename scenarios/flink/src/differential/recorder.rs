@@ -1,4 +1,4 @@
-//! Records the outputs of a case on a hosted Flink. Our parser takes no part.
+//! Records the outputs of a case on a hosted Flink. Only tables of files need our parser.
 
 use std::sync::Arc;
 
@@ -13,7 +13,9 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::TableConnector;
 use stormglass_sql_reference::hosted::HostedDriver;
 
-use super::case::{CaseTable, Outputs, initial_outputs, steps_for};
+use super::case::{
+    CaseTable, Outputs, TableChanges, initial_outputs, parse, steps_for, with_files,
+};
 
 /// Maximum real time of a request to the JVM.
 const TIMEOUT: Span = Span::secs(60);
@@ -72,6 +74,7 @@ fn run(case: &Json, job: &Arc<LoadedJob>) -> Result<(Outputs, Json), HostFailure
     let sinks = tables.iter().filter(|table| table.is_written);
     let mut outputs = initial_outputs(case, sinks.map(case_table));
     let (mut driver, mut error) = (HostedDriver::new(job, None), Json::Null);
+    let mut changes = TableChanges::new();
     for (step, input) in (0..).zip(steps_for(case, sources.map(case_table).collect())) {
         let rows = match driver.step(&input) {
             Err(failure) if failure.kind == HostFailureKind::Exception => {
@@ -86,11 +89,18 @@ fn run(case: &Json, job: &Arc<LoadedJob>) -> Result<(Outputs, Json), HostFailure
                 && !(input.end.is_crash() && sink.transactions.is_some())
             {
                 case_table(&tables[at]).write(&mut outputs, step, &row.change, &record(&written));
+                changes
+                    .entry(tables[at].name.clone())
+                    .or_default()
+                    .push((step as usize, row.change));
             }
         }
     }
     outputs.values_mut().flatten().for_each(drop_defaults);
-    Ok((outputs, error))
+    Ok(match parse(case) {
+        Ok(script) => with_files(case, &script, &changes, (outputs, error)),
+        Err(_) => (outputs, error),
+    })
 }
 
 fn case_table(table: &ScriptTable) -> CaseTable {

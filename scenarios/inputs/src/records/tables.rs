@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_api::component::Record;
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, ScenarioScript};
 use stormglass_generated_rows::generate_topic;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
+use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableConnector, TableDescription, is_hidden};
 
 use super::irregularities::Arrivals;
 use crate::file::csv::CsvParser;
-use crate::file::{Chunk, RecordParser};
+use crate::file::{Chunk, Loader, RecordParser};
 
 /// Ending of a file whose lines are rows in JSON, whatever the format of their table.
-pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
+const PLAIN_ROWS: &str = ".rows.jsonl";
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
@@ -48,6 +48,39 @@ impl<'a> TopicTable<'a> {
                 .fold(record.with_timestamp(row.timestamp), |record, key| record.with_key(key))
         });
         Ok(records.collect())
+    }
+
+    pub(super) fn has_files(self) -> bool {
+        self.table.connector == TableConnector::Filesystem
+    }
+
+    /// Reads the files at or below a `path` in the folder of the table, sorted by name.
+    pub(super) fn read_files(
+        self,
+        folder: &str,
+        path: &str,
+        readers: &[&dyn Spout],
+        loader: &Loader<'_>,
+    ) -> Result<Vec<Record>, String> {
+        let (name, mut records) = (format!("{folder}{path}"), Vec::new());
+        let file = loader(&name)?;
+        if let Some(entries) = &file.entries {
+            for entry in entries.iter().filter(|entry| !is_hidden(entry)) {
+                records.extend(self.read_files(
+                    folder,
+                    &format!("{path}/{entry}"),
+                    readers,
+                    loader,
+                )?);
+            }
+        } else if let Some(codec) = self.script.script().codec(&self.table.name) {
+            records = codec.0.file_records(path.trim_start_matches('/'), &file.into_text(&name)?);
+            for (number, record) in (1..).zip(&records) {
+                let checked = readers.iter().try_for_each(|spout| spout.check_record(record));
+                checked.map_err(|why| format!("row {number} of `{name}`: {why}"))?;
+            }
+        }
+        Ok(records)
     }
 
     /// Returns a function that turns a line of a file into a record. It splits a whole row in JSON
@@ -108,6 +141,10 @@ impl RecordParser for TableCsvParser<'_> {
         limit: usize,
         records: &mut Vec<Record>,
     ) -> Result<usize, Diagnostic> {
+        if self.table.is_some() && chunk.line == 1 && chunk.is_last && chunk.text.trim().is_empty()
+        {
+            return Ok(chunk.text.len());
+        }
         if chunk.line == 1
             && let Some(columns) = self.table.and_then(|table| table.json_columns(chunk.text))
         {

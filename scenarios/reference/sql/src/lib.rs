@@ -7,6 +7,7 @@
 //! * [`run_oracle`] compares the sinks of a run with their meanings.
 //! * [`schedule`] runs a job without a cluster, and [`hosted`] does so on the user's Flink.
 //! * [`flink_defects`] runs parts of a job, to find the defects of Flink that an input sets off.
+//! * [`sink_files`] puts the rows of each checkpoint into the files of a `filesystem` table.
 //! * [`select`](fn@select) runs a query over static tables.
 
 pub use crate::run_oracle::with_reference;
@@ -21,4 +22,5 @@ pub mod naive;
 pub mod run_oracle;
 pub mod schedule;
 mod select;
+pub mod sink_files;
 pub mod table_input;

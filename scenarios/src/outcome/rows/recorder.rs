@@ -24,6 +24,7 @@ use stormglass_sim::hash;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
+use super::files::CheckpointLog;
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
 use crate::protocol_state::transactions::take_part;
 
@@ -47,6 +48,8 @@ pub(crate) struct RowRecorder {
     published: BTreeSet<(TransactionKey, CommitNumber)>,
     /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
     reported: SortedMap<TaskId, ReportPosition>,
+    /// Kept only if a script writes files.
+    pub(crate) checkpoints: Option<CheckpointLog>,
     /// Whether the job was stopped with a savepoint.
     pub(crate) is_stopped: bool,
 }
@@ -151,6 +154,7 @@ impl RowRecorder {
             staged: BTreeMap::new(),
             published: BTreeSet::new(),
             reported: SortedMap::new(),
+            checkpoints: CheckpointLog::of(scenario),
             is_stopped: false,
         }
     }
@@ -213,6 +217,7 @@ impl RowRecorder {
     }
 
     pub(crate) fn on_observation(&mut self, at: Instant, observation: &Observation) {
+        self.checkpoints.iter_mut().for_each(|log| log.on_observation(at, observation));
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
                 // A restarted receiver stages the outputs again; keep only the last `records`.
@@ -229,6 +234,11 @@ impl RowRecorder {
                     && let Some(sink) = self.sink(task)
                 {
                     outputs.into_iter().for_each(|id| sink.append(at, id));
+                    let (count, name) =
+                        (sink.rows.changes.len(), &self.topology.component_of(task).name);
+                    self.checkpoints
+                        .iter_mut()
+                        .for_each(|log| log.on_published(name, checkpoint, count));
                 }
             }
             Observation::TransactionAborted { task, generation, checkpoint, .. }

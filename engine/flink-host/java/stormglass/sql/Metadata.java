@@ -48,6 +48,11 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
     }
 
     private static Metadata standIn(String key, DataType type) {
+        if (key.equals("file.path") || key.equals("file.name")) {
+            return of(DataTypes.STRING(), record -> StringData.fromString(FilePartitions
+                    .path(record).map(path -> key.endsWith("name") ? path.getName() : "" + path)
+                    .orElse(key)));
+        }
         if (type.getLogicalType().is(LogicalTypeFamily.TIMESTAMP)) {
             return TIMESTAMP;
         }

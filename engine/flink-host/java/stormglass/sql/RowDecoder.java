@@ -23,6 +23,10 @@ final class RowDecoder implements Decoder {
     /** Null if the records have no keys. */
     private final DeserializationSchema<RowData> keys;
     private final DeserializationSchema<RowData> values;
+    /** The lines of files, which lack the columns of their partitions. Null without partitions. */
+    private final DeserializationSchema<RowData> lines;
+    private final FilePartitions partitions;
+    private final int[] inLine;
     private final int[] inKey;
     private final int[] inValue;
     private final int physicalColumns;
@@ -50,6 +54,11 @@ final class RowDecoder implements Decoder {
                     metadata.stream().map(Metadata::formatKey).filter(Objects::nonNull).toList());
         }
         values = format.createRuntimeDecoder(context, table.valueType(inValue, hasKind));
+        partitions = new FilePartitions(table);
+        inLine = table.allExcept(partitions.columns);
+        lines = partitions.columns.length == 0
+                ? null
+                : format.createRuntimeDecoder(context, table.valueType(inLine, hasKind));
     }
 
     @Override
@@ -57,6 +66,9 @@ final class RowDecoder implements Decoder {
         var context = Contexts.plain(DeserializationSchema.InitializationContext.class);
         if (keys != null) {
             keys.open(context);
+        }
+        if (lines != null) {
+            lines.open(context);
         }
         values.open(context);
     }
@@ -72,13 +84,18 @@ final class RowDecoder implements Decoder {
             List<RowData> absent = Collections.singletonList(null);
             List<RowData> ofKey = keys == null ? absent : read(keys, record.key());
             boolean isTombstone = hasTombstones && record.value() == null;
-            for (RowData value : isTombstone ? absent : read(values, record.value())) {
+            var schema = isLine(record) ? lines : values;
+            for (RowData value : isTombstone ? absent : read(schema, record.value())) {
                 for (RowData key : ofKey) {
                     rows.add(join(record, (GenericRowData) key, (GenericRowData) value));
                 }
             }
         }
         return rows;
+    }
+
+    private boolean isLine(SourceRecord record) {
+        return lines != null && FilePartitions.path(record).isPresent();
     }
 
     private static List<RowData> read(DeserializationSchema<RowData> schema, byte[] bytes)
@@ -96,9 +113,14 @@ final class RowDecoder implements Decoder {
         for (int at = 0; at < inKey.length; at++) {
             row.setField(inKey[at], key.getField(at));
         }
+        int[] stored = inValue;
+        if (isLine(record)) {
+            stored = inLine;
+            partitions.fill(row, FilePartitions.path(record).orElseThrow());
+        }
         int next = hasKind ? 1 : 0;
-        for (int at = 0; value != null && at < inValue.length; at++) {
-            row.setField(inValue[at], value.getField(next++));
+        for (int at = 0; value != null && at < stored.length; at++) {
+            row.setField(stored[at], value.getField(next++));
         }
         for (int at = 0; at < metadata.size(); at++) {
             Metadata.Reader reader = metadata.get(at).reader();

@@ -55,7 +55,7 @@ final class RowEncoder implements Serializable {
         Arrays.setAll(fields, at -> RowData.createFieldGetter(types.get(at), at));
         inKey = table.inKey;
         inValue = table.connector == Connector.FILESYSTEM
-                ? table.allExcept(table.indexes(table.context.getCatalogTable().getPartitionKeys()))
+                ? table.allExcept(new FilePartitions(table).columns)
                 : table.inValue;
         hasKind = table.hasKindColumn();
         hasTombstones = table.connector == Connector.UPSERT_KAFKA;

@@ -31,7 +31,7 @@ pub enum TableConnector {
     Jdbc,
     /// The change log of a database: `mysql-cdc`, `postgres-cdc` and others.
     Cdc,
-    /// Files in a format, without folders for partitions.
+    /// Files in a format, with a folder for each partition.
     Filesystem,
     /// Paimon, Iceberg, Hudi, Delta Lake, Fluss, or a table of a catalog.
     TableFormat,

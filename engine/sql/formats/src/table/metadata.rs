@@ -9,6 +9,7 @@ use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::types::SqlType;
 
 use super::description::{ColumnOrigin, TableConnector, TableDescription};
+use super::files::path_of;
 use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
 
@@ -20,6 +21,8 @@ enum Property {
     Partition,
     Offset,
     Headers,
+    FilePath,
+    FileName,
     /// A field of the change event, by its path. A time counts units of this many milliseconds.
     Event(&'static str, i64),
     Constant(Value),
@@ -116,6 +119,8 @@ impl MetadataColumn {
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
                     return Err(SettingsError::new(table.location.clone(), message, help));
                 }
+                None if key == "file.path" => (Property::FilePath, SqlType::STRING),
+                None if key == "file.name" => (Property::FileName, SqlType::STRING),
                 None if ty.is_timestamp() => (Property::Timestamp, INSTANT),
                 None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
                 None => (Property::Constant(Value::Null), ty),
@@ -151,6 +156,11 @@ impl MetadataColumn {
                     other => other.unwrap_or(Value::Null),
                 }
             }
+            Property::FilePath => path_of(record).unwrap_or("file.path").into(),
+            Property::FileName => path_of(record)
+                .and_then(|path| path.rsplit('/').next())
+                .unwrap_or("file.name")
+                .into(),
             Property::Constant(value) => value.clone(),
         };
         if let (Value::Int(time), Some(zone)) = (&mut value, self.zone) {

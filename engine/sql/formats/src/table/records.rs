@@ -12,6 +12,7 @@ use stormglass_sql_functions::types::SqlType;
 
 use super::Table;
 use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use super::files::path_of;
 use super::metadata::MetadataColumn;
 use super::record_parts::KIND_COLUMN;
 use crate::json::{JsonFormat, find_fields};
@@ -68,6 +69,7 @@ impl Table {
             && parts.metadata.is_empty()
             && self.topic_tables.len() <= 1
             && !self.has_kind_column()
+            && self.folder_columns().is_empty()
     }
 
     /// A shortcut for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
@@ -82,7 +84,17 @@ impl Table {
 
     /// Returns the first error in a record's value that `ignore-parse-errors` hides.
     fn ignored_error(&self, record: &Record) -> Option<ComponentError> {
-        self.parts.strict.as_ref()?.decode(&self.stored, record.value(), &mut Vec::new()).err()
+        let strict = self.parts.strict.as_ref()?;
+        let in_line = self.partitioned_path(record).map(|_| self.line_columns().1);
+        strict
+            .decode(in_line.as_ref().unwrap_or(&self.stored), record.value(), &mut Vec::new())
+            .err()
+    }
+
+    /// Returns the path of a record's file, if it has the values of columns.
+    #[inline]
+    fn partitioned_path<'a>(&self, record: &'a Record) -> Option<&'a str> {
+        self.folder_columns().first().and_then(|_| path_of(record))
     }
 
     /// Returns the metadata columns that have a value in a row in JSON, each with that field.
@@ -100,6 +112,9 @@ impl Table {
     /// Appends the rows of a record. Only their physical columns have values.
     #[inline]
     fn decode_stored(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
+        if let Some(path) = self.partitioned_path(record) {
+            return self.decode_line(path, record, rows);
+        }
         let mut value = record.value();
         if self.topic_tables.len() > 1 {
             let mut fields = CsvFields::new(&record.text);
@@ -264,7 +279,11 @@ impl Table {
         }
         let mut row = vec![Value::Null; self.columns.len()];
         written.iter().zip(values).for_each(|(at, value)| row[*at] = value.clone());
-        self.encode(kind, &row).map_err(|why| {
+        let record = match self.folder_columns() {
+            [] => self.encode(kind, &row),
+            _ => self.encode_line(kind, &row),
+        };
+        record.map_err(|why| {
             ComponentError(format!("a row cannot be written to table `{}`: {why}", self.name))
         })
     }
@@ -312,6 +331,15 @@ impl TableCodec<'_> {
             values.push(from_published(value, ty).ok_or_else(mismatch)?);
         }
         table.write(kind, &values)
+    }
+
+    /// Returns the name and the value of each folder of a tuple that the sink has published.
+    pub fn partition_of(&self, tuple: &[Value]) -> Vec<(&str, String)> {
+        let mut row = vec![Value::Null; self.0.columns.len()];
+        for (at, value) in self.0.written_columns().into_iter().zip(&tuple[1..]) {
+            row[at] = from_published(value, self.0.columns[at].ty).unwrap_or(Value::Null);
+        }
+        self.0.partition_of(&row)
     }
 
     /// Returns the first error in a record's value that `ignore-parse-errors` hides, and whether

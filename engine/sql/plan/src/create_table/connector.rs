@@ -49,6 +49,10 @@ const TAKES_EFFECT: &str = "connector connector.type format format.type value.fo
 const WATERMARK_OPTIONS: &str = "scan.watermark.idle-timeout scan.watermark.emit.strategy \
     scan.watermark.alignment.group scan.watermark.alignment.max-drift \
     scan.watermark.alignment.update-interval";
+const FILE_OPTIONS: &str = "auto-compaction partition.default-name sink.rolling-policy.* \
+    partition.time-extractor.timestamp-* sink.partition-commit.trigger sink.partition-commit.delay \
+    sink.partition-commit.policy.kind sink.partition-commit.success-file.name \
+    sink.partition-commit.watermark-time-zone";
 const FIELD_OPTIONS: &str = "kind start end min max max-past length null-rate expression";
 /// Options that tell tables with the same place apart.
 const ADDRESS: &str = "url properties.bootstrap.servers hostname port database-name schema-name \
@@ -410,6 +414,7 @@ pub fn takes_effect(table: &TableDescription, key: &str) -> bool {
         ["sink", "delivery-guarantee" | "semantic"] => {
             !table.option(key).is_some_and(|guarantee| guarantee.eq_ignore_ascii_case("none"))
         }
+        _ if table.connector == Filesystem && is_listed(FILE_OPTIONS, key) => true,
         ["changelog-mode"] => table.connector == Scenario,
         ["number-of-rows"] => table.connector == Generator,
         ["fields", .., last] => table.connector == Generator && is_listed(FIELD_OPTIONS, last),

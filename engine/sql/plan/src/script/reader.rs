@@ -15,6 +15,7 @@ use stormglass_sql_syntax::{
 
 use super::ScriptOptions;
 use super::namespace::{Namespace, ObjectPath, SchemaObject};
+use crate::create_table::file_policy::FilePolicy;
 use crate::create_table::{
     Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
 };
@@ -213,6 +214,13 @@ impl<'a> ScriptReader<'a> {
     }
 
     fn pass_over_overwrite(&mut self, keyword: &TextRange) -> SqlResult {
+        if let Some(Insert { target: Some(at), settings, .. }) = self.inserts.last()
+            && self.tables[*at].description.connector == TableConnector::Filesystem
+            && !settings.is_batch
+        {
+            let error = error_at(keyword, "a stream cannot OVERWRITE files", "write INSERT INTO");
+            self.notes.push(self.session.version.tolerate(error)?);
+        }
         let replaces_rows = self.inserts.split_last().is_some_and(|(last, earlier)| {
             earlier.iter().any(|insert| insert.target == last.target)
         });
@@ -599,6 +607,12 @@ impl<'a> ScriptReader<'a> {
         let table = &self.tables[at].description;
         let ability = match (table.connector, usage) {
             (TableConnector::Generator | TableConnector::Cdc, TableUse::Write) => "read",
+            (TableConnector::Filesystem, TableUse::Write) => {
+                if let Err(error) = FilePolicy::of(table) {
+                    self.notes.push(self.session.version.tolerate(error)?);
+                }
+                return Ok(());
+            }
             (TableConnector::Print | TableConnector::Blackhole, TableUse::Read) => "written",
             _ => return Ok(()),
         };

@@ -7,7 +7,7 @@ use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType, TableConnector};
 use stormglass_sql_formats::table::Table;
 
 use super::site::Site;
-use super::{DefectKind, WRONG_ROWS};
+use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
@@ -29,6 +29,33 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                     && description.connector == TableConnector::Kafka
                     && description.key_format.as_ref().is_some_and(|format| format.name != "raw")
             })
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "default-partition",
+        effect: DefectEffect::Refusal,
+        error: "Path should not be null or empty",
+        message: "the planner fails on the folder that a file sink makes for a null or empty value",
+        remedy: "set another 'partition.default-name' for the table that reads",
+        is_at: |site| has_record(site, &Table::is_in_default_partition),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "date-partition",
+        message: "a file sink names the partition of a DATE by its number of days since 1970, \
+                  which a file source cannot read",
+        remedy: "partition by a STRING",
+        is_at: |site| {
+            let target = site.insert.target.map(|at| &site.script.job.tables[at].description);
+            std::ptr::eq(site.part, &site.insert.relation)
+                && target.is_some_and(|table| {
+                    table.connector == TableConnector::Filesystem
+                        && table
+                            .partitioned_by
+                            .iter()
+                            .any(|at| table.columns[*at].ty == SqlType::Date)
+                })
         },
         ..WRONG_ROWS
     },

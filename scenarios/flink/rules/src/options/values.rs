@@ -1,7 +1,7 @@
 //! The values of options, read as Flink reads them.
 
 use stormglass_sim::time::Span;
-use stormglass_sql::{FlinkVersion, flink_duration, parse_duration};
+use stormglass_sql::{FlinkVersion, flink_duration, flink_size, parse_duration};
 use stormglass_sql_functions::datetime::zone::Zone;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl ValueType {
                 .map(|span| span.as_millis() as u64)
                 .filter(|millis| *millis >= min_millis)
                 .map(|millis| OptionValue::Duration(Span::millis(millis))),
-            ValueType::Size => bytes(&lower).map(OptionValue::Whole),
+            ValueType::Size => flink_size(&lower).map(OptionValue::Whole),
             ValueType::Choice(names) => {
                 let is_known = names.iter().any(|name| name.eq_ignore_ascii_case(text));
                 is_known.then(|| OptionValue::Name(lower.replace('_', "-")))
@@ -176,13 +176,6 @@ fn is_other_backend(name: &str) -> bool {
     name.contains('.')
         || name.ends_with("backend")
         || ["filesystem", "jobmanager", "gemini"].contains(&name)
-}
-
-fn bytes(text: &str) -> Option<i64> {
-    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
-    let units = [["", "b", "bytes"], ["k", "kb", "kibibytes"], ["m", "mb", "mebibytes"]];
-    let power = units.iter().position(|names| names.contains(&unit.trim()))?;
-    text.strip_suffix(unit)?.parse::<i64>().ok()?.checked_mul(1 << (10 * power))
 }
 
 fn restart_strategy(text: &str) -> Option<&'static str> {

@@ -1,0 +1,154 @@
+//! The folders and lines of a `filesystem` table.
+//!
+//! The columns of `PARTITIONED BY` are in the path of a file, and not in its lines. A record that
+//! is from no file has all columns.
+
+use stormglass_api::component::{ComponentError, Outcome, Record};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sim::time::Instant;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::types::SqlType;
+
+use super::Table;
+use super::description::TableConnector;
+use crate::{DecodedRows, FormatColumn, error, print};
+
+/// Header of a record with the path of its file.
+const PATH_HEADER: &str = "file.path";
+/// The characters that Hive escapes in a path, besides control characters.
+const ESCAPED: &str = "\"#%'*/:=?\\{}[]^";
+
+/// Whether readers pass over a file or folder of this name.
+pub fn is_hidden(name: &str) -> bool {
+    name.starts_with(['.', '_'])
+}
+
+pub(super) fn path_of(record: &Record) -> Option<&str> {
+    let (_, path) = record.headers().iter().find(|(name, _)| name == PATH_HEADER)?;
+    str::from_utf8(path).ok()
+}
+
+/// Returns the folder of a partition with these names and values: `dt=2026-01-01/hr=10/`.
+pub fn folder_of(partition: &[(&str, String)]) -> String {
+    let escaped = |sign: char| match sign.is_ascii_control() || ESCAPED.contains(sign) {
+        true => format!("%{:02X}", u32::from(sign)),
+        false => sign.to_string(),
+    };
+    let escape = |text: &str| String::from_iter(text.chars().map(escaped));
+    partition.iter().map(|(name, value)| escape(name) + "=" + &escape(value) + "/").collect()
+}
+
+fn unescape(text: &str) -> String {
+    let mut parts = text.split('%');
+    let first = parts.next().unwrap_or_default().to_string();
+    parts.fold(first, |text, part| match part.get(..2).map(|code| u8::from_str_radix(code, 16)) {
+        Some(Ok(code)) => format!("{text}{}{}", char::from(code), &part[2..]),
+        _ => format!("{text}%{part}"),
+    })
+}
+
+impl Table {
+    /// Returns the columns whose values name folders.
+    pub(super) fn folder_columns(&self) -> &[usize] {
+        let table = &self.description;
+        if table.connector == TableConnector::Filesystem { &table.partitioned_by } else { &[] }
+    }
+
+    /// Returns the positions and the formats of the columns in a line.
+    pub(super) fn line_columns(&self) -> (Vec<usize>, Vec<FormatColumn>) {
+        let stored = self.parts.in_value.iter().copied().zip(self.stored.iter().cloned());
+        stored.filter(|(at, _)| !self.folder_columns().contains(at)).unzip()
+    }
+
+    /// Returns the value in the name of a folder that stands for null and for the empty text.
+    fn default_partition(&self) -> &str {
+        self.description.option("partition.default-name").unwrap_or("__DEFAULT_PARTITION__")
+    }
+
+    /// Returns the name and the value of each folder of a row with all columns.
+    pub(super) fn partition_of(&self, row: &[Value]) -> Vec<(&str, String)> {
+        let folder = |at: &usize| {
+            // Flink prints its internal values, so a date is a number of days.
+            let text = match (&row[*at], self.columns[*at].ty) {
+                (Value::Null, _) => String::new(),
+                (value, SqlType::Date | SqlType::Time(_)) => value.to_string(),
+                (value, SqlType::TimestampLtz(digits)) => {
+                    print::text(value, SqlType::Timestamp(digits))
+                }
+                (value, ty) => print::text(value, ty),
+            };
+            let text = if text.is_empty() { self.default_partition().into() } else { text };
+            (self.columns[*at].name.as_str(), text)
+        };
+        self.folder_columns().iter().map(folder).collect()
+    }
+
+    /// Splits a file into records. `path` begins below the table's folder.
+    pub fn file_records(&self, path: &str, text: &str) -> Vec<Record> {
+        if path.split('/').any(is_hidden) || path.matches('/').count() < self.folder_columns().len()
+        {
+            return Vec::new();
+        }
+        let folder = self.description.place.trim_start_matches("file:");
+        let path = format!("{}/{path}", folder.trim_end_matches('/'));
+        let (mut lines, mut records) = (text.lines(), Vec::new());
+        while let Some(mut row) = lines.next().map(String::from) {
+            while self.format.continues(&row)
+                && let Some(line) = lines.next()
+            {
+                row.extend(["\n", line]);
+            }
+            let record = Record::from_value(Instant::ZERO, Some(row.as_bytes()));
+            records.push(record.with_header(PATH_HEADER, path.trim_end_matches('/').as_bytes()));
+        }
+        records
+    }
+
+    fn folder_value(&self, path: &str, column: usize) -> Option<String> {
+        let mut folders = path.rsplit('/').filter_map(|folder| folder.split_once('='));
+        let (_, value) = folders.find(|(name, _)| unescape(name) == self.columns[column].name)?;
+        Some(unescape(value))
+    }
+
+    /// Whether a record is from the folder of a null.
+    pub fn is_in_default_partition(&self, record: &Record) -> bool {
+        let value = |at: &usize| self.folder_value(path_of(record)?, *at);
+        self.folder_columns().iter().filter_map(value).any(|text| text == self.default_partition())
+    }
+
+    /// Appends the rows of a line. Only their physical columns have values.
+    pub(super) fn decode_line(&self, path: &str, line: &Record, rows: &mut DecodedRows) -> Outcome {
+        let mut common = vec![Value::Null; self.columns.len()];
+        for &at in self.folder_columns().iter().filter(|at| self.used[**at]) {
+            let (name, ty) = (&self.columns[at].name, self.columns[at].ty);
+            let mismatch = |text: &str| ComponentError(format!("`{name}` is {ty}, not `{text}`"));
+            common[at] = match self.folder_value(path, at) {
+                None => return error(format!("its path has no folder `{name}=VALUE`")),
+                Some(text) if text == self.default_partition() => Value::Null,
+                Some(text) if ty.is_text() => text.into(),
+                Some(text) if ty.is_timestamp() => {
+                    // Java leaves out seconds of zero.
+                    let seconds = if text.matches(':').count() == 1 { ":00" } else { "" };
+                    cast::parse(&(text.replace('T', " ") + seconds), ty)
+                        .ok_or_else(|| mismatch(&text))?
+                }
+                Some(text) => cast::parse(&text, ty).ok_or_else(|| mismatch(&text))?,
+            };
+        }
+        let (positions, columns) = self.line_columns();
+        self.format.decode(&columns, line.value(), rows)?;
+        for (_, row) in rows {
+            let values = std::mem::replace(row, common.clone());
+            positions.iter().zip(values).for_each(|(at, value)| row[*at] = value);
+        }
+        Ok(())
+    }
+
+    pub(super) fn encode_line(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
+        let (positions, columns) = self.line_columns();
+        let values = Vec::from_iter(positions.iter().map(|at| row[*at].clone()));
+        let line = self.format.encode(&columns, kind, &values)?;
+        Ok(Record::from_value(Instant::ZERO, line.as_deref()))
+    }
+}
