@@ -10,7 +10,6 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 import org.apache.flink.core.fs.Path;
 import org.apache.flink.table.data.DecimalData;
-import org.apache.flink.table.data.GenericRowData;
 import org.apache.flink.table.data.StringData;
 import org.apache.flink.table.data.TimestampData;
 import org.apache.flink.table.types.logical.LogicalType;
@@ -41,11 +40,11 @@ final class FilePartitions implements Serializable {
                 .findAny().map(path -> new Path(new String(path.value(), StandardCharsets.UTF_8)));
     }
 
-    void fill(GenericRowData row, Path path) {
+    void fill(Object[] row, Path path) {
         var folders = PartitionPathUtils.extractPartitionSpecFromPath(path);
         for (int at = 0; at < columns.length; at++) {
             String text = folders.getOrDefault(names.get(at), nameOfNull);
-            row.setField(columns[at], text.equals(nameOfNull) ? null : parse(text, types.get(at)));
+            row[columns[at]] = text.equals(nameOfNull) ? null : parse(text, types.get(at));
         }
     }
 

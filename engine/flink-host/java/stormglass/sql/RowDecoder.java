@@ -5,14 +5,17 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.flink.api.common.functions.util.ListCollector;
 import org.apache.flink.api.common.serialization.DeserializationSchema;
 import org.apache.flink.api.connector.source.ReaderOutput;
+import org.apache.flink.table.api.DataTypes;
 import org.apache.flink.table.connector.source.DynamicTableSource;
 import org.apache.flink.table.connector.source.LookupTableSource;
 import org.apache.flink.table.data.GenericRowData;
 import org.apache.flink.table.data.RowData;
+import org.apache.flink.table.types.DataType;
 import org.apache.flink.types.RowKind;
 import stormglass.connectors.Contexts;
 import stormglass.connectors.Decoder;
@@ -30,12 +33,15 @@ final class RowDecoder implements Decoder {
     private final int[] inKey;
     private final int[] inValue;
     private final int physicalColumns;
+    private final int[] projection;
     private final List<Metadata> metadata;
     private final ScanRange range;
     private final boolean hasKind;
     private final boolean hasTombstones;
 
-    RowDecoder(Table table, List<Metadata> metadata, DynamicTableSource.Context context) {
+    RowDecoder(Table table, int[] projection, List<Metadata> metadata,
+            DynamicTableSource.Context context) {
+        this.projection = projection;
         this.metadata = metadata;
         inKey = table.inKey;
         inValue = table.inValue;
@@ -53,12 +59,23 @@ final class RowDecoder implements Decoder {
             format.applyReadableMetadata(
                     metadata.stream().map(Metadata::formatKey).filter(Objects::nonNull).toList());
         }
-        values = format.createRuntimeDecoder(context, table.valueType(inValue, hasKind));
+        values = format.createRuntimeDecoder(context, valueType(table, inValue));
         partitions = new FilePartitions(table);
         inLine = table.allExcept(partitions.columns);
         lines = partitions.columns.length == 0
                 ? null
-                : format.createRuntimeDecoder(context, table.valueType(inLine, hasKind));
+                : format.createRuntimeDecoder(context, valueType(table, inLine));
+    }
+
+    /** Columns outside of the projection are read as text, which any field can be. */
+    private DataType valueType(Table table, int[] columns) {
+        List<String> unread = IntStream.of(table.allExcept(projection))
+                .mapToObj(at -> table.physical.get(at).getName()).toList();
+        return DataTypes.ROW(DataType.getFields(table.valueType(columns, hasKind)).stream()
+                .map(field -> unread.contains(field.getName())
+                        ? DataTypes.FIELD(field.getName(), DataTypes.STRING())
+                        : field)
+                .toList()).notNull();
     }
 
     @Override
@@ -109,22 +126,26 @@ final class RowDecoder implements Decoder {
 
     private GenericRowData join(SourceRecord record, GenericRowData key, GenericRowData value)
             throws IOException {
-        GenericRowData row = new GenericRowData(kind(value), physicalColumns + metadata.size());
+        Object[] physical = new Object[physicalColumns];
         for (int at = 0; at < inKey.length; at++) {
-            row.setField(inKey[at], key.getField(at));
+            physical[inKey[at]] = key.getField(at);
         }
         int[] stored = inValue;
         if (isLine(record)) {
             stored = inLine;
-            partitions.fill(row, FilePartitions.path(record).orElseThrow());
+            partitions.fill(physical, FilePartitions.path(record).orElseThrow());
         }
         int next = hasKind ? 1 : 0;
         for (int at = 0; value != null && at < stored.length; at++) {
-            row.setField(stored[at], value.getField(next++));
+            physical[stored[at]] = value.getField(next++);
+        }
+        GenericRowData row = new GenericRowData(kind(value), projection.length + metadata.size());
+        for (int at = 0; at < projection.length; at++) {
+            row.setField(at, physical[projection[at]]);
         }
         for (int at = 0; at < metadata.size(); at++) {
             Metadata.Reader reader = metadata.get(at).reader();
-            row.setField(physicalColumns + at,
+            row.setField(projection.length + at,
                     reader == null ? value.getField(next++) : reader.apply(record));
         }
         return row;

@@ -36,6 +36,7 @@ import org.apache.flink.table.types.utils.DataTypeUtils;
 import stormglass.connectors.Connectors;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
+import stormglass.sandbox.Reflection;
 
 /**
  * Executes statements as the SQL client does. Each insert, query or statement set is planned on its
@@ -160,7 +161,9 @@ public final class Script {
         ContextResolvedTable target = insert.getContextResolvedTable();
         Map<String, String> options = new HashMap<>(target.getTable().getOptions());
         options.putAll(insert.getDynamicOptions());
-        if (isChosen(tables.find(target.getIdentifier(), options))) {
+        Tables.Entry table = tables.find(target.getIdentifier(), options);
+        table.resolvesConflicts = Reflection.readOrNull(insert, "conflictStrategy") != null;
+        if (isChosen(table)) {
             inserts.add(insert);
         }
     }

@@ -25,10 +25,12 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
     private static final String DEFAULT_TRANSACTION_TIMEOUT_MS = "3600000";
 
     private final Table table;
+    private final boolean resolvesConflicts;
     private List<String> metadata = List.of();
 
-    TableSink(Table table) {
+    TableSink(Table table, boolean resolvesConflicts) {
         this.table = table;
+        this.resolvesConflicts = resolvesConflicts;
         table.require(
                 !table.connector.isAny(Connector.GENERATOR, Connector.CDC), "it cannot be written");
         table.require(!table.context.getCatalogTable().isPartitioned()
@@ -51,8 +53,9 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
         };
     }
 
-    private static ChangelogMode upserts(ChangelogMode requested) {
-        return Table.mode(
+    /** For inserts, some connectors need ON CONFLICT and others refuse it. Both pass here. */
+    private ChangelogMode upserts(ChangelogMode requested) {
+        return resolvesConflicts ? Table.UPSERTS : Table.mode(
                 requested.getContainedKinds().stream().filter(Table.UPSERTS::contains).toList());
     }
 
@@ -131,7 +134,7 @@ final class TableSink implements DynamicTableSink, SupportsWritingMetadata, Supp
 
     @Override
     public DynamicTableSink copy() {
-        TableSink copy = new TableSink(table);
+        TableSink copy = new TableSink(table, resolvesConflicts);
         copy.metadata = metadata;
         return copy;
     }

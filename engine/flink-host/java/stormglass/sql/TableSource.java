@@ -9,11 +9,13 @@ import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.table.connector.ChangelogMode;
+import org.apache.flink.table.connector.Projection;
 import org.apache.flink.table.connector.ProviderContext;
 import org.apache.flink.table.connector.source.DataStreamScanProvider;
 import org.apache.flink.table.connector.source.DynamicTableSource;
 import org.apache.flink.table.connector.source.LookupTableSource;
 import org.apache.flink.table.connector.source.ScanTableSource;
+import org.apache.flink.table.connector.source.abilities.SupportsProjectionPushDown;
 import org.apache.flink.table.connector.source.abilities.SupportsReadingMetadata;
 import org.apache.flink.table.connector.source.abilities.SupportsSourceWatermark;
 import org.apache.flink.table.connector.source.abilities.SupportsWatermarkPushDown;
@@ -30,7 +32,9 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
     final Table table;
     private final Map<String, Metadata> readable;
     private List<Metadata> metadata = List.of();
-    private DataType produced;
+    /** The physical columns that the rows have, before their metadata. */
+    int[] projection;
+    DataType produced;
     private WatermarkStrategy<RowData> watermarks = WatermarkStrategy.noWatermarks();
 
     TableSource(Table table) {
@@ -38,12 +42,13 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
                 !table.connector.isAny(Connector.PRINT, Connector.BLACKHOLE), "it cannot be read");
         this.table = table;
         readable = Metadata.readable(table);
+        projection = table.allExcept(new int[0]);
         produced = table.context.getPhysicalRowDataType();
     }
 
     RowDecoder decoder(DynamicTableSource.Context context) {
         try {
-            return new RowDecoder(table, metadata, context);
+            return new RowDecoder(table, projection, metadata, context);
         } catch (UnsupportedOperationException unfit) {
             throw !table.format.isStandIn() ? unfit : new Failure(Failure.Kind.UNSUPPORTED,
                     "table `" + table.name + "` is read as JSON here: " + unfit.getMessage());
@@ -107,7 +112,7 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
     @Override
     public void applySourceWatermark() {
         String time = table.schema.getWatermarkSpecs().get(0).getRowtimeAttribute();
-        int at = DataType.getFieldNames(table.context.getPhysicalRowDataType()).indexOf(time);
+        int at = DataType.getFieldNames(produced).indexOf(time);
         // Flink's generator stays a millisecond behind.
         watermarks = WatermarkStrategy.<RowData>forMonotonousTimestamps().withTimestampAssigner(
                 (row, timestamp) -> 1 + (at < 0 ? timestamp
@@ -122,6 +127,24 @@ class TableSource implements ScanTableSource, SupportsReadingMetadata, SupportsW
     @Override
     public String asSummaryString() {
         return table.name;
+    }
+
+    /** A bad field of a file does not fail the job unless a query reads its column. */
+    static final class OfFiles extends TableSource implements SupportsProjectionPushDown {
+        OfFiles(Table table) {
+            super(table);
+        }
+
+        @Override
+        public boolean supportsNestedProjection() {
+            return false;
+        }
+
+        @Override
+        public void applyProjection(int[][] paths, DataType type) {
+            projection = Projection.of(paths).toTopLevelIndexes();
+            produced = type;
+        }
     }
 
     static final class WithLookup extends TableSource implements LookupTableSource {

@@ -36,6 +36,8 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         /** Whether any insert or query of the script names it, also outside of the job. */
         boolean isUsed;
         boolean isLookedUp;
+        /** Whether the latest insert into it has ON CONFLICT. */
+        boolean resolvesConflicts;
     }
 
     /** The types of the catalogs of outside systems, by name. */
@@ -125,6 +127,9 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
     public DynamicTableSource createDynamicTableSource(Context context) {
         Entry entry = connect(context);
         read.add(entry);
+        if (entry.table.connector == Connector.FILESYSTEM) {
+            return new TableSource.OfFiles(entry.table);
+        }
         return entry.table.connector.supportsLookup()
                 ? new TableSource.WithLookup(entry.table, () -> lookedUp.add(entry))
                 : new TableSource(entry.table);
@@ -132,7 +137,8 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
 
     @Override
     public TableSink createDynamicTableSink(Context context) {
-        return new TableSink(connect(context).table);
+        Entry entry = connect(context);
+        return new TableSink(entry.table, entry.resolvesConflicts);
     }
 
     @Override
