@@ -21,6 +21,7 @@ use crate::Outcome as Compared;
 pub(crate) mod config;
 mod defects;
 mod hazards;
+mod hosted;
 pub(crate) mod jobs;
 mod patterns;
 pub(crate) mod rest;
