@@ -8,6 +8,7 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
+import stormglass.sandbox.RunFolder;
 import stormglass.sandbox.Sandbox;
 import stormglass.sql.Script;
 
@@ -27,7 +28,13 @@ final class Load {
 
     Job run() throws Exception {
         Sandbox.enterLoad(code);
-        return spec.hasNonNull("script") ? plan(spec.get("script")) : runMain();
+        try {
+            return spec.hasNonNull("script") ? plan(spec.get("script")) : runMain();
+        } catch (Failure refused) {
+            RunFolder.clear();
+            code.close();
+            throw refused;
+        }
     }
 
     /** The protocol's JobGraph. */

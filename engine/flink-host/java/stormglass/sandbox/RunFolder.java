@@ -123,7 +123,7 @@ public final class RunFolder {
         return files;
     }
 
-    static void clear() {
+    public static void clear() {
         for (Path entry : CREATED) {
             unguarded(() -> {
                 FileUtils.deleteFileOrDirectory(entry.toFile());
