@@ -37,6 +37,7 @@ pub mod rows;
 pub mod schema;
 #[cfg(test)]
 mod tests;
+mod timer_heap;
 mod timers;
 pub mod values;
 

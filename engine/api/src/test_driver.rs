@@ -212,6 +212,7 @@ impl BoltHarness {
             let groups = topology.groups();
             KeyedState::new(0..groups.count, groups, component.cells.len() as u16)
                 .with_timers(component.timing.timer_slot)
+                .with_timer_heap()
         });
         let operator_cells = &component.operator_cells;
         let operator = (!operator_cells.is_empty()).then(|| OperatorState::new(operator_cells));

@@ -135,6 +135,8 @@ pub struct Timing {
     pub flushes: bool,
     /// See [`Declarer::clears_by_timer`](crate::topology::stream::Declarer::clears_by_timer).
     pub clears_by_timer: bool,
+    /// Milliseconds that the subscribers subtract from the watermarks of this component.
+    pub watermark_delay: i64,
 }
 
 impl Timing {

@@ -153,9 +153,9 @@ fn combined_watermark(open: &[(i64, bool)]) -> i64 {
 /// Merges the watermarks that a task receives, like Flink's `StatusWatermarkValve`.
 ///
 /// Has one entry per upstream component that sends watermarks: its first task, its number of tasks,
-/// and the number of tasks that emit watermarks.
+/// the number of tasks that emit watermarks, and the delay of these.
 #[derive(Clone, Debug)]
-pub(crate) struct WatermarkMerger(Vec<(u16, usize, usize)>);
+pub(crate) struct WatermarkMerger(Vec<(u16, usize, usize, i64)>);
 
 /// Channel states: active and aligned; idle; active again but still behind the watermark.
 const ALIGNED: i64 = 0;
@@ -185,7 +185,7 @@ impl WatermarkMerger {
                     }
                     _ => tasks,
                 };
-                (from.first_task.0, tasks, emitting)
+                (from.first_task.0, tasks, emitting, from.timing.watermark_delay)
             })
             .collect();
         inputs.sort_unstable();
@@ -198,7 +198,7 @@ impl WatermarkMerger {
     /// watermark, and the watermark and state of each channel.
     fn initial_state(&self, watermark: i64) -> Vec<i64> {
         let mut state = vec![watermark];
-        for (_, tasks, emitting) in &self.0 {
+        for (_, tasks, emitting, _) in &self.0 {
             state.extend([*tasks as i64, watermark]);
             let initial = |task| if task < *emitting { BEGINNING } else { END };
             state.extend((0..*tasks).flat_map(|task| [initial(task), ALIGNED]));
@@ -246,10 +246,12 @@ impl WatermarkMerger {
         }
         let offsets = self.input_offsets(&words).unwrap_or_default();
         let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
-        for ((first, tasks, _), input) in self.0.iter().zip(&offsets) {
+        for ((first, tasks, _, delay), input) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
                 let channel = input + HEADER_WORDS + CHANNEL_WORDS * usize::from(from.0 - first);
-                update_channel(&mut words, *input, *tasks, channel, signal);
+                let time = signal.as_int().filter(|time| *time != END);
+                let signal = time.map_or(signal.clone(), |time| time.saturating_sub(*delay).into());
+                update_channel(&mut words, *input, *tasks, channel, &signal);
             }
         }
         let open = self.open_inputs(&words, &offsets);
@@ -263,7 +265,7 @@ impl WatermarkMerger {
     /// inputs.
     fn input_offsets(&self, state: &[i64]) -> Option<Vec<usize>> {
         let (mut at, mut offsets) = (1, Vec::new());
-        for (_, tasks, _) in &self.0 {
+        for (_, tasks, ..) in &self.0 {
             if state.get(at) != Some(&(*tasks as i64)) {
                 return None;
             }
@@ -274,7 +276,7 @@ impl WatermarkMerger {
     }
 
     fn open_inputs(&self, state: &[i64], offsets: &[usize]) -> Vec<(i64, bool)> {
-        let status = |((_, tasks, _), at): (&(u16, usize, usize), &usize)| {
+        let status = |((_, tasks, ..), at): (&(u16, usize, usize, i64), &usize)| {
             (state[at + 1], all_idle(&state[at + HEADER_WORDS..][..CHANNEL_WORDS * tasks]))
         };
         self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END).collect()

@@ -99,15 +99,22 @@ pub const fn floor_mod(hash: i32, n: u16) -> u16 {
 
 /// Flink's `MathUtils.murmurHash` of a hash code: never negative.
 #[inline]
-pub const fn murmur_hash(code: i32) -> i32 {
-    let mut h = (code as u32).wrapping_mul(0xcc9e_2d51).rotate_left(15).wrapping_mul(0x1b87_3593);
-    h = h.rotate_left(13).wrapping_mul(5).wrapping_add(0xe654_6b64) ^ 4;
+pub fn murmur_hash(code: i32) -> i32 {
+    (murmur_words(0, [code as u32]) as i32).checked_abs().unwrap_or(0)
+}
+
+/// The 32-bit Murmur3 hash of whole words.
+#[inline]
+pub fn murmur_words(seed: u32, words: impl IntoIterator<Item = u32>) -> u32 {
+    let (mut h, mut bytes) = (seed, 0);
+    for word in words {
+        h ^= word.wrapping_mul(0xcc9e_2d51).rotate_left(15).wrapping_mul(0x1b87_3593);
+        (h, bytes) = (h.rotate_left(13).wrapping_mul(5).wrapping_add(0xe654_6b64), bytes + 4);
+    }
+    h ^= bytes;
     h = (h ^ (h >> 16)).wrapping_mul(0x85eb_ca6b);
     h = (h ^ (h >> 13)).wrapping_mul(0xc2b2_ae35);
-    match (h ^ (h >> 16)) as i32 {
-        i32::MIN => 0,
-        h => h.abs(),
-    }
+    h ^ (h >> 16)
 }
 
 /// `java.util.Random`: a linear congruential generator of 48 bits.

@@ -19,7 +19,7 @@ impl KeyGroups {
     /// Returns the group of a key, given the [hash](java::deep_hash_code) of its fields. Unless
     /// `plain` is set, a single-field key gets the same group as in Flink.
     #[inline]
-    pub const fn group_of(self, hash: i32) -> u16 {
+    pub fn group_of(self, hash: i32) -> u16 {
         // `deepHashCode` of a single field is 31 plus the field's hash, which Flink uses directly.
         let hash = if self.plain { hash } else { java::murmur_hash(hash.wrapping_sub(31)) };
         java::floor_mod(hash, self.count)

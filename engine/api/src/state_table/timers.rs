@@ -11,6 +11,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use super::timer_heap::TimerHeap;
 use super::{Key, KeyedState};
 use crate::time::{TimeDomain, Timer};
 use crate::value::Value;
@@ -22,6 +23,8 @@ pub(super) struct Timers {
     index: Option<[TimerQueue; 2]>,
     /// Number of timers that were deleted since the scan.
     deleted: usize,
+    /// The event-time timers again, if those of equal time fire in Flink's order.
+    heap: Option<TimerHeap>,
 }
 
 /// Time and key hash of each timer, as one number. A deleted timer stays until it is the first.
@@ -90,8 +93,31 @@ impl KeyedState {
     /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
-        self.timers = slot.map(|slot| Timers { slot, index: None, deleted: 0 });
+        self.timers = slot.map(|slot| Timers { slot, index: None, deleted: 0, heap: None });
         self
+    }
+
+    /// Lets event-time timers of equal time fire in the order of one task of Flink. That order
+    /// depends on history, so only a harness uses it.
+    pub(crate) fn with_timer_heap(mut self) -> Self {
+        self.timers.iter_mut().for_each(|timers| timers.heap = Some(TimerHeap::default()));
+        self
+    }
+
+    fn timer_heap(&mut self, domain: TimeDomain) -> Option<&mut TimerHeap> {
+        self.timers.as_mut()?.heap.as_mut().filter(|_| domain == TimeDomain::Event)
+    }
+
+    /// Removes the heap's first timer at the earliest time. Returns the position of its row.
+    fn pop_heap(&mut self, domain: TimeDomain, earliest: i64) -> Option<usize> {
+        loop {
+            let heap = self.timer_heap(domain)?;
+            let (at, hash) = heap.first().filter(|(at, _)| *at <= earliest)?;
+            heap.remove((at, hash));
+            if let Some(position) = self.timer_owner(&Value::Int(at), hash) {
+                return Some(position);
+            }
+        }
     }
 
     pub(super) fn timers_cell(&self) -> Option<u16> {
@@ -140,6 +166,9 @@ impl KeyedState {
         self.update(slot, &mut |cell| {
             has_changed = update_times(cell, encode_time(domain, at), is_set)
         });
+        if has_changed && let Some(heap) = self.timer_heap(domain) {
+            if is_set { heap.insert((at, hash)) } else { heap.remove((at, hash)) }
+        }
         if has_changed && let Some(Timers { index: Some(index), deleted, .. }) = &mut self.timers {
             match is_set {
                 true => index[domain as usize].push(queue_entry(at, hash)),
@@ -161,8 +190,11 @@ impl KeyedState {
     /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
     /// current.
     pub fn pop_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
-        let (at, position) = self.due_timer(domain, until)?;
-        self.timer_queue(domain)?.pop();
+        let (at, mut position) = self.due_timer(domain, until)?;
+        match self.pop_heap(domain, at) {
+            Some(first) => position = first,
+            None => _ = self.timer_queue(domain)?.pop(),
+        }
         let key = self.rows.key(position).to_vec();
         self.select(self.rows.hash(position), &key);
         self.update(self.timers_cell()?, &mut |cell| {
@@ -209,7 +241,7 @@ impl KeyedState {
     }
 
     fn timer_queue(&mut self, domain: TimeDomain) -> Option<&mut TimerQueue> {
-        let (Timers { slot, index, deleted }, rows) = (self.timers.as_mut()?, &self.rows);
+        let (Timers { slot, index, deleted, .. }, rows) = (self.timers.as_mut()?, &self.rows);
         let scan = || {
             let mut index = <[TimerQueue; 2]>::default();
             for position in 0..rows.len() {

@@ -62,6 +62,8 @@ pub struct WatermarkValve {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Input {
     first_task: TaskId,
+    /// Milliseconds that are subtracted from each watermark but the last.
+    delay: i64,
     /// Combined watermark of the channels. Never decreases.
     watermark: i64,
     channels: Vec<Channel>,
@@ -125,6 +127,7 @@ impl Input {
         match event {
             WatermarkEvent::Watermark(_) if before.state == ChannelState::Idle => {}
             WatermarkEvent::Watermark(time) => {
+                let time = if time == END { END } else { time.saturating_sub(self.delay) };
                 channel.watermark = before.watermark.max(time);
                 if channel.watermark >= self.watermark {
                     channel.state = ChannelState::Aligned;
@@ -159,7 +162,8 @@ impl WatermarkValve {
                 state: ChannelState::Aligned,
             };
             let channels = (0..from.parallelism).map(channel).collect();
-            Input { first_task: from.first_task, watermark: BEGINNING, channels }
+            let delay = from.timing.watermark_delay;
+            Input { first_task: from.first_task, delay, watermark: BEGINNING, channels }
         };
         let mut inputs: Vec<Input> = timed.map(|i| input(topology.component(i.from))).collect();
         inputs.cold_sort_by_key(|input| input.first_task);
@@ -235,7 +239,7 @@ impl WatermarkValve {
                 Some(Channel { watermark, state })
             };
             let channels = (0..count).map_while(|_| channel()).collect();
-            valve.inputs.push(Input { first_task: TaskId(0), watermark, channels });
+            valve.inputs.push(Input { first_task: TaskId(0), delay: 0, watermark, channels });
         }
         Some(valve)
     }

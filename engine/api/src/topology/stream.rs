@@ -77,6 +77,7 @@ pub struct Declarer {
     pub(crate) has_processing_timers: bool,
     pub(crate) flushes: bool,
     pub(crate) clears_by_timer: bool,
+    pub(crate) watermark_delay: i64,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
     pub(crate) tick: Option<Span>,
@@ -149,6 +150,11 @@ impl Declarer {
     pub fn clears_by_timer(&mut self) -> &mut Self {
         self.clears_by_timer = true;
         self
+    }
+    /// Holds the watermarks that the bolt passes on back by these milliseconds, because it emits
+    /// tuples that are older than its own watermark.
+    pub fn delay_watermarks(&mut self, millis: i64) {
+        self.watermark_delay = millis;
     }
     /// Declares that the spout keeps a state for each partition that it reads, see
     /// [`SpoutContext::state`](crate::component::SpoutContext::state).

@@ -11,7 +11,7 @@ use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Cell;
 use stormglass_api::time::LateKind;
-use stormglass_api::time::{BEGINNING, END, Timer};
+use stormglass_api::time::{BEGINNING, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
@@ -45,6 +45,10 @@ pub struct InputChange<'a> {
 pub(crate) trait StreamOperator: Debug + Send + Sync + 'static {
     fn declare(&self, _declarer: &mut Declarer) {}
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome;
+    /// Whether the current key has rows that keep its state from expiring.
+    fn defers_expiry(&self, _cx: &OperatorContext<'_>) -> bool {
+        false
+    }
     /// Called when the watermark reaches a timer.
     fn on_timer(&self, _at: i64, _key: &[Value], _cx: &mut OperatorContext<'_>) -> Outcome {
         Ok(())
@@ -96,7 +100,6 @@ pub struct SqlBolt {
     pub(crate) definition: Arc<dyn Any + Send + Sync>,
     pub(crate) operator: Arc<dyn StreamOperator>,
     pub(crate) sides: Arc<[usize]>,
-    pub(crate) delay: i64,
     pub(crate) steps: Chain,
     /// See `OperatorContext::with_buffer`.
     pub(crate) buffer: Vec<Value>,
@@ -109,8 +112,8 @@ impl SqlBolt {
         &'a mut self,
         bolt: &'a mut dyn BoltContext,
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
-        let SqlBolt { operator, steps, buffer, delay, .. } = self;
-        (&**operator, OperatorContext { bolt, steps, buffer, delay: *delay, held: None })
+        let SqlBolt { operator, steps, buffer, .. } = self;
+        (&**operator, OperatorContext { bolt, steps, buffer, held: None })
     }
 }
 
@@ -130,7 +133,7 @@ impl Bolt for SqlBolt {
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (operator, mut cx) = self.split(cx);
-        operator.on_timer(timer.at.saturating_sub(cx.delay), timer.key, &mut cx)
+        operator.on_timer(timer.at, timer.key, &mut cx)
     }
 }
 
@@ -139,7 +142,6 @@ pub struct OperatorContext<'a> {
     pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
     buffer: &'a mut Vec<Value>,
-    delay: i64,
     /// The output so far, while a mini-batch is processed.
     pub held: Option<Vec<(RowKind, Vec<Value>)>>,
 }
@@ -186,29 +188,25 @@ impl OperatorContext<'_> {
         rows.chunks(width).try_for_each(|row| self.emit(RowKind::Insert, row))
     }
 
-    /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
+    /// Returns the watermark. Rows with a time at or before it are late.
     pub fn watermark(&self) -> i64 {
-        match self.bolt.watermark() {
-            END => END,
-            now => now.saturating_sub(self.delay),
-        }
+        self.bolt.watermark()
     }
     /// Returns the processing time in milliseconds.
     pub fn processing_time(&mut self) -> i64 {
         self.bolt.stamp().div_euclid(1_000_000)
     }
     pub fn set_timer(&mut self, at: i64) {
-        self.bolt.set_timer(at.saturating_add(self.delay));
+        self.bolt.set_timer(at);
     }
     pub fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
-        let delay = self.delay;
         self.bolt.feeds_timers(&|| {
-            let [first, last] = times().map(|at| at.saturating_add(delay));
+            let [first, last] = times();
             first..=last
         });
     }
     pub fn delete_timer(&mut self, at: i64) {
-        self.bolt.delete_timer(at.saturating_add(self.delay));
+        self.bolt.delete_timer(at);
     }
 
     /// Returns the list in the current key's state; empty if there is none.

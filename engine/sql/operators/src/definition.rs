@@ -75,9 +75,6 @@ pub struct BoltDefinition {
     pub operator: OperatorDefinition,
     /// The operator input that each subscription feeds.
     pub sides: Arc<[usize]>,
-    /// Milliseconds by which rows can be behind the watermark without being late, because an
-    /// upstream interval join emits older rows.
-    pub delay: i64,
     /// Column types of the operator's output, before the steps.
     pub types: Vec<SqlType>,
     pub steps: Vec<Step>,
@@ -104,7 +101,6 @@ impl BoltDefinition {
         SqlBolt {
             operator,
             sides: Arc::clone(&self.sides),
-            delay: self.delay,
             steps: Chain::new(self.types.len(), self.steps.clone()),
             buffer: Vec::new(),
             fields: fields.into(),

@@ -8,11 +8,13 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
 use crate::state::SqlCell;
 use crate::state::expiry::report_expired_entries;
+use crate::state::hash_order::{MAX_ORDERED, bucket, row_hash};
 use crate::upserts::is_same_row;
 
 pub mod interval;
@@ -80,6 +82,8 @@ pub struct JoinSide {
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
     pub row_key: Option<Vec<usize>>,
+    /// The columns by which Flink finds a row. They decide only the order of matches.
+    pub hashed: Vec<(usize, SqlType)>,
 }
 
 impl PartialEq for JoinSide {
@@ -93,11 +97,17 @@ impl PartialEq for JoinSide {
 impl JoinSide {
     pub fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
         let rows = MapState::new(side as u16, [SqlCell::Left, SqlCell::Right][side].name());
-        JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key }
+        JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key, hashed: Vec::new() }
     }
 
     pub fn ttl(&self) -> Option<Ttl> {
         self.rows.ttl
+    }
+
+    /// Returns the place of a row in the order of matches, if its key has `count` rows.
+    pub fn bucket(&self, row: &[Value], count: usize) -> usize {
+        let is_ordered = (2..=MAX_ORDERED).contains(&count) && !self.hashed.is_empty();
+        if is_ordered { bucket(row_hash(row, &self.hashed), count) } else { 0 }
     }
 
     /// Removes and returns the stored row with the upsert key of `row`.
@@ -133,12 +143,13 @@ fn find_matches(
         MatchedRow { row: row.clone(), copies: counts >> 32, match_count: counts & 0xffff_ffff }
     };
     let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
-    let mut matches = Vec::new();
+    let (count, mut matches) = (candidates.len(), Vec::new());
     for candidate in candidates {
         if spec.matches(side, row, unpack_row(&candidate.row))? {
             matches.push(candidate);
         }
     }
+    matches.sort_by_cached_key(|matched| sides[1 - side].bucket(unpack_row(&matched.row), count));
     Ok(matches)
 }
 
@@ -223,30 +234,28 @@ impl StreamOperator for RegularJoin {
             return cx.emit(kind, &spec.concat(side, row, None));
         }
         let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
-        if keeps_other && change.adds() {
-            for matched in &matches {
-                // A new version of a row is no further match. Flink counts it (FLINK-40681).
-                if replaced.is_some() && matched.match_count > 0 {
-                    matched.store_count(&self.sides[other], matched.match_count, cx);
-                    continue;
-                }
-                if matched.match_count > 0 || !cx.bolt.bug(bugs::LONELY_ROW_KEPT) {
-                    matched.emit_if_count(0, RowKind::Delete, &padded(matched), cx)?;
-                }
-                matched.store_count(&self.sides[other], matched.match_count + 1, cx);
-            }
-        }
         for matched in &matches {
+            // A new version of a row is no further match. Flink counts it (FLINK-40681).
+            let is_new_version = replaced.is_some() && matched.match_count > 0;
+            let count =
+                matched.match_count + if change.adds() { i64::from(!is_new_version) } else { -1 };
+            let ends_padding = keeps_other
+                && change.adds()
+                && matched.match_count == 0
+                && !cx.bolt.bug(bugs::LONELY_ROW_KEPT);
+            let begins_padding =
+                keeps_other && count == 0 && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED);
             for _ in 0..matched.copies {
-                cx.emit(kind, &spec.concat(side, row, Some(unpack_row(&matched.row))))?;
-            }
-        }
-        if keeps_other && !change.adds() {
-            for matched in &matches {
-                if matched.match_count == 1 && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED) {
-                    matched.emit_if_count(1, RowKind::Insert, &padded(matched), cx)?;
+                if ends_padding {
+                    cx.emit(RowKind::Delete, &padded(matched))?;
                 }
-                matched.store_count(&self.sides[other], matched.match_count - 1, cx);
+                cx.emit(kind, &spec.concat(side, row, Some(unpack_row(&matched.row))))?;
+                if begins_padding {
+                    cx.emit(RowKind::Insert, &padded(matched))?;
+                }
+            }
+            if keeps_other {
+                matched.store_count(&self.sides[other], count, cx);
             }
         }
         Ok(())

@@ -160,6 +160,10 @@ impl OverTime {
 }
 
 impl StreamOperator for OverTime {
+    fn defers_expiry(&self, cx: &OperatorContext<'_>) -> bool {
+        !cx.list(&WAITING).is_empty()
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(WAITING).state(PARTITION);
         if self.time.is_some() {

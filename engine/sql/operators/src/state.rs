@@ -4,6 +4,7 @@ use stormglass_api::state::cell::Cell;
 use stormglass_sim::units::Names;
 
 pub mod expiry;
+pub mod hash_order;
 pub mod paged_rows;
 pub mod row_index;
 

@@ -71,8 +71,6 @@ type PlanResult = SqlResult<Stream>;
 struct Stream {
     /// Names of the components that emit the stream.
     emitters: Vec<String>,
-    /// Milliseconds by which rows can be behind the watermark without being late.
-    delay: i64,
     changes: ChangelogTraits,
 }
 
@@ -132,8 +130,8 @@ pub fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<Changelo
 
 impl Stream {
     /// Returns the output of one component, whose operator has these `changes` before `steps`.
-    fn new(emitter: String, delay: i64, changes: ChangelogTraits, steps: &[Step]) -> Stream {
-        Stream { emitters: vec![emitter], delay, changes: traits_after(changes, steps) }
+    fn new(emitter: String, changes: ChangelogTraits, steps: &[Step]) -> Stream {
+        Stream { emitters: vec![emitter], changes: traits_after(changes, steps) }
     }
 
     /// Refuses the stream as an input that needs event time. `subject` names that input.
@@ -330,7 +328,7 @@ impl<'a> PhysicalPlanner<'a> {
 
     /// A union has no bolt: its consumer subscribes to the emitters of all inputs.
     fn plan_union(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let (mut emitters, mut delay) = (Vec::new(), 0);
+        let mut emitters = Vec::new();
         // Start with inserts that follow the watermark. Each input can only weaken that.
         let mut changes = ChangelogTraits::inserts(relation.width());
         for input in &relation.inputs {
@@ -339,12 +337,11 @@ impl<'a> PhysicalPlanner<'a> {
                 let is_known = emitters.contains(&emitter);
                 emitters.push(if is_known { self.add_relay(&emitter) } else { emitter });
             }
-            delay = stream.delay.max(delay);
             changes.has_updates |= stream.changes.has_updates;
             changes.has_deletes |= stream.changes.has_deletes;
             changes.follows_watermark &= stream.changes.follows_watermark;
         }
-        Ok(Stream { emitters, delay, changes: traits_after(changes, steps) })
+        Ok(Stream { emitters, changes: traits_after(changes, steps) })
     }
 
     /// Refuses or notes windows that are assigned to the rows of a join without event time.
@@ -379,10 +376,14 @@ impl<'a> PhysicalPlanner<'a> {
             self.add_state(component, relation, None);
         }
         if let Some(traced) = &mut self.traced {
+            let is_timed_join = matches!(relation.operator, Operator::Join { .. })
+                && stream.changes.follows_watermark;
+            let join =
+                self.stateful_bolts.iter().find(|bolt| is_timed_join && bolt.name == *component);
             traced.push(TracedOperator {
                 relation: relation.clone(),
                 component: component.clone(),
-                delay: stream.delay,
+                delay: join.and_then(|bolt| bolt.interval).unwrap_or(0),
                 changes: stream.changes.clone(),
                 omits_before: drops_update_before(steps),
             });

@@ -67,6 +67,8 @@ pub enum Operator {
         is_correlated: bool,
         /// Time to live of each side's state, from the hint `STATE_TTL`. Zero is for ever.
         ttl: [Option<Span>; 2],
+        /// The columns of both sides that the conditions or later operators read. Set by `pruning`.
+        read: Vec<usize>,
         location: TextRange,
     },
     /// Joins each left row with the rows that a table has when the row is processed. The right
@@ -187,6 +189,14 @@ impl Relation {
             location.clone_from(statement);
         }
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
+    }
+
+    /// Removes each `ORDER BY` without `LIMIT`, but the outermost if `keeps_first`.
+    pub(crate) fn remove_sorts(&mut self, mut keeps_first: bool) {
+        if matches!(self.operator, Operator::Sort(_)) && !std::mem::take(&mut keeps_first) {
+            *self = self.inputs.remove(0);
+        }
+        self.inputs.iter_mut().for_each(|input| input.remove_sorts(keeps_first));
     }
 
     /// Records that a query reads this tree by the name at `position`.

@@ -101,10 +101,13 @@ fn inputs_of(case: &Json, table: &CaseTable) -> Vec<Input> {
             records.map(|record| Record::from_value(Instant::ZERO, record.value.as_deref()));
         return (0..).zip(records).map(|(offset, record)| (0, Root(offset), record)).collect();
     }
+    let topics = Vec::from_iter(TableDescription::topics(&table.place));
+    let topic_of = |place: &str| topics.iter().position(|topic| place == format!("kafka:{topic}"));
     let is_read = |place: &str| {
-        place
-            .strip_prefix(&table.place)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        table.connector.is_kafka() && topic_of(place).is_some()
+            || place
+                .strip_prefix(&table.place)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     let places = case["inputs"].as_object().into_iter().flatten();
     let places = places.filter(|(place, _)| is_read(place));
@@ -126,10 +129,11 @@ fn inputs_of(case: &Json, table: &CaseTable) -> Vec<Input> {
         }
         return inputs;
     }
-    let records = places.flat_map(|(_, all)| list(all));
+    let records = places.flat_map(|(place, all)| list(all).iter().map(move |json| (place, json)));
     let mut offsets = BTreeMap::new();
-    let input = |json: &Json| {
-        let partition = Partition(json["partition"].as_u64().unwrap_or(0) as u16);
+    let input = |(place, json): (&String, &Json)| {
+        let partition = json["partition"].as_u64().unwrap_or(0) as usize * topics.len();
+        let partition = Partition((partition + topic_of(place).unwrap_or(0)) as u16);
         let offset = *offsets.entry(partition).and_modify(|last| *last += 1).or_insert(0);
         let mut record = to_record(json);
         if table.connector == TableConnector::Jdbc && json["value"].is_null() {
@@ -139,7 +143,13 @@ fn inputs_of(case: &Json, table: &CaseTable) -> Vec<Input> {
         }
         (step_of(json), Root::new(partition, offset), record)
     };
-    records.map(input).collect()
+    let job = parse(case).map(|script| script.job).unwrap_or_default();
+    let scanned =
+        (0..job.tables.len()).find(|at| job.tables[*at].name == table.name && !job.looks_up(*at));
+    let is_scanned = |input: &Input| {
+        scanned.is_none_or(|at| job.tables[at].description.scans_record(input.0 == 0))
+    };
+    records.map(input).filter(is_scanned).collect()
 }
 
 /// Returns the steps in which these tables read the inputs of a case.

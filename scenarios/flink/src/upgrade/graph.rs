@@ -169,7 +169,6 @@ pub(super) struct BoltLayout {
     pub(super) slicing: Option<Slicing>,
     pub(super) order: Vec<Order>,
     pub(super) ttl: Option<Span>,
-    pub(super) delay: i64,
 }
 
 pub(super) fn options(settings: &ScriptSettings) -> FlinkOptions {

@@ -210,7 +210,7 @@ impl<'a> StateTransfer<'a> {
         let state = |(own_phase, slices): (i64, Vec<Value>)| {
             let ends = slices.iter().map(end).chain([next_end]);
             let first_end = ends.filter(|end| *end >= next_end && phase(*end) == own_phase).min();
-            let timer = first_end.map(|end| is.deadline(end) + new.delay);
+            let timer = first_end.map(|end| is.deadline(end));
             let [first_end, timer] =
                 [first_end, timer].map(|time| time.map_or(Value::Null, Value::Int));
             let key =

@@ -241,6 +241,7 @@ impl Auditor {
     }
 
     /// Declares that the inputs behind the `saved` cells of a key explain the `rewritten` ones.
+    /// These have no cache.
     pub fn equate_states(
         &mut self,
         bolt: ComponentId,
@@ -250,8 +251,9 @@ impl Auditor {
     ) {
         let id = |cells: &[Value]| StateId { key: fingerprint(key), state: fingerprint(cells) };
         if let Some(operator) = &mut self.operators[usize::from(bolt.0)]
-            && let Some(specification) = operator.versions.restore(id(saved))
+            && let Some(mut specification) = operator.versions.restore(id(saved))
         {
+            specification.clear_cache();
             operator.versions.save(id(rewritten), &*specification);
         }
     }

@@ -89,6 +89,9 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
         None
     }
 
+    /// Forgets what Flink keeps only in memory.
+    fn clear_cache(&mut self) {}
+
     /// Takes over the inputs of a key from its specification in the job before an upgrade. Returns
     /// false if the operator has changed so that they mean nothing here.
     fn adopt(&mut self, _old: &dyn Any) -> bool {

@@ -11,14 +11,13 @@ use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::{Component, Topology, WholeInput};
+use stormglass_api::topology::{Topology, WholeInput};
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
 use stormglass_sql::relation::Operator;
-use stormglass_sql_operators::definition::BoltDefinition;
 
 use self::on_flink::HostedPlan;
 use crate::meaning::Row;
@@ -51,11 +50,6 @@ pub struct SinkOracle {
     pub query: SinkQuery,
     /// The hazards that the plan allows. Whether they occur depends on the run.
     hazards: Vec<PlanHazard>,
-}
-
-/// Returns the milliseconds by which interval joins hold back the watermark of a SQL operator.
-pub fn watermark_delay(bolt: &Component) -> Option<i64> {
-    Some(bolt.definition()?.downcast_ref::<BoltDefinition>()?.delay)
 }
 
 /// Returns the topology of a job, with the oracle that judges its sinks.

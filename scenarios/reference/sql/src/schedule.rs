@@ -18,7 +18,9 @@ use stormglass_audit::specification::AppliedRule;
 use stormglass_sim::time::Instant;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql_audit::specification;
+use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::definition::BoltDefinition;
+use stormglass_sql_operators::join::lookup::CACHE;
 
 use crate::meaning::RowCounts;
 
@@ -186,13 +188,32 @@ impl<'a> ScheduleDriver<'a> {
             }
         }
         match checkpoint {
-            Some(checkpoint) => self.harness.restore(&checkpoint, saves_watermark),
+            Some(checkpoint) => {
+                self.harness.restore(&checkpoint, saves_watermark);
+                self.clear_lookup_caches();
+            }
             None => self.replayed.clear(),
         }
         if step.end == StepEnd::Crash {
             self.replayed.extend_from_slice(&step.records);
         }
         Ok(changes)
+    }
+
+    /// Flink's checkpoints do not have them.
+    fn clear_lookup_caches(&mut self) {
+        for bolt in self.topology.components() {
+            let Some(slot) = bolt.cells.iter().position(|cell| cell.name == CACHE.name) else {
+                continue;
+            };
+            let (_, mut states) = self.harness.export_state(bolt.id);
+            for (key, cells) in &mut states {
+                let saved = cells.clone();
+                cells[slot] = pack_row(&[]);
+                self.auditor.get().equate_states(bolt.id, key, &saved, cells);
+            }
+            self.harness.import_state(bolt.id, i64::MIN, &states);
+        }
     }
 
     fn read(&mut self, records: &[StepRecord]) -> Outcome {

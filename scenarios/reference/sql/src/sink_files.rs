@@ -94,7 +94,7 @@ fn watermarks(job: &Job, target: usize, steps: &[InputStep]) -> Vec<Option<i64>>
         if insert.target == Some(target) {
             let streamed = (0..job.tables.len()).filter(|at| is_streamed(&insert.relation, *at));
             sources.extend(streamed.map(|at| (at, BTreeMap::new())));
-            held_back = operators.iter().map(|operator| operator.delay).fold(held_back, i64::max);
+            held_back = operators.iter().map(|operator| operator.delay).sum::<i64>().max(held_back);
         }
     }
     let mut rows = Vec::new();

@@ -19,7 +19,6 @@ use stormglass_sim::time::Span;
 use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
 use stormglass_sql_reference::run_oracle::comparison::Processing;
 use stormglass_sql_reference::run_oracle::disturbances::{RecordsBySpout, WaitingKeys};
-use stormglass_sql_reference::run_oracle::watermark_delay;
 use stormglass_sql_reference::table_input::{InputGaps, Removal};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::expectations::TableDifference;
@@ -168,17 +167,20 @@ impl FinishedRun<'_> {
             }
         }
         let reached = self.recovery.watermark_before(sink);
-        let reached = reached.unwrap_or_else(|| self.watermark_without_oracle(sink));
+        let timed = self.dataflow.upstream(sink).filter(|bolt| bolt.timing.stream.is_some());
+        let delay: i64 = timed.map(|bolt| bolt.timing.watermark_delay).sum();
+        let reached = reached.unwrap_or_else(|| match self.watermark_without_oracle(sink) {
+            END => END,
+            time => time.saturating_sub(delay),
+        });
         InputGaps { watermark: (reached < END).then(|| self.completed_time(sink, reached)), ..gaps }
     }
 
     /// Returns the event time up to which no bolt before a sink holds rows back at a watermark.
     fn completed_time(&self, sink: &Component, watermark: i64) -> i64 {
-        let upstream = || self.dataflow.upstream(sink);
-        let delay = upstream().filter_map(watermark_delay).max().unwrap_or(0);
-        let reached = watermark.saturating_sub(delay);
-        let overdue = upstream().filter_map(|bolt| self.auditor.earliest_overdue(bolt.id, reached));
-        overdue.map(|due| due.saturating_sub(delay).saturating_sub(1)).fold(reached, i64::min)
+        let upstream = self.dataflow.upstream(sink);
+        let overdue = upstream.filter_map(|bolt| self.auditor.earliest_overdue(bolt.id, watermark));
+        overdue.map(|due| due.saturating_sub(1)).fold(watermark, i64::min)
     }
 
     /// Returns the reason to skip a check that cannot account for these gaps, if there are any.

@@ -26,8 +26,6 @@ pub struct PatternBolt {
     error: Option<String>,
     pub keys: Vec<SmolStr>,
     pub time: SmolStr,
-    /// Milliseconds by which events can be behind the watermark without being late.
-    pub delay: i64,
     /// Positions of key, time and fields, per input; resolved at the input's first tuple.
     positions: Vec<Vec<usize>>,
 }
@@ -58,7 +56,6 @@ impl PatternBolt {
             error,
             keys,
             time: SmolStr::new(time),
-            delay: 0,
             positions: Vec::new(),
         }
     }
@@ -133,7 +130,7 @@ impl Bolt for PatternBolt {
             true => event_time(&tuple.values[time_position], &self.time)?,
             false => cx.stamp() / 1_000_000,
         };
-        if is_event_time && time.saturating_add(self.delay) <= cx.watermark() {
+        if is_event_time && time <= cx.watermark() {
             let late: Vec<Value> = keys.iter().chain(rest).map(value).collect();
             cx.emit_to(LATE, &late);
             return Ok(());
@@ -158,13 +155,13 @@ impl Bolt for PatternBolt {
             let at = buffer.len() - 2 * after;
             Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
         });
-        cx.change_timer(self.domain, time.saturating_add(self.delay), true);
+        cx.change_timer(self.domain, time, true);
         Ok(())
     }
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let now = match self.domain {
-            TimeDomain::Event => cx.watermark().saturating_sub(self.delay),
+            TimeDomain::Event => cx.watermark(),
             TimeDomain::Processing => cx.stamp() / 1_000_000,
         };
         let plan = Arc::clone(&self.plan);
@@ -190,11 +187,7 @@ impl Bolt for PatternBolt {
             let (matches, started) = matcher.on_event(&plan, time, row)?;
             any_started |= started;
             if let Some(within) = plan.automaton.within.filter(|_| any_started) {
-                cx.change_timer(
-                    self.domain,
-                    time.saturating_add(within).saturating_add(self.delay),
-                    true,
-                );
+                cx.change_timer(self.domain, time.saturating_add(within), true);
             }
             self.emit(matches, time, timer.key, cx);
         }

@@ -18,7 +18,9 @@ const INSTANT: SqlType = SqlType::TimestampLtz(3);
 #[derive(Clone, Debug)]
 enum Property {
     Timestamp,
-    Partition,
+    /// With this number of topics. See [`TableDescription::topics`].
+    Partition(usize),
+    Topic(Vec<String>),
     Offset,
     Headers,
     FilePath,
@@ -41,7 +43,7 @@ pub(super) struct MetadataColumn {
 
 /// Returns the keys that a table has, each with its property and type.
 fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
-    use Property::{Constant, Event, Headers, Offset, Partition, Timestamp};
+    use Property::{Constant, Event, Headers, Offset, Partition, Timestamp, Topic};
     const STRING: SqlType = SqlType::STRING;
     let (names, map) = (SqlType::array(STRING), |value| SqlType::map(STRING, value));
     let in_events = match table.format.as_ref().map_or("", |format| format.name) {
@@ -76,13 +78,13 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
         ],
         _ => Vec::new(),
     };
-    let (_, place) = table.place.split_once(':').unwrap_or_default();
+    let topics = Vec::from_iter(TableDescription::topics(&table.place).map(String::from));
     let in_records = [
         ("timestamp", Timestamp, INSTANT),
-        ("partition", Partition, SqlType::Int),
+        ("partition", Partition(topics.len()), SqlType::Int),
         ("offset", Offset, SqlType::BigInt),
         ("headers", Headers, map(SqlType::Bytes)),
-        ("topic", Constant(place.into()), STRING),
+        ("topic", Topic(topics), STRING),
         ("timestamp-type", Constant("CreateTime".into()), STRING),
         ("leader-epoch", Constant(0.into()), SqlType::Int),
     ];
@@ -141,9 +143,11 @@ impl MetadataColumn {
 
     pub(super) fn read(&self, record: &Record, position: Root) -> Result<Value, ComponentError> {
         let (from, to) = self.types;
+        let partition = usize::from(position.partition().0);
         let mut value = match &self.property {
             Property::Timestamp => record.timestamp().into(),
-            Property::Partition => i64::from(position.partition().0).into(),
+            Property::Partition(topics) => ((partition / topics) as i64).into(),
+            Property::Topic(topics) => topics[partition % topics.len()].as_str().into(),
             Property::Offset => position.offset().cast_signed().into(),
             Property::Headers => cast::map_of(record.headers().iter().map(|(name, value)| {
                 (name.as_str().into(), Value::Bytes(value.as_slice().into()))

@@ -82,6 +82,20 @@ impl ScanRange {
 }
 
 impl TableDescription {
+    /// Returns the topics in a table's place. They take turns in the partitions of the table.
+    pub fn topics(place: &str) -> impl Iterator<Item = &str> {
+        place.split_once(':').unwrap_or_default().1.split(';').map(str::trim)
+    }
+
+    /// Whether a scan reads a record that is written before the job starts, or one after that.
+    pub fn scans_record(&self, is_before_start: bool) -> bool {
+        let key = if is_before_start { "scan.startup.mode" } else { "scan.bounded.mode" };
+        match self.connector {
+            TableConnector::Jdbc => is_before_start,
+            _ => !self.option(key).is_some_and(|mode| mode.eq_ignore_ascii_case("latest-offset")),
+        }
+    }
+
     /// Returns the timestamps at which the scan starts and ends, if it has such limits.
     pub fn scan_times(&self) -> [Option<i64>; 2] {
         let limits = ScanRange::of(self).ok().flatten().map(|range| range.0).unwrap_or_default();

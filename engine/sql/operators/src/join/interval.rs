@@ -6,11 +6,13 @@ use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sim::sorted::ColdSort;
 
 use super::{JoinSpec, JoinType};
 use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::bugs;
 use crate::state::SqlCell;
+use crate::state::hash_order::{MAX_ORDERED, bucket};
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
 /// values.
@@ -76,6 +78,7 @@ impl IntervalJoin {
             return Ok(None);
         }
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
+        let count = cx.list(&ROWS[side]).len() / stride;
         cx.with_buffer(|cx, output| {
             cx.update_list(&ROWS[side], |buffered| -> Outcome {
                 let (mut kept_end, mut start) = (0, 0);
@@ -100,7 +103,18 @@ impl IntervalJoin {
                 buffered.truncate(kept_end);
                 Ok(())
             })?;
-            cx.insert_all(output, self.spec.widths[0] + self.spec.widths[1])
+            let width = self.spec.widths[0] + self.spec.widths[1];
+            let Some(times) = self.times.filter(|_| output.len() > width && count <= MAX_ORDERED)
+            else {
+                return cx.insert_all(output, width);
+            };
+            // Flink keeps the rows in a map by their time.
+            let mut rows = Vec::from_iter(output.chunks(width));
+            rows.cold_sort_by_key(|row| {
+                let time = row[side * self.spec.widths[0] + times[side]].as_int().unwrap_or(0);
+                bucket((time ^ time >> 32) as u32, count)
+            });
+            rows.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))
         })?;
         Ok(earliest)
     }
@@ -109,6 +123,9 @@ impl IntervalJoin {
 impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS[0]).state(CLEANUP_TIMERS[1]);
+        if self.times.is_some() {
+            declarer.delay_watermarks(self.upper_bounds.into_iter().fold(0, i64::max));
+        }
         match self.times {
             Some(_) => declarer.timers().clears_by_timer(),
             None => declarer.processing_timers(),

@@ -23,7 +23,7 @@ use crate::bugs;
 /// `[look-up key, row]` lists, sorted by key.
 const TABLE: ValueState = ValueState::new(0, "table");
 /// `[look-up key, rows, time of writing, time of access]` lists, least recently used first.
-const CACHE: ValueState = ValueState::new(1, "cache");
+pub const CACHE: ValueState = ValueState::new(1, "cache");
 /// `[left row, rows]` lists: the answers that live left rows have got.
 const ANSWERS: ValueState = ValueState::new(2, "answers");
 /// One entry: the number of changes of the table. Without it, `TABLE` lacks the initial rows.

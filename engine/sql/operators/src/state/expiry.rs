@@ -21,7 +21,7 @@ use crate::state::SqlCell;
 pub enum Renewal {
     EachRow,
     FirstRow,
-    /// A row keeps the state for between 1 and 1.5 times the time to live, as Flink's operators
+    /// A row or a timer keeps the state for 1 to 1.5 times the time to live, as Flink's operators
     /// with clean-up timers do.
     CleanupTimer,
 }
@@ -72,10 +72,25 @@ impl Expiring {
         Expiring { operator, ttl, deadline }
     }
 
+    fn renew(&self, cx: &mut OperatorContext<'_>) {
+        let earliest = deadline_after(self.ttl.after, cx);
+        let deadline = match (self.ttl.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int))
+        {
+            (Renewal::FirstRow, Some(_)) => return,
+            (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return,
+            (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.after.0 / 2),
+            (Renewal::EachRow, Some(_)) if cx.bolt.bug(bugs::TTL_NOT_RENEWED) => return,
+            _ => earliest,
+        };
+        cx.bolt.put(self.deadline, deadline.into());
+    }
+
     /// Deletes the state of the current key if it has expired.
     fn expire(&self, cx: &mut OperatorContext<'_>) {
         let now = cx.bolt.stamp();
-        if cx.bolt.get(self.deadline).is_some_and(|deadline| has_passed(deadline, now)) {
+        if cx.bolt.get(self.deadline).is_some_and(|deadline| has_passed(deadline, now))
+            && !self.operator.defers_expiry(cx)
+        {
             cx.bolt.clear();
             report_expiry(0, cx);
         }
@@ -91,21 +106,17 @@ impl StreamOperator for Expiring {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         self.expire(cx);
         self.operator.on_row(input, cx)?;
-        let earliest = deadline_after(self.ttl.after, cx);
-        let deadline = match (self.ttl.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int))
-        {
-            (Renewal::FirstRow, Some(_)) => return Ok(()),
-            (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return Ok(()),
-            (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.after.0 / 2),
-            (Renewal::EachRow, Some(_)) if cx.bolt.bug(bugs::TTL_NOT_RENEWED) => return Ok(()),
-            _ => earliest,
-        };
-        cx.bolt.put(self.deadline, deadline.into());
+        self.renew(cx);
         Ok(())
     }
 
     fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         self.expire(cx);
+        if self.ttl.renewal == Renewal::CleanupTimer
+            && cx.bolt.get(self.deadline).and_then(Value::as_int).is_some()
+        {
+            self.renew(cx);
+        }
         self.operator.on_timer(at, key, cx)
     }
 }

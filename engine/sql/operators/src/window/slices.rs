@@ -198,6 +198,7 @@ impl StreamOperator for SliceAggregate {
             }
             _ => {}
         }
+        let count = cx.list(&SLICES).len();
         cx.update_list(&SLICES, |slices| {
             let mut end = self.until(slices, slice).len();
             if time_of(self.last(&slices[..end])) != Some(slice) {
@@ -206,7 +207,12 @@ impl StreamOperator for SliceAggregate {
                 end += self.width();
             }
             self.add(&mut slices[end - self.width()..], row, change.adds())
-        })
+        })?;
+        // With the timers that Flink has, the keys of a window are emitted in Flink's order.
+        if count > 0 && cx.list(&SLICES).len() > count {
+            cx.set_timer(self.slicing.deadline(first_end));
+        }
+        Ok(())
     }
 
     fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
@@ -238,6 +244,10 @@ impl StreamOperator for SliceAggregate {
                 next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
                 cx.take_list(&MERGED);
+                if slicing.is_shared() && !slicing.windows.is_cumulative {
+                    // Flink fires one empty window, too.
+                    cx.set_timer(slicing.deadline(end + slicing.windows.step));
+                }
             }
         }
         self.schedule(next, cx);

@@ -97,7 +97,7 @@ impl PhysicalPlanner<'_> {
         operator.saves_watermark = windowing.is_some_and(|windows| !windows.in_group_by);
         let name =
             self.add_bolt("group", operator, &[input.by(&routing)], &relation.columns, steps);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Plans the input of an aggregate, in slices if it has windows that allow that.
@@ -124,7 +124,7 @@ impl PhysicalPlanner<'_> {
             unreachable!("windows are found only below a group");
         };
         let routing = if windows.partition.is_empty() { constant_key() } else { Vec::new() };
-        let rows = Stream { delay: 0, ..self.plan(windows.input, &routing)? };
+        let rows = self.plan(windows.input, &routing)?;
         self.is_order_sensitive = true;
         let has_retractions = rows.changes.has_updates;
         let operator = ClockAggregate {
@@ -140,7 +140,7 @@ impl PhysicalPlanner<'_> {
             self.add_bolt("group", operator, &[rows.by(&partition)], &relation.columns, steps);
         let mut changes = ChangelogTraits::inserts(relation.width()).following_watermark(false);
         changes.key = Some((0..keys.len()).collect());
-        Ok(Stream::new(name, 0, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Refuses an operator that would wait for the watermark of a window in processing time.
@@ -209,7 +209,7 @@ impl PhysicalPlanner<'_> {
         };
         let name =
             self.add_bolt("over", operator, &[input.by(partition)], &relation.columns, steps);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Applies Flink's limits to an `OVER` whose results are updated.
@@ -247,7 +247,7 @@ impl PhysicalPlanner<'_> {
         let name =
             self.add_bolt("sessions", operator, &[input.by(partition)], &relation.columns, steps);
         let changes = ChangelogTraits::inserts(width).with_updates(input.changes.has_updates);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 }
 

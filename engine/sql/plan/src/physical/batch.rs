@@ -55,7 +55,7 @@ impl PhysicalPlanner<'_> {
             self.add_bolt("group", group.into(), &[input.by(keys)], &relation.columns, steps);
         let mut changes = ChangelogTraits::inserts(relation.width()).following_watermark(false);
         changes.key = Some((0..keys.len()).collect());
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Whether an operator in batch mode emits updates. A probe assumes so: that gives the same
@@ -84,7 +84,7 @@ impl PhysicalPlanner<'_> {
             has_updates && self.job.inserts.iter().any(|insert| !insert.settings.is_batch);
         let changes = ChangelogTraits { key, ..ChangelogTraits::inserts(relation.width()) }
             .following_watermark(follows_watermark && !can_be_late);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Counts the copies of each row, and emits those that are left at the end of the input. The

@@ -109,7 +109,6 @@ impl PhysicalPlanner<'_> {
         let definition = BoltDefinition {
             operator,
             sides: subscriptions.iter().map(|subscription| subscription.side).collect(),
-            delay: inputs.iter().map(|input| input.stream.delay).max().unwrap_or(0),
             types: columns.iter().map(|column| column.ty).collect(),
             steps: steps.to_vec(),
         };
@@ -155,7 +154,7 @@ impl PhysicalPlanner<'_> {
     pub(super) fn add_relay(&mut self, from: &str) -> String {
         let width = self.fields[from].len() - 1;
         let stream =
-            Stream::new(from.into(), 0, ChangelogTraits::inserts(width).with_updates(true), &[]);
+            Stream::new(from.into(), ChangelogTraits::inserts(width).with_updates(true), &[]);
         let untyped = vec![Column::new("", SqlType::Null); width];
         self.add_bolt("again", PassThrough.into(), &[stream.by(&[])], &untyped, &[])
     }

@@ -152,6 +152,7 @@ pub enum StateContent {
 pub struct TracedOperator {
     pub relation: Relation,
     pub component: String,
+    /// Milliseconds by which an interval join holds back the watermark.
     pub delay: i64,
     pub changes: ChangelogTraits,
     /// Whether the consumer takes upserts.

@@ -20,6 +20,7 @@ use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Repetition, Stream};
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::constants::constant_rows;
+use crate::relation::upsert_keys::{ColumnSet, UpsertKeys};
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
 
 /// A join whose inputs are planned.
@@ -125,7 +126,6 @@ impl PhysicalPlanner<'_> {
         };
         let has_updates = streams.iter().any(|stream| stream.changes.has_updates);
         let follows_watermark = streams.iter().all(|stream| stream.changes.follows_watermark);
-        let mut delay = streams[0].delay.max(streams[1].delay);
 
         let is_by_clock = on.iter().any(|condition| relation.reads_proctime(condition));
         let window_ends = conditions
@@ -179,18 +179,15 @@ impl PhysicalPlanner<'_> {
         let bolt = match (as_of, window_ends, interval) {
             (Some(as_of), ..) => self.add_temporal_join(&sides, as_of)?,
             (_, Some(window_ends), _) => self.add_window_join(&sides, window_ends),
-            (.., Some(bounds)) if is_by_clock => self.add_clock_join(sides, &bounds),
-            (.., Some(bounds)) => {
-                delay += longest.unwrap_or(0).max(0);
-                self.add_interval_join(&sides, &bounds)
-            }
+            (.., Some(bounds)) if is_by_clock => self.add_clock_join(&sides, &bounds),
+            (.., Some(bounds)) => self.add_interval_join(&sides, &bounds),
             _ => self.add_unbounded_join(&sides),
         };
         self.add_state(&bolt.name, relation, longest.or(bolt.follows_watermark.then_some(0)));
         let changes = ChangelogTraits::inserts(relation.width())
             .with_updates(bolt.has_updates)
             .following_watermark(bolt.follows_watermark);
-        Ok(Stream::new(bolt.name, delay, changes, steps))
+        Ok(Stream::new(bolt.name, changes, steps))
     }
 
     fn add_join_bolt(
@@ -232,12 +229,11 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Adds an interval join in processing time, which waits for no watermark.
-    fn add_clock_join(&mut self, mut sides: PlannedSides<'_>, bounds: &IntervalBounds) -> JoinBolt {
+    fn add_clock_join(&mut self, sides: &PlannedSides<'_>, bounds: &IntervalBounds) -> JoinBolt {
         self.is_order_sensitive = true;
-        sides.streams.iter_mut().for_each(|stream| stream.delay = 0);
         let (spec, join_type) = (sides.spec.clone(), sides.join_type);
         let join = IntervalJoin { spec, join_type, times: None, upper_bounds: bounds.upper };
-        let name = self.add_join_bolt("join", join.into(), &sides);
+        let name = self.add_join_bolt("join", join.into(), sides);
         JoinBolt { name, has_updates: false, follows_watermark: false }
     }
 
@@ -265,7 +261,7 @@ impl PhysicalPlanner<'_> {
 
     /// Chooses the time to live of one side of an unbounded join, and how it finds a stored row.
     fn stored_side(&mut self, sides: &PlannedSides<'_>, side: usize) -> JoinSide {
-        let Relation { operator: Operator::Join { on, ttl: hints, .. }, inputs, .. } =
+        let Relation { operator: Operator::Join { on, ttl: hints, read, .. }, inputs, .. } =
             sides.relation
         else {
             unreachable!("the relation is a join");
@@ -283,6 +279,15 @@ impl PhysicalPlanner<'_> {
                         .is_empty())
         };
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
-        JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()))
+        let mut stored = JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()));
+        if self.insert.target.is_some() {
+            let start = side * inputs[0].width();
+            let row: ColumnSet =
+                (0..inputs[side].width()).filter(|at| read.contains(&(start + at))).collect();
+            let keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(&inputs[side]);
+            let hashed = keys.iter().find(|key| key.is_subset(&row)).unwrap_or(&row);
+            stored.hashed = hashed.iter().map(|at| (*at, inputs[side].columns[*at].ty)).collect();
+        }
+        stored
     }
 }

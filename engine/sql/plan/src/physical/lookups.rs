@@ -90,6 +90,6 @@ impl PhysicalPlanner<'_> {
         let (left_key, right_key) = ([left.width()], [right.width()]);
         let inputs = [rows.by(&left_key), table_changes.by(&right_key)];
         let name = self.add_bolt("lookup", operator, &inputs, &relation.columns, steps);
-        Ok(Stream::new(name, rows.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 }

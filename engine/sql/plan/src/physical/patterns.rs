@@ -37,10 +37,7 @@ impl PhysicalPlanner<'_> {
         let fields = self.fields[&emitter].clone();
         let (name, tasks) = (self.unique_name("match"), self.parallelism());
         let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
-        let (mut bolt, delay) =
-            (pattern.pattern_bolt(&fields), if pattern.is_event_time { input.delay } else { 0 });
-        bolt.delay = delay;
-        self.topology.bolt(&name, bolt, tasks).fields(&emitter, &keys);
+        self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks).fields(&emitter, &keys);
         self.fields.insert(name.clone(), pattern.output_fields(&fields));
         self.add_state(&name, relation, None);
 
@@ -48,6 +45,6 @@ impl PhysicalPlanner<'_> {
         let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() }.into();
         let name =
             self.add_bolt("measures", operator, &[matches.by(&[])], &relation.columns, steps);
-        Ok(Stream::new(name, delay, ChangelogTraits::inserts(width), steps))
+        Ok(Stream::new(name, ChangelogTraits::inserts(width), steps))
     }
 }

@@ -128,7 +128,7 @@ impl PhysicalPlanner<'_> {
             let name = self.add_deduplication(relation, input.by(partition), by, steps);
             let changes =
                 ChangelogTraits { has_updates: by.descending, follows_watermark, ..changes };
-            return Ok(Stream::new(name, input.delay, changes, steps));
+            return Ok(Stream::new(name, changes, steps));
         }
 
         let strategy = rank_strategy(child, &input.changes, partition, order);
@@ -153,7 +153,7 @@ impl PhysicalPlanner<'_> {
         operator.saves_watermark = is_final;
         let name =
             self.add_bolt("rank", operator, &[input.by(partition)], &relation.columns, steps);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Adds the bolt that keeps the first or the last row of each key, with the row number 1.
@@ -192,6 +192,6 @@ impl PhysicalPlanner<'_> {
         let key = [relation.inputs[0].width() - 1];
         let operator = EventTimeSort { order: order.to_vec() }.into();
         let name = self.add_bolt("sort", operator, &[input.by(&key)], &relation.columns, steps);
-        Ok(Stream::new(name, input.delay, ChangelogTraits::inserts(width), steps))
+        Ok(Stream::new(name, ChangelogTraits::inserts(width), steps))
     }
 }

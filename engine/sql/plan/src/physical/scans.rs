@@ -52,7 +52,7 @@ impl PhysicalPlanner<'_> {
         let name =
             self.add_bolt("watermark", operator, &[input.by(&key)], &relation.columns, steps);
         let changes = input.changes.with_columns_after(child.width(), width);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     pub(super) fn plan_changelog(
@@ -88,7 +88,7 @@ impl PhysicalPlanner<'_> {
         let changes = ChangelogTraits::inserts(relation.width())
             .with_updates(emits_updates)
             .following_watermark(input.changes.follows_watermark);
-        Ok(Stream::new(name, input.delay, changes, steps))
+        Ok(Stream::new(name, changes, steps))
     }
 
     /// Plans a scan of upserts. Flink's `ChangelogNormalize` adds the old rows, unless the consumer
@@ -119,7 +119,7 @@ impl PhysicalPlanner<'_> {
         let inputs = [input.by(&table.key)];
         let name = self.add_bolt("latest", operator, &inputs, &table.columns, later_steps);
         self.add_state(&name, &Relation::scan(table, table_index), None);
-        Stream::new(name, 0, ChangelogTraits { pairs_updates: true, ..input.changes }, steps)
+        Stream::new(name, ChangelogTraits { pairs_updates: true, ..input.changes }, steps)
     }
 
     /// Plans a scan of a table's raw changes, followed by `steps`.
@@ -137,17 +137,17 @@ impl PhysicalPlanner<'_> {
         let can_chain = scans.sum::<usize>() == 1 && table.watermark.is_none();
         let name = if self.needs_constant_time(table_index) {
             let spout = self.add_spout(table_index, &constant_key());
-            let rows = Stream::new(spout, 0, changes.clone(), &constant_key());
+            let rows = Stream::new(spout, changes.clone(), &constant_key());
             let columns = [&table.columns[..], &[Column::new("", SqlType::Int)]].concat();
             let steps = prepend(&Step::Project(Expression::columns(&table.columns)), steps);
             self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &columns, &steps)
         } else if steps.is_empty() || can_chain {
             self.add_spout(table_index, steps)
         } else {
-            let rows = Stream::new(self.add_spout(table_index, &[]), 0, changes.clone(), &[]);
+            let rows = Stream::new(self.add_spout(table_index, &[]), changes.clone(), &[]);
             self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &table.columns, steps)
         };
-        Stream::new(name, 0, changes, steps)
+        Stream::new(name, changes, steps)
     }
 
     /// Whether a spout appends a constant as its event time, only to send the final watermark.

@@ -65,7 +65,7 @@ impl Planner<'_> {
             partition_keys.push(inner_key.clone());
         }
         let width = if subquery.on.is_empty() { subquery.width } else { subquery.relation.width() };
-        let (mut relation, partition) = subquery.relation.with_keys(partition_keys);
+        let (relation, partition) = subquery.relation.with_keys(partition_keys);
         let order = subquery.order.iter().zip(&query.order);
         let order: Vec<Order> = order.map(|(at, by)| to_order(&relation, *at, by)).collect();
         let is_time = |by: &Order| relation.columns[by.column].role == Role::Rowtime;

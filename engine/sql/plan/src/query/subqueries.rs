@@ -221,6 +221,7 @@ pub(super) fn join_subquery(left: Relation, right: Subquery, join_type: JoinType
         as_of: None,
         is_correlated,
         ttl: [None; 2],
+        read: Vec::new(),
         location: 0..0,
     };
     Relation { operator, inputs: vec![left, right.relation], columns }

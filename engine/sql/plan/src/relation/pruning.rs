@@ -3,7 +3,6 @@
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::AggregateCall;
-use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_operators::stateless::Step;
 
@@ -72,17 +71,20 @@ pub(crate) fn prune_columns(
             mark_read(&mut wanted, calls.iter().flat_map(AggregateCall::expressions));
             vec![wanted]
         }
-        Operator::Join { on, as_of, .. } => {
-            // The join strategy can depend on time and window columns.
-            let columns = relation.inputs.iter().flat_map(|input| &input.columns);
-            let mut wanted: Vec<bool> =
-                columns.map(|column| is_logical && column.role != Role::Plain).collect();
+        Operator::Join { on, as_of, read, .. } => {
+            let mut wanted = vec![false; width + relation.inputs[1].width()];
             if let Some(as_of) = as_of {
                 (wanted[as_of.times[0]], wanted[width + as_of.times[1]]) = (true, true);
             }
             wanted.iter_mut().zip(needed).for_each(|(wanted, needed)| *wanted |= needed);
             mark_read(&mut wanted, &*on);
+            *read = (0..wanted.len()).filter(|at| wanted[*at]).collect();
             vec![wanted[..width].to_vec(), wanted[width..].to_vec()]
+        }
+        Operator::LookupJoin { on, .. } => {
+            let mut wanted = needed.to_vec();
+            mark_read(&mut wanted, &*on);
+            vec![wanted[..width].to_vec(), all_columns(&relation.inputs[1])]
         }
         _ => relation.inputs.iter().map(all_columns).collect(),
     };

@@ -158,7 +158,6 @@ impl GraphPlanner<'_> {
             .map(|at| key.iter().chain(&bounds).position(|other| other == at))
             .collect();
         (layout.accumulators, layout.ttl) = (accumulators, ttl.or(layout.ttl));
-        layout.delay = traced.map_or(0, |stage| stage.delay);
         if let Some(window) = window.filter(|_| stores_rows) {
             new.rules.extend(window.rule);
             *layout = window.layout;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
-use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
@@ -81,9 +80,8 @@ impl BoltSpecification {
 
 impl Specification for BoltSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
-        let BoltDefinition { operator, sides, delay, types, steps } = &*self.definition;
+        let BoltDefinition { operator, sides, types, steps } = &*self.definition;
         let Step { key, cause, watermark, clock, effects, probe } = *step;
-        let watermark = if watermark == END { END } else { watermark.saturating_sub(*delay) };
         let chain = ChainReplay::new(steps, effects, clock, probe);
         let mut cx = Expectation {
             key,
@@ -115,7 +113,7 @@ impl Specification for BoltSpecification {
 
     fn due_watermark(&self) -> Option<i64> {
         let Due::Watermark(time) = self.key.due()? else { return None };
-        Some(time.saturating_add(self.definition.delay))
+        Some(time)
     }
 
     fn due_clock(&self) -> Option<i64> {
@@ -136,11 +134,15 @@ impl Specification for BoltSpecification {
         self.key.model.max_state_items().filter(|_| self.releases_state())
     }
 
+    fn clear_cache(&mut self) {
+        self.key.model.clear_cache();
+    }
+
     /// Continues with the old inputs if only the chained steps have changed.
     fn adopt(&mut self, old: &dyn Any) -> bool {
         let Some(old) = old.downcast_ref::<Self>() else { return false };
         let (was, is) = (&old.definition, &self.definition);
-        let is_same = was.operator == is.operator && was.delay == is.delay;
+        let is_same = was.operator == is.operator;
         if is_same {
             self.key.adopt(&old.key);
         }

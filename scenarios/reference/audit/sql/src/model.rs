@@ -47,6 +47,13 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
 
     fn is_empty(&self) -> bool;
 
+    fn clear_cache(&mut self) {}
+
+    /// Whether rows wait that keep the key from expiring.
+    fn defers_expiry(&self) -> bool {
+        false
+    }
+
     /// See [`stormglass_audit::specification::Specification::max_state_items`].
     fn max_state_items(&self, _: &Self::Settings) -> Option<usize> {
         None
@@ -95,6 +102,8 @@ pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
     fn is_empty(&self) -> bool;
     fn max_state_items(&self) -> Option<usize>;
     fn clear(&mut self);
+    fn defers_expiry(&self) -> bool;
+    fn clear_cache(&mut self);
     /// Copies the inputs of a model of the same type. The settings stay: they call this job's
     /// functions.
     fn adopt(&mut self, old: &dyn Any);
@@ -140,6 +149,12 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     }
     fn max_state_items(&self) -> Option<usize> {
         self.model.max_state_items(&self.settings)
+    }
+    fn clear_cache(&mut self) {
+        self.model.clear_cache();
+    }
+    fn defers_expiry(&self) -> bool {
+        self.model.defers_expiry()
     }
     fn clear(&mut self) {
         self.model = M::default();

@@ -212,6 +212,10 @@ impl Model for ByTime {
         Ok(())
     }
 
+    fn defers_expiry(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn due(&self, _: &OverTime) -> Option<Due> {
         self.waiting.keys().next().copied().map(Due::Watermark)
     }

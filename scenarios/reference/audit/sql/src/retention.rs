@@ -110,6 +110,11 @@ impl RetainedKey {
     ) -> Outcome {
         let Some(limits) = operator.batch else {
             self.expire(cx);
+            if let Some(ttl @ KeyTtl { renewal: Renewal::CleanupTimer, .. }) = operator.ttl
+                && self.deadline.is_some()
+            {
+                self.renew(ttl, cx);
+            }
             return self.model.on_time(cx);
         };
         let Some(batch) = self.batch.take() else { return Ok(()) };
@@ -137,7 +142,11 @@ impl RetainedKey {
     ) -> Outcome {
         self.expire(cx);
         self.model.on_change(input, cx)?;
-        let Some(KeyTtl { after, renewal }) = ttl else { return Ok(()) };
+        ttl.into_iter().for_each(|ttl| self.renew(ttl, cx));
+        Ok(())
+    }
+
+    fn renew(&mut self, KeyTtl { after, renewal }: KeyTtl, cx: &Expectation<'_>) {
         let earliest = cx.deadline(after);
         self.deadline = match renewal {
             Renewal::EachRow => (!self.model.is_empty()).then_some(earliest),
@@ -145,11 +154,13 @@ impl RetainedKey {
             Renewal::CleanupTimer if self.deadline >= Some(earliest) => self.deadline,
             Renewal::CleanupTimer => Some(earliest.saturating_add_unsigned(after.0 / 2)),
         };
-        Ok(())
     }
 
     fn expire(&mut self, cx: &mut Expectation<'_>) {
-        let has_expired = self.deadline.take_if(|deadline| *deadline <= cx.clock).is_some();
+        let has_expired = self
+            .deadline
+            .take_if(|deadline| *deadline <= cx.clock && !self.model.defers_expiry())
+            .is_some();
         if has_expired && !self.model.is_empty() {
             self.model.clear();
             cx.report(Rule::Expiry, 0);

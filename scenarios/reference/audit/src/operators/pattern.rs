@@ -281,8 +281,7 @@ impl BoltModel for PatternBolt {
         let names = self.plan.fields.iter();
         let row =
             names.map(|name| if *name == self.time { time.into() } else { field(tuple, name) });
-        if self.domain == TimeDomain::Event && time.saturating_add(self.delay) <= out.step.watermark
-        {
+        if self.domain == TimeDomain::Event && time <= out.step.watermark {
             out.apply(Rule::LateRow, 0);
             return out.emit_keyed(LATE, [time.into()].into_iter().chain(row));
         }
@@ -295,7 +294,6 @@ impl BoltModel for PatternBolt {
     }
 
     fn on_time(&self, inputs: &mut PatternInputs, now: i64, out: &mut ExpectedStep<'_>) {
-        let now = now.saturating_sub(self.delay);
         let mut alternatives = std::mem::take(&mut inputs.alternatives);
         if alternatives.is_empty() {
             alternatives.push(Progress::default());
@@ -316,8 +314,7 @@ impl BoltModel for PatternBolt {
         let partial = inputs.alternatives.iter().flat_map(|progress| &progress.partial);
         let start = partial.map(|partial| first_event(partial).time).filter(|time| *time > 0).min();
         let timeout = start.and_then(|start| start.checked_add(time_limit(&self.plan)?));
-        let due = timeout.into_iter().chain(inputs.waiting.first().map(|event| event.time)).min();
-        due.map(|time| time.saturating_add(self.delay))
+        timeout.into_iter().chain(inputs.waiting.first().map(|event| event.time)).min()
     }
 
     fn domain(&self) -> TimeDomain {
@@ -329,7 +326,6 @@ impl BoltModel for PatternBolt {
         let (is, was) = (&self.plan, &old.plan);
         (self.domain, &self.keys, &self.time) == (old.domain, &old.keys, &old.time)
             && (&is.skip, &is.fields, is.sorted) == (&was.skip, &was.fields, was.sorted)
-            && self.delay == old.delay
             && is.stages.len() == was.stages.len()
             && is.stages.iter().zip(&was.stages).all(|(is, was)| has_same_shape(is, was))
     }

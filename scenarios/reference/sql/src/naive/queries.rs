@@ -1,6 +1,7 @@
 //! The clauses of a query in their logical order.
 
 use stormglass_sql::binder::{Binder, Scope};
+use stormglass_sql::relation::Operator;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_syntax::{
@@ -223,7 +224,11 @@ impl Context<'_> {
             let lines = self.positions(SortedLines::new(grid.lines, &keys, location), end);
             grid.lines = lines.into_iter().skip(offset).collect();
             grid.has_updates = true;
-        } else if !query.order.is_empty() {
+        } else if !query.order.is_empty()
+            && self.insert.is_some_and(|insert| {
+                insert.relation.any(&|part| matches!(part.operator, Operator::Sort(_)))
+            })
+        {
             grid.remove_timeless(width);
         }
         if query.limit.is_some() || !query.order.is_empty() {

@@ -247,6 +247,9 @@ impl ScriptReader<'_> {
             add_placeholders(&mut relation);
         }
         if self.scenario.is_none() {
+            // Flink sorts no view and no subquery.
+            let query = &written.query.query;
+            relation.remove_sorts(!query.order.is_empty() && query.limit.is_none());
             self.stream_values(&mut relation, &parsed.location)?;
         }
         // A hint without an effect does not make a second sink.

@@ -172,6 +172,10 @@ impl Model for Lookup {
         Ok(())
     }
 
+    fn clear_cache(&mut self) {
+        self.cache.clear();
+    }
+
     fn is_empty(&self) -> bool {
         self.table.is_none() && self.table_changes == 0
     }

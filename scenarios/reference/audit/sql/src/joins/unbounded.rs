@@ -115,38 +115,12 @@ impl Tables {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Regular(Tables);
 
-/// Expects the rows in which the row of a change occurs.
-fn expect_own_rows(
-    join: &RegularJoin,
-    input: InputChange<'_>,
-    partners: &[&mut Stored],
-    cx: &mut Expectation<'_>,
-) {
-    let InputChange { side, change, row } = input;
-    let is_outer = join.join_type.keeps(side);
-    let kind = match change {
+/// Returns the kind of the rows in which the row of a change occurs.
+fn output_kind(join: &RegularJoin, input: InputChange<'_>) -> RowKind {
+    match input.change {
         RowKind::UpdateAfter if join.join_type != JoinType::Inner => RowKind::Insert,
-        RowKind::UpdateBefore if is_outer => RowKind::Delete,
+        RowKind::UpdateBefore if join.join_type.keeps(input.side) => RowKind::Delete,
         kind => kind,
-    };
-    for partner in partners {
-        partner.emit_copies(kind, &joined(side, row, &partner.row), cx);
-    }
-    if is_outer && partners.is_empty() {
-        cx.emit(kind, padded(&join.spec, side, row));
-    }
-}
-
-/// Counts a change at an outer row, and expects its padded row to come or go.
-fn expect_padding(
-    join: &RegularJoin,
-    input: InputChange<'_>,
-    outer: &mut Stored,
-    cx: &mut Expectation<'_>,
-) {
-    if outer.count_partner(input.change, cx.clock) {
-        let kind = if input.change.adds() { RowKind::Delete } else { RowKind::Insert };
-        outer.emit_copies(kind, &padded(&join.spec, 1 - input.side, &outer.row), cx);
     }
 }
 
@@ -187,21 +161,29 @@ impl Model for Regular {
             None if deletes_by_key && has_outer_partners => return Ok(()),
             _ => input,
         };
+        let (other, stored) = (&join.sides[1 - input.side], self.0.0[1 - input.side].len());
         let mut partners = self.0.partners(&join.spec, input)?;
-        // Retractions come before additions.
-        if !adds {
-            expect_own_rows(join, input, &partners, cx);
+        partners.sort_by_cached_key(|partner| {
+            (other.bucket(&partner.row, stored), partner.row.clone())
+        });
+        let kind = output_kind(join, input);
+        if join.join_type.keeps(input.side) && partners.is_empty() {
+            cx.emit(kind, padded(&join.spec, input.side, input.row));
         }
-        for outer in partners.iter_mut().filter(|_| has_outer_partners) {
-            let is_counted = adds && version.is_some() && outer.partners > 0;
-            if is_counted {
-                outer.written = cx.clock
-            } else {
-                expect_padding(join, input, outer, cx)
+        for partner in &mut partners {
+            let is_counted = adds && version.is_some() && partner.partners > 0;
+            if has_outer_partners {
+                partner.written = cx.clock;
             }
-        }
-        if adds {
-            expect_own_rows(join, input, &partners, cx);
+            let flips =
+                has_outer_partners && !is_counted && partner.count_partner(input.change, cx.clock);
+            let padding = flips.then(|| padded(&join.spec, 1 - input.side, &partner.row));
+            // The retraction comes before the addition.
+            for _ in 0..partner.copies {
+                cx.replace(padding.clone().filter(|_| adds), None);
+                cx.emit(kind, joined(input.side, input.row, &partner.row));
+                cx.replace(None, padding.clone().filter(|_| !adds));
+            }
         }
         let count = partners.iter().map(|partner| partner.copies).sum();
         self.0.store(&join.sides, input, count, cx);
