@@ -80,8 +80,10 @@ use crate::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::tuple::{MessageId, Tuple};
 use crate::value::{Value, fingerprint};
 
+mod bundle;
 mod topology;
 
+pub use bundle::BundlePolicy;
 pub use topology::{TopologyHarness, TopologySnapshot};
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,5 +1,6 @@
 //! All bolts of a topology, each as one task, without a cluster.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::rc::Rc;
 use alloc::string::ToString;
@@ -7,6 +8,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
+use super::bundle::{Bundle, BundlePolicy};
 use super::{AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
 use crate::component::{Collector, Outcome, Record, SpoutContext};
 use crate::grouping::java;
@@ -61,6 +63,8 @@ pub struct TopologyHarness {
     bolts: Vec<Option<BoltHarness>>,
     /// Indexed by component.
     spouts: Vec<SpoutState>,
+    /// Indexed by component.
+    bundles: Vec<Option<Bundle>>,
     /// The last watermark that each bolt has sent, indexed by component.
     sent_watermarks: Vec<i64>,
     /// Rows with the sinks that have published them.
@@ -114,6 +118,7 @@ impl TopologyHarness {
         let spouts = alloc::vec![spout; topology.components.len()];
         TopologyHarness {
             sent_watermarks: alloc::vec![i64::MIN; spouts.len()],
+            bundles: spouts.iter().map(|_| None).collect(),
             bolts,
             topology,
             spouts,
@@ -133,6 +138,11 @@ impl TopologyHarness {
     pub fn audit(&mut self, listener: Rc<dyn AuditListener>) {
         self.bolts.iter_mut().flatten().for_each(|bolt| bolt.audit(Rc::clone(&listener)));
         self.listener = Some(listener);
+    }
+
+    /// Lets a bolt flush the buffers of all its keys together.
+    pub fn bundle(&mut self, bolt: ComponentId, policy: Box<dyn BundlePolicy>) {
+        self.bundles[usize::from(bolt.0)] = Some(Bundle { policy, keys: Vec::new() });
     }
 
     /// Returns the rows that sinks have published since the last call, in order.
@@ -222,8 +232,12 @@ impl TopologyHarness {
         for id in timed.map(|component| component.id).collect::<Vec<_>>() {
             let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { continue };
             bolt.fire_timers(TimeDomain::Processing, until)?;
-            let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple).collect();
-            self.propagate(id, emitted)?;
+            let has_flushed = until == i64::MAX || !bolt.output.emitted.is_empty();
+            let emitted = match &mut self.bundles[usize::from(id.0)] {
+                Some(bundle) if has_flushed => bundle.finish(bolt),
+                _ => bolt.take_emitted(),
+            };
+            self.propagate(id, emitted.into_iter().map(StreamElement::Tuple).collect())?;
         }
         Ok(())
     }
@@ -351,7 +365,8 @@ impl TopologyHarness {
         queue.remove(queue.iter().position(|(other, _)| other == sender)?)
     }
 
-    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted.
+    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted. A bolt
+    /// without keys adds no hop, as an operator in a chain of Flink.
     fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
         let mut queue = elements.into_iter().map(|sent| ((from, 0), sent)).collect();
         while let Some(((from, _), element)) = self.take_next(&mut queue) {
@@ -359,7 +374,7 @@ impl TopologyHarness {
                 StreamElement::Tuple(tuple) => Some(tuple),
                 StreamElement::Watermark(_) => None,
             };
-            let streams = &self.topology.component(from).streams;
+            let (streams, mut chained) = (&self.topology.component(from).streams, VecDeque::new());
             for component in &self.topology.components {
                 for (at, input) in component.inputs.iter().enumerate() {
                     let is_subscribed = input.from == from
@@ -395,7 +410,18 @@ impl TopologyHarness {
                         .into_iter()
                         .filter(|_| tuple.is_none())
                         .map(|key| (component.id, key));
+                    let is_chained = bolt.keyed.is_none() && self.race.is_none();
+                    let queue = if is_chained { &mut chained } else { &mut queue };
                     queue.extend(timers.chain(core::iter::repeat(sender)).zip(emitted));
+                    if let Some(bundle) = &mut self.bundles[usize::from(component.id.0)]
+                        && tuple.is_some()
+                        && self.race.is_none()
+                        && bundle.add(&key)
+                    {
+                        bolt.fire_timers(TimeDomain::Processing, i64::MAX)?;
+                        let flushed = bundle.finish(bolt).into_iter().map(StreamElement::Tuple);
+                        queue.extend(core::iter::repeat(sender).zip(flushed));
+                    }
                     let watermark = bolt.current_watermark();
                     let sent = &mut self.sent_watermarks[usize::from(component.id.0)];
                     if tuple.is_none() && watermark > core::mem::replace(sent, watermark) {
@@ -403,6 +429,7 @@ impl TopologyHarness {
                     }
                 }
             }
+            chained.into_iter().rev().for_each(|sent| queue.push_front(sent));
         }
         Ok(())
     }

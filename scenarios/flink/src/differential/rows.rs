@@ -75,7 +75,7 @@ impl SourceTable {
 
     fn draw_records(&self, has_late_rows: bool, random: &mut RandomStream) -> Vec<Json> {
         let (mut live, mut records, mut highest) = (BTreeMap::new(), Vec::new(), 0_u64);
-        for number in 1..=random.between(5, 14) {
+        for number in 1..=random.between(8, 16) {
             highest += *pick(random, &[0, 0, 1, 500, 999, 1_000, 1_000, 2_000, 2_000, 6_000]);
             let delays = [0, 0, 0, 0, 500, 999, 2_000, 7_000];
             let delay = *pick(random, &delays[..if has_late_rows { 8 } else { 6 }]);

@@ -22,7 +22,10 @@ use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::definition::BoltDefinition;
 use stormglass_sql_operators::join::lookup::CACHE;
 
+use self::mini_batch::{MapBundle, watermark_interval};
 use crate::meaning::RowCounts;
+
+mod mini_batch;
 
 /// Everything that happens to a job from outside.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -155,6 +158,8 @@ pub struct ScheduleDriver<'a> {
     is_streamed: BTreeMap<&'a str, bool>,
     /// The records that are read again because of a crash.
     replayed: Vec<StepRecord>,
+    /// The number of the interval of each table's last watermark.
+    intervals: Vec<Option<i64>>,
 }
 
 impl<'a> ScheduleDriver<'a> {
@@ -164,7 +169,13 @@ impl<'a> ScheduleDriver<'a> {
         let scanned = job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables());
         let tables = scanned.map(|at| (job.tables[at].name.as_str(), job.is_streamed(at)));
         let is_streamed = tables.filter(|(name, _)| topology.find(name).is_some()).collect();
-        ScheduleDriver { job, topology, harness, auditor, is_streamed, replayed: Vec::new() }
+        for bolt in topology.in_order() {
+            if let Some(policy) = MapBundle::of(bolt) {
+                harness.bundle(bolt.id, Box::new(policy));
+            }
+        }
+        let (replayed, intervals) = (Vec::new(), vec![None; job.tables.len()]);
+        ScheduleDriver { job, topology, harness, auditor, is_streamed, replayed, intervals }
     }
 
     /// Processes a step, and returns the changes that become visible. Records of tables without a
@@ -191,6 +202,7 @@ impl<'a> ScheduleDriver<'a> {
             Some(checkpoint) => {
                 self.harness.restore(&checkpoint, saves_watermark);
                 self.clear_lookup_caches();
+                self.intervals.fill(None);
             }
             None => self.replayed.clear(),
         }
@@ -228,15 +240,21 @@ impl<'a> ScheduleDriver<'a> {
     }
 
     fn advance_watermarks(&mut self, step: &InputStep) -> Outcome {
-        let tables = self.job.tables.iter();
-        for table in tables.filter(|table| self.is_streamed.contains_key(table.name.as_str())) {
+        let tables = self.job.tables.iter().enumerate();
+        for (at, table) in
+            tables.filter(|(_, table)| self.is_streamed.contains_key(table.name.as_str()))
+        {
             let highest = self.harness.max_event_time(&table.name);
             if step.ended.contains(&table.name) {
                 self.harness.watermark(&table.name, END)?;
             } else if let Some((time, (_, delay))) = highest.zip(table.watermark)
                 && !step.holds_watermarks
             {
-                self.harness.watermark(&table.name, time.saturating_sub(delay))?;
+                let watermark = time.saturating_sub(delay);
+                let interval = watermark.saturating_add(1) / watermark_interval(self.job, at);
+                if self.intervals[at].replace(interval) != Some(interval) {
+                    self.harness.watermark(&table.name, watermark)?;
+                }
             }
         }
         Ok(())

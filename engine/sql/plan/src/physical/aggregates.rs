@@ -21,7 +21,7 @@ use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
-use crate::relation::slicing::find_slicing;
+use crate::relation::slicing::{find_slicing, merges_windows};
 use crate::relation::{Operator, Relation};
 use crate::settings::FlinkVersion;
 
@@ -52,6 +52,10 @@ impl PhysicalPlanner<'_> {
         let windowing = relation.windowing(self.tables).filter(|_| input.changes.follows_watermark);
         let window_end = window_end_column(&child.columns, keys).filter(|_| windowing.is_some());
         let is_final = window_end.is_some();
+        if is_final && !calls.iter().all(AggregateCall::can_merge) && merges_windows(child) {
+            let message = "HOP, CUMULATE and SESSION cannot merge FIRST_VALUE and LAST_VALUE";
+            self.refuse_as_flink(location, message, "use TUMBLE, or ROW_NUMBER in each window")?;
+        }
         let ttl =
             if is_final { None } else { self.ttl(*hint, Some(location), StateContent::Groups) };
 

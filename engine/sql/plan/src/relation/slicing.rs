@@ -39,6 +39,16 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
     Some((windows, after?))
 }
 
+/// Whether Flink's window aggregate over this input merges the accumulators of slices or sessions.
+pub(crate) fn merges_windows(input: &Relation) -> bool {
+    let mut below = std::iter::successors(Some(input), |part| part.inputs.first());
+    let assigner = below.find(|part| {
+        !matches!(&part.operator, Operator::Step(step) if !matches!(step, Step::Windows(..)))
+    });
+    matches!(assigner.map(|part| &part.operator), Some(Operator::Sessions { .. }))
+        || slice(&mut input.clone()).is_some_and(|(windows, _)| windows.step != windows.size)
+}
+
 /// Returns the slicing of an aggregate, and its input with slices in place of windows.
 pub fn find_slicing(group: &Relation) -> Option<(Slicing, Relation)> {
     let Operator::Group { keys, calls, .. } = &group.operator else { return None };

@@ -1,0 +1,51 @@
+//! The mini-batch of a whole task, for a bolt that buffers the tuples of each key until a timer.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::fmt::Debug;
+
+use super::{BoltHarness, Emitted};
+use crate::state_table::Key;
+use crate::value::{Value, fingerprint};
+
+/// The rules by which a task flushes the buffers of all its keys.
+pub trait BundlePolicy: Debug {
+    /// Number of tuples that end a bundle.
+    fn size(&self) -> u64;
+    /// Sort key of one of a number of `keys`. Equal ones are flushed in the order of arrival.
+    fn rank(&self, key: &[Value], keys: usize) -> usize;
+}
+
+#[derive(Debug)]
+pub(super) struct Bundle {
+    pub(super) policy: Box<dyn BundlePolicy>,
+    /// The key of each buffered tuple.
+    pub(super) keys: Vec<Key>,
+}
+
+impl Bundle {
+    /// Counts a tuple. Returns whether the bundle is full.
+    pub(super) fn add(&mut self, key: &Key) -> bool {
+        self.keys.push(key.clone());
+        self.keys.len() as u64 >= self.policy.size()
+    }
+
+    /// Ends the bundle, and sorts the tuples that the bolt's timers have emitted by their keys.
+    pub(super) fn finish(&mut self, bolt: &mut BoltHarness) -> Vec<Emitted> {
+        let mut keys = Vec::<(u64, Key)>::new();
+        for key in self.keys.drain(..) {
+            let hash = fingerprint(&key);
+            if keys.iter().all(|(other, _)| *other != hash) {
+                keys.push((hash, key));
+            }
+        }
+        let rank = |hash: u64| {
+            let at = keys.iter().position(|(other, _)| *other == hash)?;
+            Some((self.policy.rank(&keys[at].1, keys.len()), at))
+        };
+        let ranks = core::mem::take(&mut bolt.output.timer_keys).into_iter().map(rank);
+        let mut ranked = Vec::from_iter(ranks.zip(bolt.take_emitted()));
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.into_iter().map(|(_, tuple)| tuple).collect()
+    }
+}
