@@ -630,6 +630,9 @@ impl RunObserver {
     /// Handles a task's snapshot, source position or checkpoint acknowledgement.
     #[inline(never)]
     fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        if let Some(rows) = &mut self.rows {
+            rows.on_observation(at.time, observation);
+        }
         self.add_to_trace(at, std::slice::from_ref(observation));
         if self.is_judging {
             self.checkers.on_observation(at.time, at.node, observation);

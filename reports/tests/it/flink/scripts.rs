@@ -93,6 +93,45 @@ fn a_sink_encodes_its_rows() {
 }
 
 #[test]
+fn a_table_can_be_empty() {
+    let folder = job("empty", COUNT);
+    for file in ["none.jsonl", "none.csv"] {
+        folder.write(file, "");
+        let command = format!("stormglass run job.sql --input clicks={file}");
+        assert_shows(&folder.shell(&(command + " --expect counts=none.jsonl")), 0, &["holds"]);
+    }
+}
+
+#[test]
+fn partitions_are_read_from_folders_and_committed_by_the_watermark() {
+    let folder = job(
+        "partitions",
+        "CREATE TABLE logs (ts TIMESTAMP(3), dt STRING, WATERMARK FOR ts AS ts) PARTITIONED BY (dt)
+           WITH ('connector' = 'filesystem', 'path' = '/logs', 'format' = 'csv');
+         CREATE TABLE copies WITH ('path' = '/copies', 'sink.partition-commit.trigger' =
+           'partition-time', 'sink.partition-commit.policy.kind' = 'success-file') LIKE logs;
+         INSERT INTO copies SELECT * FROM logs;",
+    );
+    std::fs::create_dir_all(folder.path("logs/dt=2026-01-01")).unwrap();
+    folder.write("logs/dt=2026-01-01/a", &"2026-01-01 10:00:00\n".repeat(4));
+    folder.write("logs/dt=2026-01-01/.unfinished", "no time");
+    let output = folder.shell("stormglass run job.sql --input logs=logs --rows - --encoded");
+    assert_shows(&output, 0, &["dt=2026-01-01/_SUCCESS", "shows 3 rows after the commit"]);
+}
+
+#[test]
+fn codes_of_changes_are_generated_and_judged() {
+    let folder = job(
+        "codes",
+        "CREATE TABLE log (op STRING) WITH ('topic' = 'log') LIKE clicks;
+         CREATE VIEW sums AS SELECT page, COUNT(*) n FROM FROM_CHANGELOG(TABLE log) GROUP BY page;
+         CREATE MATERIALIZED TABLE history FRESHNESS = INTERVAL '3' SECOND
+           AS SELECT * FROM TO_CHANGELOG(TABLE sums);",
+    );
+    assert_shows(&folder.shell("stormglass run job.sql --rows -"), 0, &["holds", "UPDATE_BEFORE"]);
+}
+
+#[test]
 fn all_mistakes_are_printed_with_their_places() {
     let folder = job("mistakes", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
     assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);

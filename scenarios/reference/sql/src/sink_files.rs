@@ -173,7 +173,7 @@ impl FileWriter<'_> {
     fn roll_by_time(&mut self, clock: i64) {
         let FilePolicy { check_interval, rollover_interval, inactivity_interval, .. } = self.policy;
         let checked_at = clock - clock % check_interval;
-        for bucket in self.buckets.values_mut() {
+        for bucket in self.buckets.values_mut().filter(|_| !self.is_batch) {
             bucket.roll_if(|file| {
                 checked_at - file.opened_at >= rollover_interval
                     || checked_at - file.written_at >= inactivity_interval
@@ -201,7 +201,7 @@ impl FileWriter<'_> {
         file.lines.push(line);
         file.bytes += self.codec.write(change)?.value().map_or(0, <[u8]>::len) as i64 + 1;
         file.written_at = clock;
-        bucket.roll_if(|file| file.bytes > self.policy.file_size);
+        bucket.roll_if(|file| !self.is_batch && file.bytes > self.policy.file_size);
         Ok(())
     }
 
@@ -212,7 +212,7 @@ impl FileWriter<'_> {
         watermark: Option<i64>,
     ) -> Outcome<Vec<VisibleFile>> {
         let (policy, mut files) = (&self.policy, Vec::new());
-        for (index, (folder, bucket)) in self.buckets.iter_mut().enumerate() {
+        for (folder, bucket) in &mut self.buckets {
             let closes = bucket.is_due(policy, clock - bucket.active_since, watermark)?;
             bucket.roll_if(|_| closes || policy.rolls_at_checkpoints);
             let is_late =
@@ -220,10 +220,9 @@ impl FileWriter<'_> {
             let mut show = |name: &str, lines| {
                 files.push(VisibleFile { step, path: format!("{folder}{name}"), lines, is_late })
             };
-            let merges = policy.compacts || self.is_batch;
-            for parts in std::mem::take(&mut bucket.closed).chunk_by(|_, _| merges) {
+            for parts in std::mem::take(&mut bucket.closed).chunk_by(|_, _| policy.compacts) {
                 let name = match policy.compacts {
-                    _ if self.is_batch => format!("part-UUID-task-0-file-{index}"),
+                    _ if self.is_batch => format!("part-UUID-task-0-file-{}", parts[0].number),
                     true => format!("compacted-part-UUID-0-{}", parts[0].number),
                     false => format!("part-UUID-0-{}", parts[0].number),
                 };

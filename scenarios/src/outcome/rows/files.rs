@@ -12,7 +12,6 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 use stormglass_sql::TableConnector;
-use stormglass_sql::job::Job;
 use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 use stormglass_sql_reference::sink_files::SinkFiles;
 use stormglass_verdict::checks::Warning;
@@ -56,14 +55,14 @@ impl CheckpointLog {
 
     /// Returns a step for the start, and one with the records of each completed checkpoint. Records
     /// and the ends of tables come `lag` steps late.
-    fn steps(&self, Setup { topology, log, .. }: &Setup, job: &Job, lag: usize) -> Vec<InputStep> {
+    fn steps(&self, Setup { topology, log, .. }: &Setup, lag: usize) -> Vec<InputStep> {
         let step = |at: &Instant| InputStep {
             clock: at.since(Instant::ZERO).as_millis(),
             ..InputStep::default()
         };
         let mut steps =
             Vec::from_iter([&Instant::ZERO].into_iter().chain(self.completed.values()).map(step));
-        for spout in job.tables.iter().filter_map(|table| topology.find(&table.name)) {
+        for spout in topology.spouts() {
             // Per partition: the first step after its end.
             let mut ends = Vec::new();
             let logs = log.partitions.iter().skip(spout.partitions.start.into());
@@ -106,7 +105,7 @@ impl CheckpointLog {
         let inserts = || job.inserts.iter().filter(|insert| insert.sink == rows.sink);
         // The results of a watermark can miss the checkpoint of the record that has raised it.
         let lag = inserts().any(|insert| insert.relation.uses_event_time());
-        let (target, mut steps) = (inserts().next()?.target?, self.steps(setup, job, lag.into()));
+        let (target, mut steps) = (inserts().next()?.target?, self.steps(setup, lag.into()));
         if is_finished && !setup.log.is_unbounded {
             steps.last_mut()?.ended.extend(job.tables.iter().map(|table| table.name.clone()));
         }
