@@ -4,6 +4,7 @@
 //! records with the job. It uses no relation, rewrite or operator, and knows neither late rows nor
 //! a time to live. Each step returns a `grid` that covers every table which the query allows.
 //! The plan says which calls with `OVER` run in event time, and so skip rows that have none.
+//! It also bounds the number of intermediate rows that `TO_CHANGELOG` shows.
 //!
 //! * A `context` reads `tables` and evaluates `queries`: `from` with `joins` (by a `join_index`),
 //!   `unnest`, `windows`, `changelogs` and `patterns` (by a `matcher`), then `subqueries`,

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::STRING;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{ChangelogCall, Direction, Ident, TableRef, TableRefKind, TextRange};
 
 use super::context::{Context, Evaluated, Moment, unsupported};
@@ -13,8 +16,23 @@ use super::grid::Grid;
 use crate::cell::{Cell, OpenCause};
 use crate::line::Line;
 
+/// Maximum number of intermediate rows that are bounded.
+const MAX_CHANGES: u64 = 500_000;
+
 fn position(grid: &Grid, name: &Ident) -> usize {
     grid.columns().position(|column| column.name == name.name).expect("the query is planned")
+}
+
+fn code_of(call: &ChangelogCall, kind: RowKind) -> Option<Value> {
+    call.codes[kind as usize].first().map(|code| code.as_str().into())
+}
+
+/// Returns the input of the call at a location.
+fn planned_input<'a>(query: &'a Relation, location: &TextRange) -> Option<&'a Relation> {
+    match &query.operator {
+        Operator::Changelog(_, own) if own == location => query.inputs.first(),
+        _ => query.inputs.iter().find_map(|input| planned_input(input, location)),
+    }
 }
 
 /// Whether the order of two lines in their grid is that of their arrival.
@@ -59,9 +77,10 @@ impl Context<'_> {
         call: &ChangelogCall,
         location: &TextRange,
     ) -> Evaluated<()> {
-        let lines = std::mem::take(&mut grid.lines).into_iter();
         let history = match &input.kind {
-            _ if !grid.has_updates => Some(lines.map(|line| (RowKind::Insert, line)).collect()),
+            _ if !grid.has_updates => {
+                Some(grid.lines.drain(..).map(|line| (RowKind::Insert, line)).collect())
+            }
             TableRefKind::Table(name, _)
                 if self.with.iter().all(|(other, ..)| other.name != name.name) =>
             {
@@ -69,18 +88,87 @@ impl Context<'_> {
             }
             _ => None,
         };
-        let Some(history) = history else {
-            let message = "TO_CHANGELOG shows intermediate rows, which a query does not determine";
-            return unsupported(location, message, "also write its input to a sink");
+        let coded = |(kind, mut line): (RowKind, Line)| {
+            line.cells.insert(0, Cell::Exact(code_of(call, kind)?));
+            Some(line)
         };
-        for (kind, mut line) in history {
-            let Some(code) = call.codes[kind as usize].first() else { continue };
-            line.cells.insert(0, Cell::Exact(code.as_str().into()));
-            grid.lines.push(line);
-        }
+        grid.lines = match history {
+            Some(history) => history.into_iter().filter_map(coded).collect(),
+            None => self.bound_changes(&grid.lines, input, call, location)?,
+        };
         grid.scope.0.insert(0, (None, Column::new(&call.op.name, STRING)));
         grid.has_updates = false;
         Ok(())
+    }
+
+    /// Covers the changes of a query in any order of arrival. They add each of its `last` rows, and
+    /// all others have the values of intermediate results.
+    fn bound_changes(
+        &self,
+        last: &[Line],
+        input: &TableRef,
+        call: &ChangelogCall,
+        location: &TextRange,
+    ) -> Evaluated<Vec<Line>> {
+        let planned = self.insert.and_then(|insert| planned_input(&insert.relation, location));
+        let Some(count) = planned.and_then(|input| self.max_changes(input)) else {
+            let message = "the number of rows of TO_CHANGELOG has no known bound";
+            return unsupported(
+                location,
+                message,
+                "use fewer records, joins and UNNESTs before it",
+            );
+        };
+        let origin = OpenCause::ArrivalOrder.at(location);
+        let coded = |mut line: Line, kinds: &[RowKind]| {
+            let codes = Vec::from_iter(kinds.iter().filter_map(|kind| code_of(call, *kind)));
+            let is_shown = codes.first().map(|_| codes.len() == kinds.len())?;
+            line.cells.insert(0, Cell::one_of(codes, &origin));
+            line.arrival = None;
+            Some(if is_shown { line } else { line.doubted(&origin) })
+        };
+        let added = |line: &Line| coded(line.clone(), &[RowKind::Insert, RowKind::UpdateAfter]);
+        let mut lines = Vec::from_iter(last.iter().filter_map(added));
+        let earlier = Context { moment: Moment::AnyTime, ..*self }.source(input)?.lines;
+        if !earlier.is_empty()
+            && let Some(any) = coded(Line::merged(&earlier, &origin), &RowKind::ALL[..])
+        {
+            lines.extend(vec![any.doubted(&origin); count as usize]);
+        }
+        Ok(lines)
+    }
+
+    /// Returns a bound of the number of changes of a relation, if it is at most [`MAX_CHANGES`].
+    fn max_changes(&self, relation: &Relation) -> Option<u64> {
+        let inputs = relation.inputs.iter().map(|input| self.max_changes(input));
+        let inputs = inputs.collect::<Option<Vec<u64>>>()?;
+        let read: u64 = inputs.iter().sum();
+        let count = match &relation.operator {
+            Operator::Table(at) => {
+                let adds_old_rows = self.insert?.settings.normalizes(&self.database.tables[*at]);
+                self.database.inputs[*at].changes.len() as u64 * if adds_old_rows { 2 } else { 1 }
+            }
+            Operator::Values(rows) => rows.len() as u64,
+            Operator::Step(Step::Windows(_, windows)) => {
+                read.checked_mul((windows.size as u64).div_ceil(windows.step as u64))?
+            }
+            Operator::Step(Step::LookUp { rows, .. }) => read * (rows.len() as u64).max(1),
+            Operator::Step(Step::Unnest(_) | Step::Repeat(_)) => return None,
+            // A change can replace each row that depends on it.
+            Operator::Group { .. } => 2 * read,
+            Operator::Rank { to, .. } => 2 * read * read.min(*to as u64),
+            Operator::Over { .. } | Operator::Sessions { .. } | Operator::Match(..) => {
+                2 * read * read
+            }
+            Operator::Join { as_of: Some(_), .. } => inputs[0],
+            Operator::Join { .. } | Operator::LookupJoin { .. } => 2 * inputs[0] * inputs[1] + read,
+            Operator::Step(_)
+            | Operator::Union
+            | Operator::Sort(_)
+            | Operator::CurrentWatermark
+            | Operator::Changelog(..) => read,
+        };
+        (count <= MAX_CHANGES).then_some(count)
     }
 
     fn apply_changes(
