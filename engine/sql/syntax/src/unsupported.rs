@@ -43,6 +43,7 @@ const CONSTRUCTS: &[(&str, &str)] = &[
     ("IGNORE|RESPECT ^NULLS", "IGNORE NULLS or RESPECT NULLS"),
     ("GROUP BY ^DISTINCT|ALL _", "GROUP BY with DISTINCT or ALL"),
     ("FINAL|RUNNING ^_ (", "FINAL or RUNNING"),
+    ("AND ^_ FOLLOWING|PRECEDING", "a frame that does not end at CURRENT ROW"),
     ("^SUBSET", "SUBSET"),
     ("FROM|JOIN ( ^TABLE", "TABLE as a query"),
     ("FROM|JOIN ( ^_ JOIN|INNER|LEFT|RIGHT|FULL|CROSS|AS", "a join in parentheses"),

@@ -4,7 +4,7 @@ use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at, or_use_flink};
 
 use super::{Binder, Scope, special_calls};
 
@@ -32,7 +32,7 @@ impl Binder<'_> {
         };
         if qualifiers.len() > 1 {
             let message = "a column has one name before it: that of its table";
-            return fail_at(location, message, format!("write TABLE.{}", last.name));
+            return fail_at(location, message, or_use_flink(&format!("write TABLE.{}", last.name)));
         }
         let (name, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {

@@ -83,9 +83,11 @@ fn reads_subquery(expr: &Expression) -> bool {
 fn check_one_column(subquery: &Subquery, location: &TextRange) -> SqlResult {
     match subquery.width {
         1 => Ok(()),
-        width => {
-            fail_at(location, format!("the query selects {width} columns"), "select one column")
-        }
+        width => fail_at(
+            location,
+            format!("the query selects {width} columns"),
+            or_use_flink("select one column"),
+        ),
     }
 }
 
