@@ -7,9 +7,11 @@ use stormglass_sql::Script;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql::physical::build_part;
 use stormglass_sql::relation::Relation;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::decode_kind;
 
-use crate::schedule::{InputStep, ScheduleDriver, StepEnd};
+use crate::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
 
 /// Maximum number of changes of an operator that are searched. With more, its shape decides.
 const MAX_CHANGES: usize = 2_000;
@@ -24,16 +26,26 @@ pub fn defects_on(script: &Script, steps: &[InputStep]) -> Vec<FlinkDefect> {
     find_defects(script, Some(&SteppedInput { job: &script.job, steps }))
 }
 
+fn watermark_of(table: &Table, placed: &StepRecord) -> Option<i64> {
+    let ((time, delay), mut rows) = (table.watermark?, Vec::new());
+    table.decode(&placed.record, placed.position, &FixedEnvironment, &mut rows).ok()?;
+    Some(rows.last()?.1[time].as_int()?.saturating_sub(delay))
+}
+
 impl DefectInput for SteppedInput<'_> {
     /// Runs the part as a job of its own, without the crashes.
     fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
         let topology = build_part(self.job, insert, part)?;
         let (mut driver, mut changes) = (ScheduleDriver::new(self.job, &topology), Vec::new());
+        let tables = part.scanned_tables().into_iter().map(|at| &self.job.tables[at]);
+        let timed = tables.filter(|table| table.watermark.is_some());
+        let mut watermarks = Vec::from_iter(timed.map(|table| (table, BEGINNING)));
         for (step, input) in self.steps.iter().enumerate() {
-            let watermarks = self.job.tables.iter().filter_map(|table| {
-                Some(driver.harness.max_event_time(&table.name)?.saturating_sub(table.watermark?.1))
-            });
-            let watermark = watermarks.min().unwrap_or(BEGINNING);
+            let watermark = watermarks.iter().map(|(_, time)| *time).min().unwrap_or(BEGINNING);
+            for (table, time) in &mut watermarks {
+                let own = input.records.iter().filter(|placed| placed.table == table.name);
+                *time = own.filter_map(|placed| watermark_of(table, placed)).fold(*time, i64::max);
+            }
             let input = InputStep { end: StepEnd::Checkpoint, ..input.clone() };
             for mut row in driver.step(&input).ok()?.remove(&insert.sink)? {
                 let kind = decode_kind(&row.remove(0));

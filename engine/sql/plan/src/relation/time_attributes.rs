@@ -44,7 +44,7 @@ impl Relation {
     }
 
     /// Returns a column, followed by the columns further down of which it is a copy.
-    pub(crate) fn lineage(&self, at: usize) -> impl Iterator<Item = (&Relation, usize)> {
+    pub fn lineage(&self, at: usize) -> impl Iterator<Item = (&Relation, usize)> {
         std::iter::successors(Some((self, at)), |&(part, at)| part.copied_column(at))
     }
 

@@ -3,8 +3,10 @@
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sql::FlinkVersion;
 use stormglass_sql::relation::{Operator, as_equi_join};
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
 
 use super::site::{Site, pick};
@@ -70,6 +72,21 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "a temporal join with an equality besides the key can find a replaced version",
         remedy: "write that equality as a >= b AND a <= b",
         is_at: splits_versions,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "multi-join-of-windows",
+        release: FlinkVersion::V2_3,
+        message: "a multi-join makes a window join a regular one, which takes late rows, emits at \
+                  once and keeps all rows",
+        remedy: "turn 'table.optimizer.multi-join.enabled' off",
+        is_at: |site| {
+            use JoinType::{Inner, Left, Right};
+            matches!(site.part.operator, Operator::Join { join_type: Inner | Left | Right, .. })
+                && site.enables("table.optimizer.multi-join.enabled")
+                && site.part.windowing(&site.script.job.tables).is_some()
+                && site.only_inserts()
+        },
         ..WRONG_ROWS
     },
 ];

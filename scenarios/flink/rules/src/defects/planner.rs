@@ -3,6 +3,7 @@
 use stormglass_sql::FlinkVersion;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
 use super::site::Site;
@@ -42,10 +43,27 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: retracts_distinct_values,
         ..REFUSAL
     },
+    DefectKind {
+        name: "window-of-window-time",
+        error: "getWindowColumns",
+        message: "the planner fails on a window aggregate over the rows of another window function",
+        remedy: "write the outer window as GROUP BY TUMBLE(time, size), HOP or SESSION",
+        is_at: aggregates_windowed_rows,
+        ..REFUSAL
+    },
+    DefectKind {
+        name: "row-number-condition",
+        error: "can only be ordered",
+        message: "the planner does not recognize a top-N if a later condition on its row number \
+                  is no bound",
+        remedy: "compare the row number only with constants, by <, <=, =, >= or >",
+        is_at: filters_row_number,
+        ..REFUSAL
+    },
 ];
 
-/// Flink rewrites `IN` and `EXISTS` one by one, and other subqueries for the whole query at once.
-/// Both give up at a correlation that has to stay.
+/// Flink rewrites `IN` and `EXISTS` without `OR` one by one, and other subqueries for the whole
+/// query at once. Both give up at a correlation that has to stay.
 fn cannot_decorrelate(site: &Site<'_>) -> bool {
     let Operator::Join { join_type, is_correlated: true, .. } = site.part.operator else {
         return false;
@@ -55,7 +73,12 @@ fn cannot_decorrelate(site: &Site<'_>) -> bool {
         Operator::Join { as_of: Some(_), .. } | Operator::LookupJoin { .. } => true,
         _ => false,
     };
-    let scope = if join_type.has_right_columns() { &site.insert.relation } else { site.part };
+    let is_or = |part: &Expression| {
+        matches!(part.node, Node::Call(Operation::Or | Operation::IsDistinct, _))
+    };
+    let has_or = site.expressions().iter().any(|condition| condition.any_part(&is_or));
+    let scope =
+        if join_type.has_right_columns() || has_or { &site.insert.relation } else { site.part };
     scope.any(&stays_correlated)
 }
 
@@ -66,4 +89,45 @@ fn retracts_distinct_values(site: &Site<'_>) -> bool {
         && site.calls().iter().any(|(_, call)| call.distinct && cannot_retract(call.function))
         && site.only_inserts()
         && site.input(0).only_inserts()
+}
+
+/// `PullUpWindowTableFunctionIntoWindowAggregateRule` matches a second time, and then expects the
+/// bounds of the inner windows.
+fn aggregates_windowed_rows(site: &Site<'_>) -> bool {
+    let is_function = |site: &Site<'_>| match &site.part.operator {
+        Operator::Step(Step::Windows(_, windows)) => !windows.in_group_by,
+        other => matches!(other, Operator::Sessions { in_group_by: false, .. }),
+    };
+    if !matches!(site.part.operator, Operator::Group { .. }) || !is_function(&site.below()) {
+        return false;
+    }
+    let inner = site.below().below();
+    is_function(&inner)
+        && ![3, 2].iter().all(|back| inner.needed.contains(&(inner.part.width() - back)))
+        && site.only_inserts()
+}
+
+/// Flink merges the filters first. It then plans an `OVER`, which takes one ascending sort key.
+fn filters_row_number(site: &Site<'_>) -> bool {
+    let Operator::Step(Step::Filter(condition)) = &site.part.operator else { return false };
+    let ranking = site.below().part;
+    let Operator::Rank { order, .. } = &ranking.operator else { return false };
+    let is_number = |at| {
+        let mut copies = site.part.lineage(at);
+        copies.any(|(part, at)| std::ptr::eq(part, ranking) && at + 1 == part.width())
+    };
+    let is_harmless = |test: &Expression| match &test.node {
+        Node::Call(Operation::Compare(holds), args) if *holds != [true, false, true] => {
+            args.iter().any(|arg| arg.as_literal().is_some())
+                && args.iter().any(|arg| arg.as_column().is_some())
+        }
+        Node::Call(Operation::Not, args) => {
+            matches!(args[0].node, Node::Call(Operation::IsNull, _))
+        }
+        _ => false,
+    };
+    let mut tests = condition.clone().conjuncts().into_iter();
+    !matches!(order[..], [by] if !by.descending)
+        && tests.any(|test| test.reads_column(&is_number) && !is_harmless(&test))
+        && !site.insert.settings.is_batch
 }

@@ -56,6 +56,23 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: relies_on_key_of_input,
         ..WRONG_ROWS
     },
+    DefectKind {
+        name: "top-n-latest-processed",
+        message: "a top-N by descending processing time keeps the first rows, unless it is a \
+                  top-1 of inserts",
+        remedy: "sort by a time in the rows",
+        // The column of a processing time is null, so all rows tie.
+        is_at: |site| {
+            let Operator::Rank { order, to, is_limit: false, .. } = &site.part.operator else {
+                return false;
+            };
+            let is_clock = |by: &Order| site.part.columns[by.column].role == Role::Proctime;
+            order.iter().any(|by| by.descending && is_clock(by))
+                && (*to > 1 || order.len() > 1 || site.input(0).updates())
+                && site.can_retract()
+        },
+        ..WRONG_ROWS
+    },
 ];
 
 /// Whether `RankUtil.isDeduplication` takes a top-1 by values for one that keeps the first row.

@@ -59,6 +59,20 @@ impl<'a> Site<'a> {
         Site { part, needed, omits_before: self.omits_before && passes_upserts, ..*self }
     }
 
+    /// Returns the next operator below that is neither a projection nor a filter.
+    pub(super) fn below(&self) -> Site<'a> {
+        let input = self.input(0);
+        match input.part.operator {
+            Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_)) => input.below(),
+            _ => input,
+        }
+    }
+
+    pub(super) fn enables(&self, key: &str) -> bool {
+        let set = self.insert.settings.sets.iter().rfind(|option| option.key == key);
+        set.is_some_and(|set| set.value.eq_ignore_ascii_case("true"))
+    }
+
     /// Returns the columns of the inputs on which the needed columns depend; `None` for all.
     fn columns_read(&self) -> Option<ColumnSet> {
         let mut read = ColumnSet::from_iter(self.expressions().into_iter().flat_map(columns_read));
@@ -67,6 +81,10 @@ impl<'a> Site<'a> {
             Operator::Step(Step::Project(_)) => {}
             Operator::Group { keys, .. } => read.extend(keys),
             Operator::Step(Step::Windows(time, _)) => read.extend(passed.chain([*time])),
+            Operator::Sessions { partition, time, .. } => {
+                read.extend(passed.chain([*time]));
+                read.extend(partition);
+            }
             Operator::Rank { partition, order, .. } | Operator::Over { partition, order, .. } => {
                 read.extend(passed.chain(order.iter().map(|by| by.column)));
                 read.extend(partition);

@@ -11,9 +11,10 @@ use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
+use stormglass_sql_operators::stateless::Step;
 
 use super::site::{Site, pick};
-use super::{DefectKind, WRONG_ROWS};
+use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
@@ -73,6 +74,15 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                   and all further rows are late",
         remedy: "remove the idle timeout, or keep the source running ('source.monitor-interval')",
         is_at: ends_event_time,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "window-of-null-time",
+        effect: DefectEffect::Failure,
+        message: "a time that an outer join can set to null counts as event time, and the first \
+                  null fails a window",
+        remedy: "use the time of the other side",
+        is_at: reads_padded_time,
         ..WRONG_ROWS
     },
 ];
@@ -172,4 +182,21 @@ fn ends_event_time(site: &Site<'_>) -> bool {
         && !others.is_empty()
         && others.iter().all(|side| all_tables(*side, |table| table.idle_timeout.is_some()))
         && follows_watermark(site)
+}
+
+fn reads_padded_time(site: &Site<'_>) -> bool {
+    let (Operator::Step(Step::Windows(time, _)) | Operator::Sessions { time, .. }) =
+        site.part.operator
+    else {
+        return false;
+    };
+    let is_padded = site.part.inputs[0].lineage(time).any(|(part, at)| match part.operator {
+        Operator::Join { join_type, .. } => {
+            join_type.keeps(usize::from(at < part.inputs[0].width()))
+        }
+        _ => false,
+    });
+    is_padded
+        && site.part.inputs[0].columns[time].role == Role::Rowtime
+        && site.input(0).can_emit(|change| change.row[time].as_int().is_none())
 }
