@@ -84,6 +84,8 @@ public final class Script {
         streams = new StreamExecutionEnvironment(options, loader);
         flink = (TableEnvironmentImpl) StreamTableEnvironment.create(streams, EnvironmentSettings
                 .newInstance().withConfiguration(options).withClassLoader(loader).build());
+        // The environment keeps each option that a job was planned with, also after RESET.
+        flink.getConfig().setRootConfiguration(new Configuration(options));
         tables = new Tables(names);
         flink.loadModule(tables.factoryIdentifier(), tables);
         definitions = new Definitions(flink, tables, spec, notes);
