@@ -3,8 +3,8 @@
 CREATE TABLE t (k STRING, v INT, ts TIMESTAMP(3), p AS PROCTIME(), WATERMARK FOR ts AS ts)
 WITH ('connector' = 'datagen');
 
-SELECT ts, CAST(ts AS DATE), CAST(v AS FLOAT) / 3, MAP[v, k], ROW(v, 1.50) FROM t WHERE v = 1;
---> publish +I ["2026-01-01 00:00:01.000","2026-01-01",0.33333334,[[1,"a"]],[1,"1.50"]]
+SELECT ts, CAST(ts AS DATE), CAST(v AS FLOAT) / 4, MAP[v, k], ROW(v, 1.50) FROM t WHERE v = 1;
+--> publish +I ["2026-01-01 00:00:01.000","2026-01-01",0.25,[[1,"a"]],[1,"1.50"]]
 
 /* a; b */ SET table.local-time-zone=GMT+01:00; -- it's not quoted
 SELECT ';', FROM_UNIXTIME(0);

@@ -130,7 +130,8 @@ fn record(written: &WrittenRecord) -> Record {
 
 /// Leaves out the fields that the job has not set, and the hexadecimal form of texts.
 fn drop_defaults(record: &mut Json) {
-    let is_text = !record.to_string().contains(char::REPLACEMENT_CHARACTER);
+    let mut texts = ["key", "value"].into_iter().filter_map(|name| record[name].as_str());
+    let is_text = !texts.any(|text| text.contains([char::REPLACEMENT_CHARACTER, '\0']));
     let Some(fields) = record.as_object_mut() else { return };
     fields.retain(|name, value| match name.as_str() {
         "timestamp" => *value != 0,
