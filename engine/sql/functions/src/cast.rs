@@ -243,6 +243,11 @@ pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
                 other => other,
             }
         }
+        (_, to) if to.is_text() && matches!(from, SqlType::Time(1..)) => {
+            // Unlike that of a timestamp, the fraction of a time loses its trailing zeros.
+            let text = to_text(value, from);
+            return parse(&text[..text.trim_end_matches('0').len().max("00:00:00.0".len())], to);
+        }
         (value, to) if to.is_text() => return parse(&to_text(value, from), to),
         (Value::List(_), SqlType::Map(&(to_key, to_value))) => {
             let SqlType::Map(&(from_key, from_value)) = from else { return None };

@@ -634,7 +634,9 @@ pub fn eval_arithmetic(
 ) -> Outcome<Value> {
     let by_zero = || error("division by zero");
     if ty.is_float() {
-        let (a, b) = (cast::to_float(a, a_type), cast::to_float(b, b_type));
+        let narrow =
+            |number: f64| if ty == SqlType::Float { f64::from(number as f32) } else { number };
+        let (a, b) = (narrow(cast::to_float(a, a_type)), narrow(cast::to_float(b, b_type)));
         let result = match op {
             Arithmetic::Plus => a + b,
             Arithmetic::Minus => a - b,

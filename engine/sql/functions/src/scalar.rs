@@ -423,7 +423,7 @@ fn instr(args: &[Argument], _: SqlType) -> Result<Value, String> {
     let found = (0..occurrence.min(length + 1)).try_fold(start.saturating_abs() - 1, next);
     Ok(Value::Int(match (found, start) {
         (Some(at), 1..) => at,
-        (Some(at), ..0) => length + 2 - at - width,
+        (Some(at), ..=-1) => length + 2 - at - width,
         _ => 0,
     }))
 }

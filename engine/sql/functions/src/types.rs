@@ -272,10 +272,16 @@ impl SqlType {
         })
     }
 
+    /// Like [`SqlType::common_type`], for operators, `CASE`, `ARRAY` and `UNION`. To these, `FLOAT`
+    /// is as wide as `DOUBLE` in Flink, and the first one wins.
+    pub fn operand_type(self, other: SqlType) -> Option<SqlType> {
+        if (self, other) == (Float, Double) { Some(Float) } else { self.common_type(other) }
+    }
+
     /// Returns the type in which two values are compared. Unlike [`SqlType::common_type`] it loses
     /// no digits, so its precision can exceed [`MAX_PRECISION`].
     pub fn comparison_type(self, other: SqlType) -> Option<SqlType> {
-        match (self.common_type(other)?, self.precision_scale(), other.precision_scale()) {
+        match (self.operand_type(other)?, self.precision_scale(), other.precision_scale()) {
             (Decimal(..), Some((p1, s1)), Some((p2, s2))) => {
                 Some(Decimal((p1 - s1).max(p2 - s2) + s1.max(s2), s1.max(s2)))
             }
@@ -288,7 +294,7 @@ impl SqlType {
         if !self.is_number() || !other.is_number() {
             return None;
         }
-        let common = self.common_type(other)?;
+        let common = self.operand_type(other)?;
         let (Decimal(..), Some((p1, s1)), Some((p2, s2))) =
             (common, self.precision_scale(), other.precision_scale())
         else {

@@ -291,7 +291,8 @@ impl Binder<'_> {
         let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
         let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
-        let results = self.coerce(results.map(|(_, expr)| expr.clone()).collect(), location)?;
+        let results = results.map(|(_, expr)| expr.clone()).collect();
+        let results = self.coerce_with(SqlType::operand_type, results, location)?;
         let ty = results[0].ty;
         let mut results = results.into_iter();
         let coerced = args.into_iter().enumerate().map(|(at, arg)| match is_result(at) {

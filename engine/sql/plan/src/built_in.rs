@@ -2,8 +2,9 @@
 
 use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::datetime::Unit;
 use stormglass_sql_functions::scalar;
-use stormglass_sql_syntax::{ExprKind, FunctionCall, Ident, SqlResult, fail_at};
+use stormglass_sql_syntax::{ExprKind, FunctionCall, Ident, SqlResult, USE_FLINK, fail_at};
 
 /// The functions that are refused: their names, separated by spaces, and the reason.
 pub const REFUSED: &[(&str, &str)] = &[
@@ -51,7 +52,7 @@ pub(crate) fn check_supported(Ident { name, location }: &Ident) -> SqlResult {
     let message = format!("the function {name} is not supported");
     match refusal(&name) {
         Some(reason) => {
-            let help = "replace it, or let Flink itself take the script: --flink DIR";
+            let help = format!("replace it, or {USE_FLINK}");
             fail_at(location, format!("{message}: {reason}"), help)
         }
         None if is_built_in(&name) => Ok(()),
@@ -67,11 +68,13 @@ pub(crate) fn check_supported(Ident { name, location }: &Ident) -> SqlResult {
 pub(crate) fn check_in_1_20(call: &FunctionCall) -> SqlResult {
     let name = call.name.name.to_ascii_uppercase();
     let form = match (name.as_str(), &call.args[..]) {
-        ("LTRIM" | "RTRIM", [_, _]) => " with 2 arguments",
         ("TO_TIMESTAMP_LTZ", [_, second]) if !matches!(second.kind, ExprKind::Text(_)) => {
             return Ok(());
         }
         ("TO_TIMESTAMP_LTZ", _) => " without a precision",
+        ("TIMESTAMPADD" | "TIMESTAMPDIFF", [unit, ..]) if matches!(&unit.kind, ExprKind::Name(parts) if Unit::parse(&parts[0].name) == Some(Unit::Millisecond)) => {
+            " with MILLISECOND"
+        }
         _ if name.starts_with("BITMAP_") || is_among(SINCE_2, &name) => "",
         _ => return Ok(()),
     };

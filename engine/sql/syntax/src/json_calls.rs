@@ -132,7 +132,9 @@ impl Parser<'_> {
         let extracted = call(name, location, args);
         match (name, returned) {
             (_, None | Some(SqlType::STRING)) => Ok(extracted.kind),
-            ("JSON_VALUE", Some(ty)) => Ok(cast(extracted, ty)),
+            ("JSON_VALUE", Some(ty)) => {
+                Ok(cast(call("RETURNING SCALAR", location, vec![extracted]), ty))
+            }
             ("JSON_QUERY", Some(SqlType::Array(&SqlType::STRING))) => {
                 Ok(plain_call("RETURNING ARRAY", location, vec![extracted]))
             }

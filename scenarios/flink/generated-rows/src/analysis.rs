@@ -459,6 +459,14 @@ impl<'a> Analysis<'a> {
                 self.extract(first, Access::Epoch(unit), TIMESTAMP)
             }
             ("JSON_VALUE", Some(path)) => self.extract(first, Access::Json(path), ty),
+            ("PARSE_JSON" | "TRY_PARSE_JSON", _) => {
+                self.extract(first.clone(), Access::Json("$.value".into()), STRING);
+                first
+            }
+            ("VARIANT[]", _) => {
+                self.extract(first.clone(), Access::Json(variant_path(args)), STRING);
+                first
+            }
             ("JSON_QUERY" | "JSON_EXISTS", Some(path)) => {
                 self.extract(first, Access::Json(path), STRING);
                 Lineage::default()
@@ -475,7 +483,7 @@ impl<'a> Analysis<'a> {
                 self.compare(&self.member(&first, &Access::MapKey), &lineages[1], args[1].ty, true);
                 self.member(&first, &Access::Element)
             }
-            ("DATE_FORMAT", _) => first,
+            ("DATE_FORMAT" | "RETURNING SCALAR", _) => first,
             // Other functions are taken to keep a value of their own type, as `UPPER` and `ABS` do.
             _ if ty == SqlType::Boolean => Lineage::default(),
             _ => {
@@ -577,5 +585,21 @@ fn neighbours(bound: &Value, ty: SqlType) -> Vec<Value> {
         }
         Value::Str(text) => vec![format!("{text}0").into()],
         _ => Vec::new(),
+    }
+}
+
+/// Returns the JSON path of an item of a `VARIANT`, given the arguments of its `[]`.
+fn variant_path(args: &[Expression]) -> String {
+    let parent = match &args[0].node {
+        Node::Call(Operation::Function(item), args) if item.name() == "VARIANT[]" => {
+            variant_path(args)
+        }
+        _ => "$".into(),
+    };
+    match args[1].as_literal() {
+        Some(Value::Str(key)) => format!("{parent}.{key}"),
+        position => {
+            format!("{parent}[{}]", position.and_then(Value::as_int).unwrap_or(1).max(1) - 1)
+        }
     }
 }

@@ -311,9 +311,16 @@ fn explains(defect: &DefectKind, case: &Json, script: &Script, result: &JobResul
     };
     if let Some((readings, _)) = RECORD_DEFECTS.iter().find(|rule| rule.1 == defect.name) {
         are_readings(with_records(case, script, *readings))
-    } else if let Some((call, readings, _)) = CALL_DEFECTS.iter().find(|rule| rule.2 == defect.name)
-    {
-        are_readings(with_calls(case, call, *readings))
+    } else if CALL_DEFECTS.iter().any(|rule| rule.2 == defect.name) {
+        // One query can have several such calls. Each needs its warning.
+        let warned = defects_on(script, &steps(case, script));
+        let rules =
+            CALL_DEFECTS.iter().filter(|rule| warned.iter().any(|found| found.kind.name == rule.2));
+        are_readings([0, 1].map(|reading| {
+            rules.clone().fold(case.clone(), |case, (call, readings, _)| {
+                with_calls(&case, call, *readings)[reading].clone()
+            })
+        }))
     } else if let Some((holds, _)) = OTHER_DEFECTS.iter().find(|rule| rule.1 == defect.name) {
         holds(case, script, result)
     } else {

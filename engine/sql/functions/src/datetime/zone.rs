@@ -75,7 +75,7 @@ impl Zone {
     }
 
     /// Returns the zone that Java's `TimeZone` knows by a name. An offset needs the prefix `GMT`.
-    pub(crate) fn find_legacy(name: &str) -> Option<Zone> {
+    pub fn find_legacy(name: &str) -> Option<Zone> {
         let short =
             SHORT_NAMES.split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
         let is_bare_offset = parse_offset(name.trim_start_matches("UTC")).is_some();

@@ -154,6 +154,11 @@ pub const JSON_ELEMENTS: ScalarFunction = strict(
     },
 );
 
+/// Marks the text that `JSON_VALUE ... RETURNING` converts. Flink does that more strictly than a
+/// written cast.
+pub const RETURNED: ScalarFunction =
+    strict("RETURNING SCALAR", (1, 1), TEXT_TO_TEXT, |a, _| Ok(a[0].0.clone()));
+
 /// `IS JSON`. The second argument is `VALUE`, `SCALAR`, `ARRAY` or `OBJECT`.
 pub const IS_JSON: ScalarFunction = lenient(
     "IS JSON",

@@ -184,7 +184,11 @@ impl Binder<'_> {
             };
             return fail_at(location, message, help);
         }
-        let args = if function.coerces_args { self.coerce(args, location)? } else { args };
+        let args = match name {
+            "ARRAY" => self.coerce_with(SqlType::operand_type, args, location)?,
+            _ if function.coerces_args => self.coerce(args, location)?,
+            _ => args,
+        };
         let types: Vec<SqlType> = args.iter().map(|arg| arg.ty).collect();
         let Some((taken, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();

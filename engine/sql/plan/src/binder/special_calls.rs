@@ -128,6 +128,7 @@ impl Binder<'_> {
                 self.build_item(collection.clone(), index.clone(), location)?
             }
             ("IS JSON", _) => function(&json::IS_JSON, args)?,
+            ("RETURNING SCALAR", _) => function(&json::RETURNED, args)?,
             ("RETURNING ARRAY", _) => function(&json::JSON_ELEMENTS, args)?,
             (
                 "ARRAY_CONTAINS" | "ARRAY_POSITION" | "ARRAY_APPEND" | "ARRAY_PREPEND"

@@ -51,7 +51,7 @@ fn plan_set_operation(
     }
     let pairs = left.columns.iter().zip(&right.columns);
     let types = pairs.map(|(a, b)| {
-        a.ty.common_type(b.ty).ok_or_else(|| {
+        a.ty.operand_type(b.ty).ok_or_else(|| {
             let message = format!("`{}` is {} here and {} there", a.name, a.ty, b.ty);
             error_at(location, message, "use CAST(... AS ...)")
         })

@@ -22,7 +22,7 @@ pub(super) fn plan_values(rows: &[Vec<Expr>]) -> SqlResult<Relation> {
     for at in 0..rows[0].len() {
         let mut ty = SqlType::Null;
         for (row, values) in rows.iter().zip(&bound) {
-            ty = ty.common_type(values[at].ty).ok_or_else(|| {
+            ty = ty.operand_type(values[at].ty).ok_or_else(|| {
                 let message = format!("{ty} and {} have no common type", values[at].ty);
                 error_at(&row[at].location, message, "use CAST(... AS ...)")
             })?;

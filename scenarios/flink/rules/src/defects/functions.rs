@@ -1,11 +1,14 @@
-//! Defects of scalar functions.
+//! Defects of functions.
 
 use stormglass_api::value::Value;
+use stormglass_sql::relation::Operator;
 use stormglass_sql::{FlinkVersion, SqlType};
-use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::datetime::{DAY, Unit};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::scalar::has_offset;
+use stormglass_sql_functions::scalar::json::RETURNED;
 use stormglass_sql_functions::types::Arithmetic;
 
 use super::site::Site;
@@ -53,14 +56,70 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "convert-tz-offset",
-        message: "CONVERT_TZ takes a zone such as '+02:00' for UTC",
-        remedy: "write 'GMT+02:00'",
+        message: "CONVERT_TZ takes a zone such as '+02:00', and an unknown one, for UTC; here too",
+        remedy: "write 'GMT+02:00', or a name such as 'Europe/Berlin'",
         is_at: |site| {
-            let is_offset = |name: &str| {
-                name.trim_start_matches("UTC").starts_with(['+', '-'])
-                    && Zone::find(name).is_some_and(|zone| zone.to_local(0) != 0)
+            let is_misread = |name: &str| {
+                Zone::find_legacy(name).is_none()
+                    && Zone::find(name).is_none_or(|zone| zone.to_local(0) != 0)
             };
-            has_part(site, &|part| later_texts(part, "CONVERT_TZ").any(is_offset))
+            has_part(site, &|part| later_texts(part, "CONVERT_TZ").any(is_misread))
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "timestamp-before-1970",
+        message: "EXTRACT, FLOOR and a cast to DATE move a TIMESTAMP before 1970 to the next day, \
+                  with negative hours",
+        remedy: "read the fields with DATE_FORMAT",
+        is_at: |site| has_part(site, &|part| splits_early_time(site, part)),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "ceil-of-first-day",
+        message: "CEIL of a time to a week or more ignores the time of day, and CEIL of a DATE to \
+                  a day or a quarter can be one too late",
+        remedy: "add an interval to FLOOR",
+        is_at: |site| has_part(site, &|part| rounds_first_day_up(site, part)),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "unparsed-date",
+        message: "TO_DATE of a text that does not fit its pattern is 5471-09-27, not NULL",
+        remedy: "write CAST(TO_TIMESTAMP(text, pattern) AS DATE)",
+        is_at: |site| has_part(site, &|part| misses_date(site, part)),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "json-value-returning",
+        effect: DefectEffect::Failure,
+        message: "JSON_VALUE fails the job despite ON ERROR if a DOUBLE has no fraction, or an \
+                  INTEGER has one",
+        remedy: "remove RETURNING, and cast the result",
+        is_at: |site| has_part(site, &|part| returns_other_number(site, part)),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "variant-key",
+        release: FlinkVersion::V2_3,
+        message: "equal VARIANT values are different groups if their keys came in another order",
+        remedy: "group by JSON_STRING of the value",
+        is_at: |site| match &site.part.operator {
+            Operator::Group { keys, .. } => {
+                site.part.columns[..keys.len()].iter().any(|key| key.ty == SqlType::Variant)
+            }
+            _ => false,
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "lag-default",
+        message: "LAG with a default that is not NULL turns an earlier NULL into -1, or another \
+                  arbitrary value",
+        remedy: "write COALESCE(LAG(value) OVER .., default)",
+        is_at: |site| match &site.part.operator {
+            Operator::Over { calls, .. } => calls.iter().any(|call| lags_null(site, call)),
+            _ => false,
         },
         ..WRONG_ROWS
     },
@@ -73,6 +132,12 @@ fn has_part(site: &Site<'_>, test: &dyn Fn(&Expression) -> bool) -> bool {
 /// Whether `test` can hold for a row over which the operator evaluates its expressions.
 fn can_read(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
     site.part.inputs.len() != 1 || site.input(0).can_emit(|change| test(&change.row))
+}
+
+/// Like [`can_read`], but false if the rows are unknown: for a common call with a rare trigger.
+fn reads(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
+    site.part.inputs.len() == 1
+        && site.input(0).changes().is_some_and(|all| all.iter().any(|change| test(&change.row)))
 }
 
 /// Returns the arguments of a call of the function `name`; none for another expression.
@@ -128,4 +193,60 @@ fn rounds_across_change(site: &Site<'_>, expr: &Expression) -> bool {
     winter != summer
         && unit.length().is_none_or(|length| length >= DAY)
         && can_read(site, &|row| offset(&args[0], row) != offset(&local[0], row))
+}
+
+fn splits_early_time(site: &Site<'_>, expr: &Expression) -> bool {
+    let Node::Call(operation, args) = &expr.node else { return false };
+    let splits = match operation {
+        Operation::Cast { .. } => expr.ty == SqlType::Date,
+        Operation::RoundTime { unit, .. } => unit.length().is_none_or(|length| length > DAY),
+        Operation::Function(_) => expr.ty == SqlType::BigInt && args.len() == 1,
+        _ => false,
+    };
+    splits
+        && matches!(args[0].ty, SqlType::Timestamp(_))
+        && reads(site, &|row| matches!(args[0].eval(row), Ok(Value::Int(time)) if time % DAY < 0))
+}
+
+fn rounds_first_day_up(site: &Site<'_>, expr: &Expression) -> bool {
+    let Node::Call(Operation::RoundTime { unit, up: true }, args) = &expr.node else {
+        return false;
+    };
+    let is_date = matches!(&args[0].node, Node::Call(Operation::Cast { .. }, from) if from[0].ty == SqlType::Date);
+    let is_wrong = |time: i64| {
+        let since_start = time - unit.round(time, false).unwrap_or(time);
+        let rounds_down = matches!(unit, Unit::Week | Unit::Month | Unit::Year)
+            || *unit == Unit::Quarter && Unit::Month.extract(time) == 1;
+        if rounds_down { (1..DAY).contains(&since_start) } else { since_start == 0 }
+    };
+    unit.length().is_none_or(|length| length > DAY || length == DAY && is_date)
+        && can_read(
+            site,
+            &|row| matches!(args[0].eval(row), Ok(Value::Int(time)) if is_wrong(time)),
+        )
+}
+
+fn misses_date(site: &Site<'_>, expr: &Expression) -> bool {
+    let [text, _] = arguments(expr, "TO_DATE") else { return false };
+    reads(site, &|row| expr.eval(row) == Ok(Value::Null) && text.eval(row) != Ok(Value::Null))
+}
+
+fn returns_other_number(site: &Site<'_>, expr: &Expression) -> bool {
+    let Node::Call(Operation::Cast { .. }, args) = &expr.node else { return false };
+    let [value] = arguments(&args[0], RETURNED.name) else { return false };
+    let has_fraction = |row: &[Value]| Some(value.eval(row).ok()?.as_str()?.contains(['.', 'E']));
+    match expr.ty {
+        SqlType::Double => can_read(site, &|row| has_fraction(row) == Some(false)),
+        ty => ty == SqlType::Int && reads(site, &|row| has_fraction(row) == Some(true)),
+    }
+}
+
+/// Flink gives the result the type of the default, which can be `NOT NULL`.
+fn lags_null(site: &Site<'_>, call: &AggregateCall) -> bool {
+    let (Aggregate::Lag(_), [value, default]) = (call.function, &call.args[..]) else {
+        return false;
+    };
+    !default.reads_column(&|_| true)
+        && default.eval(&[]) != Ok(Value::Null)
+        && can_read(site, &|row| value.eval(row) == Ok(Value::Null))
 }

@@ -11,9 +11,10 @@ const PRELUDE: &str = "
 
 /// Returns the mistakes of a script, or all that is known about it.
 fn outcome(statements: &str) -> String {
-    let (statements, flink_version) = match statements.strip_prefix("2.3:") {
-        Some(rest) => (rest, FlinkVersion::V2_3),
-        None => (statements, FlinkVersion::Any),
+    let (statements, flink_version) = match statements.split_once(':') {
+        Some(("2.3", rest)) => (rest, FlinkVersion::V2_3),
+        Some(("1.20", rest)) => (rest, FlinkVersion::V1_20),
+        _ => (statements, FlinkVersion::Any),
     };
     let (text, mut lines) = (format!("{PRELUDE}{statements}"), Vec::new());
     match Script::parse(&text, &FlinkOptions::new(flink_version).for_script()) {
@@ -80,6 +81,17 @@ fn no_function_of_flink_gets_a_stand_in() {
         assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("StandIn"), "{name}");
     }
     assert!(outcome("SELECT shout(name) FROM t").contains("StandIn"));
+}
+
+#[test]
+fn each_refused_function_is_named_with_its_reason() {
+    for (names, reason) in stormglass_sql::built_in::REFUSED {
+        for name in names.split(' ') {
+            assert!(stormglass_sql::built_in::names().any(|known| known == name), "{name}");
+            let found = outcome(&format!("SELECT {name}(id) FROM t GROUP BY name"));
+            assert!(found.contains(&format!("{name} is not supported: {reason}")), "{found}");
+        }
+    }
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub(super) fn distinct(grid: Grid) -> Grid {
 }
 
 fn common_type(a: SqlType, b: SqlType) -> SqlType {
-    a.common_type(b).expect("the planner has accepted the types")
+    a.operand_type(b).expect("the planner has accepted the types")
 }
 
 /// Evaluates `INTERSECT ALL` or `EXCEPT ALL`.

@@ -19,7 +19,9 @@ fn expressions_have_the_values_of_flink() {
         rows: vec![vec![1.into()]],
     }];
     let mut wrong = Vec::new();
-    let lines = FLINK_EXPRESSIONS.lines().chain(include_str!("expressions.txt").lines());
+    let files =
+        [FLINK_EXPRESSIONS, include_str!("edge_values.txt"), include_str!("expressions.txt")];
+    let lines = files.into_iter().flat_map(str::lines);
     for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (expression, expected) = line.split_once(" => ").expect("it has a value");
         let from = "FROM (SELECT CAST(one AS INT) AS one FROM t)";
