@@ -103,11 +103,14 @@ public final class Backends {
         CheckpointOptions options = new CheckpointOptions(
                 SavepointType.savepoint(SavepointFormatType.CANONICAL),
                 CheckpointStorageLocationReference.getDefault());
-        return Reflection.wrap(backend, (method, call) -> method.equals("snapshot")
-                ? StreamOperatorStateHandler
-                        .prepareCanonicalSavepoint(backend, new CloseableRegistry())
-                        .snapshot(0, 0, newStorage(), options)
-                : call.call());
+        return Reflection.wrap(backend, (method, call) -> switch (method) {
+            case "snapshot" -> StreamOperatorStateHandler
+                    .prepareCanonicalSavepoint(backend, new CloseableRegistry())
+                    .snapshot(0, 0, newStorage(), options);
+            // Timers are on the heap here, and keep their keys. Flink 1.20 overlooks that.
+            case "isSafeToReuseKVState" -> false;
+            default -> call.call();
+        });
     }
 
     /** Map states are iterated in the order of RocksDB. */
