@@ -1,7 +1,7 @@
--- sales.sql with its sums in another order.
+-- sales.sql with two columns and their sums in another order.
 
 CREATE TABLE sales (
-    shop STRING, items INT, cents INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts
+    shop STRING, cents INT, items INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts
 ) WITH (
     'connector' = 'kafka', 'topic' = 'sales', 'properties.bootstrap.servers' = 'kafka:9092',
     'scan.startup.mode' = 'earliest-offset', 'format' = 'json'

@@ -94,12 +94,24 @@ impl GraphPlanner<'_> {
         let window = flow.window.take();
         let is_bound = |at: &mut usize| window.is_some() && input.columns[*at].role != Role::Plain;
         let bounds: Vec<usize> = key.extract_if(.., is_bound).collect();
-        let mut copied: BTreeSet<_> = key.iter().map(|at| flow.copies[*at]).collect();
-        copied.extend(
-            args.iter().map(|arg| flow.copy(arg)).chain(window.as_ref().map(|window| window.time)),
-        );
+        let shape = window.as_ref().map(|window| window.shape.clone()).unwrap_or_default();
+        let (hops, is_old_syntax) = match shape {
+            StateShape::Windows(windows) => {
+                (windows.size != windows.step && !windows.is_cumulative, windows.in_group_by)
+            }
+            _ => (false, false),
+        };
+        let fields =
+            key.iter().map(|at| flow.copies[*at]).chain(args.iter().map(|arg| flow.copy(arg)));
+        let mut copied = BTreeSet::new();
+        let mut in_order = Vec::from_iter(fields.chain(window.as_ref().map(|window| window.time)));
+        in_order.retain(|field| copied.insert(*field));
+        // Only over a window function does a projection stay that just changes the order.
+        if window.is_none() || is_old_syntax || clock.is_some() {
+            in_order = Vec::from_iter(copied);
+        }
         // Without a projection, the key has the order of the input and not that of `GROUP BY`.
-        let reads_all = copied.into_iter().eq((0..flow.width).map(Some));
+        let reads_all = in_order.into_iter().eq((0..flow.width).map(Some));
         if reads_all {
             key.sort_by_key(|at| flow.copies[*at]);
         }
@@ -108,13 +120,6 @@ impl GraphPlanner<'_> {
         if !reads_all || !flow.filters.is_empty() {
             self.add_calc(&mut flow, projection);
         }
-        let shape = window.as_ref().map(|window| window.shape.clone()).unwrap_or_default();
-        let (hops, is_old_syntax) = match shape {
-            StateShape::Windows(windows) => {
-                (windows.size != windows.step && !windows.is_cumulative, windows.in_group_by)
-            }
-            _ => (false, false),
-        };
         let is_session = window.as_ref().is_some_and(|window| window.rule.is_some());
         let stores_rows = is_session || clock.is_some();
         let can_split = !settings.is_one_phase && calls.iter().all(AggregateCall::can_merge);
