@@ -186,7 +186,8 @@ struct SinkComparison<'a> {
 
 impl SinkComparison<'_> {
     fn name(&self) -> &str {
-        &self.graph.sinks[self.sink].name
+        let sink = &self.graph.sinks[self.sink];
+        sink.table.map_or(&sink.name, |at| &self.graph.tables[at].name)
     }
 
     fn kind(&self) -> JobSinkKind {

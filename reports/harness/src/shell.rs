@@ -17,7 +17,7 @@ pub struct NeededOptions {
 
 static NEEDED_OPTIONS: OnceLock<NeededOptions> = OnceLock::new();
 
-/// Adds options to all later commands `run` and `replay`. Only the first call counts.
+/// Adds options to all later commands that run a job or a case. Only the first call counts.
 pub fn set_needed_options(options: NeededOptions) {
     let _ = NEEDED_OPTIONS.set(options);
 }
@@ -59,7 +59,7 @@ fn find_by_name(program: &Path) -> Option<PathBuf> {
 pub fn command(words: &[String]) -> String {
     let needed: &[String] = match (NEEDED_OPTIONS.get(), words.first().map(String::as_str)) {
         (Some(needed), Some("run")) => &needed.run,
-        (Some(needed), Some("replay")) => &needed.replay,
+        (Some(needed), Some("replay" | "explain" | "shrink")) => &needed.replay,
         _ => &[],
     };
     let words = words.iter().chain(needed).map(|word| quote(word));

@@ -220,11 +220,8 @@ pub fn upgrade(
 
     let runs = findings.input_errors == [None, None];
     findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs)?);
-    let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
-    let has_unclaimed = match new.is_modelled {
-        true => saved.any(|was| new.graph.iter().all(|is| is.id != was.id)),
-        false => findings.attempts[0].refusal() == Some(RefusalPhase::Submission),
-    };
+    let has_unclaimed = new.is_modelled && !new.claims_all_of(&old)
+        || hosted.is_some() && findings.attempts[0].refusal() == Some(RefusalPhase::Submission);
     if has_unclaimed {
         // Some state is unclaimed, so the other value of the option has another result.
         options.ignores_unclaimed = !options.ignores_unclaimed;

@@ -276,7 +276,9 @@ impl TraceRecorder {
         let steps = Vec::from_iter(steps);
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
-            .or_else(|| difference::first_altered_restore(&steps));
+            .or_else(|| difference::first_altered_restore(&steps))
+            // The oracle repeats the answers of a host, and so knows no right step of it.
+            .filter(|_| !topology.components().iter().any(|component| component.is_hosted()));
         trace.tables.extend(expected.sinks.iter().cloned());
         let feeds_sink = |step: &&TaskStep| {
             let mut subscribers = topology.subscribers(topology.component_of(step.task).id);

@@ -18,24 +18,30 @@ use crate::text::words::plural;
 #[derive(Serialize)]
 pub(super) struct WrongQuery {
     sql: String,
-    plan: String,
+    /// `None` on Flink, which has its own.
+    plan: Option<String>,
 }
 
 impl WrongQuery {
     /// Returns `None` unless the rows of a SQL job are wrong. Those of an upgrade have two queries.
     pub(super) fn find(report: &Report<'_>) -> Option<WrongQuery> {
         let oracle = JobOracle::of(report.topology).filter(|_| report.outcome.upgrade.is_none())?;
+        if report.scenario.origin.script().is_some_and(|parsed| parsed.unplanned.is_some()) {
+            return None;
+        }
         let sink = &wrong_sink(report)?.name;
         let inserts =
             Vec::from_iter(oracle.job.inserts.iter().filter(|insert| insert.sink == *sink));
         let sql = redact_secrets(&statements(report.scenario, &inserts)?);
-        Some(WrongQuery { sql, plan: plan(&oracle.job, sink)? })
+        Some(WrongQuery { sql, plan: plan(&oracle.job, sink).filter(|_| oracle.hosted.is_none()) })
     }
 
     pub(super) fn render(&self, max_lines: usize, terminal: Terminal) -> String {
-        let sections = [("Query", &self.sql), ("Plan", &self.plan)];
+        let sections =
+            [("Query", &self.sql)].into_iter().chain(self.plan.iter().map(|plan| ("Plan", plan)));
         sections
             .map(|(title, text)| terminal.heading(title) + &listing(text, max_lines, terminal))
+            .collect::<Vec<_>>()
             .join("\n")
     }
 }

@@ -12,6 +12,7 @@ use crate::program::{Folder, PROGRAM, ProgramOutput};
 use crate::programs::assert_says;
 
 mod project;
+mod scripts;
 
 use project::{FLINK_1, FLINK_2, Project};
 

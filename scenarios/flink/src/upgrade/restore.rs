@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use stormglass_audit::auditor::Auditor;
+use stormglass_flink_host::protocol::StateFate;
 use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
 use stormglass_sql::duration_text;
@@ -188,9 +189,11 @@ impl Restore<'_> {
         };
         let (driver, matches) = old.upgraded(loaded, self.new.now.as_millis())?;
         (self.new.flink, self.new.needs_own_state) = (Some(driver), false);
+        let misses_loss = version.claims_all_of(self.old.version)
+            && matches.iter().any(|state| state.fate == StateFate::Unclaimed);
         let reported = on_flink::findings(matches, self.options.ignores_unclaimed);
         let modelled = std::mem::take(&mut self.attempt.states);
-        let has_model = version.is_modelled && modelled.is_empty();
+        let has_model = version.is_modelled && modelled.is_empty() && !misses_loss;
         self.attempt.states = on_flink::refusals(&reported, modelled);
         if self.attempt.states.is_empty() && !has_model {
             (self.attempt.states, self.attempt.is_unmodelled) = (reported, true);

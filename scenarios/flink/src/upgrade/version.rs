@@ -69,6 +69,12 @@ impl SinkMeaning<'_> {
 }
 
 impl JobVersion {
+    /// Whether each operator with state in the `old` job finds its id in this one.
+    pub(super) fn claims_all_of(&self, old: &JobVersion) -> bool {
+        let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
+        saved.all(|was| self.graph.iter().any(|is| is.id == was.id))
+    }
+
     pub(super) fn new(script: &Script, both: [&Script; 2]) -> Result<JobVersion, String> {
         let mut job = script.job.clone();
         // Our stored rows have columns that Flink prunes. A retraction finds its row only if both

@@ -258,10 +258,10 @@ impl StartReport {
                 sentence += &format!("; {sink} was not audited, as allowed");
             }
         }
-        sentence += &match &findings.flink {
-            Some(version) => format!("; on Flink {version}"),
-            None => format!("; on {}", engine(None)),
-        };
+        if attempt.ignores_unclaimed == findings.attempts[0].ignores_unclaimed {
+            let flink = findings.flink.as_ref().map(|version| format!("Flink {version}"));
+            sentence += &format!("; on {}", flink.unwrap_or_else(|| engine(None)));
+        }
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
             verdict,

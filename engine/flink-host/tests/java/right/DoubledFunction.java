@@ -1,0 +1,10 @@
+package right;
+
+import org.apache.flink.table.functions.ScalarFunction;
+
+/** A function for scripts. */
+public class DoubledFunction extends ScalarFunction {
+    public Integer eval(Integer number) {
+        return number == null ? null : 2 * number;
+    }
+}
