@@ -5,7 +5,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql::relation::Operator;
 use stormglass_sql::relation::upsert_keys::projection;
-use stormglass_sql::{ChangelogMode, SqlType};
+use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
@@ -14,13 +14,13 @@ use stormglass_sql_operators::stateless::Step;
 
 use super::rankings::is_taken_for_first_row;
 use super::site::Site;
-use super::{DefectKind, WRONG_ROWS};
+use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "min-max-without-retraction",
         message: "MIN and MAX keep the values of retracted rows after an outer join of tables \
-                  that only get inserts, and in 2.3 after a top-1",
+                  that only get inserts, and in 2.3 after a top-1 or an OVER by values",
         remedy: "find the value with ROW_NUMBER",
         is_at: keeps_retracted_extreme,
         ..WRONG_ROWS
@@ -37,6 +37,19 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "a SUM of decimals is null at an overflow, and then starts again",
         remedy: "cast the values to a DECIMAL with a smaller scale",
         is_at: overflows,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "over-by-value-distinct",
+        effect: DefectEffect::Failure,
+        release: FlinkVersion::V2_3,
+        message: "DISTINCT in an OVER by values fails the job at the first row out of order",
+        remedy: "sort by event time",
+        is_at: |site| {
+            matches!(site.part.operator, Operator::Over { .. })
+                && site.calls().iter().any(|(_, call)| call.distinct)
+                && site.updates()
+        },
         ..WRONG_ROWS
     },
 ];
@@ -68,6 +81,15 @@ fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
     if let Some(table) = site.table() {
         return all(Drift::Constant).filter(|_| table.mode == ChangelogMode::Insert);
     }
+    if let Operator::Over { partition, .. } = &site.part.operator {
+        let stable = if site.input(0).updates() { 0 } else { site.part.inputs[0].width() };
+        let is_final = !site.updates();
+        let drift = |at| match is_final || at < stable || partition.contains(&at) {
+            true => Drift::Constant,
+            false => Drift::Any,
+        };
+        return Some((0..site.part.width()).map(drift).collect());
+    }
     let inputs = (0..site.part.inputs.len()).map(|side| unnoticed_drifts(&site.input(side)));
     let mut inputs = inputs.collect::<Option<Vec<_>>>()?;
     if let Some(row) = projection(site.part) {
@@ -81,7 +103,7 @@ fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
         Operator::Step(Step::Windows(..)) | Operator::Join { join_type: JoinType::Anti, .. } => {
             None
         }
-        Operator::Step(_) | Operator::Over { .. } | Operator::LookupJoin { .. } => {
+        Operator::Step(_) | Operator::LookupJoin { .. } => {
             Some(columns.map(|at| *inputs[0].get(at).unwrap_or(&Drift::Constant)).collect())
         }
         Operator::Union => columns.map(|at| inputs.iter().map(|input| input[at]).max()).collect(),
@@ -102,6 +124,11 @@ fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
         }
         _ => None,
     }
+}
+
+/// Whether Flink takes all columns to be constant, although some are not.
+pub(super) fn has_unnoticed_changes(site: &Site<'_>) -> bool {
+    unnoticed_drifts(site).is_some_and(|drifts| drifts.contains(&Drift::Any))
 }
 
 fn keeps_retracted_extreme(site: &Site<'_>) -> bool {

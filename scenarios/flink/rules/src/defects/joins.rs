@@ -28,6 +28,17 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         ..WRONG_ROWS
     },
     DefectKind {
+        name: "semi-join-upserts",
+        message: "if a row of the subquery of IN or EXISTS is updated and later deleted, an upsert \
+                  sink misses the delete",
+        remedy: HIDE_KEY,
+        is_at: |site| {
+            let Operator::Join { join_type, .. } = site.part.operator else { return false };
+            site.omits_before && !join_type.has_right_columns() && can_delete(&site.input(1))
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
         name: "join-condition-upserts",
         issue: Some("FLINK-38579"),
         message: "if an update or a tombstone makes the condition of a join false, the old row \

@@ -7,11 +7,12 @@ use stormglass_sql::FlinkVersion;
 use stormglass_sql::physical::rank_strategy;
 use stormglass_sql::relation::Operator;
 use stormglass_sql::relation::changelog_mode::Monotonicity;
-use stormglass_sql::relation::upsert_keys::UpsertKeys;
+use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, is_constant};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::rank::RankStrategy;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 
+use super::aggregates::has_unnoticed_changes;
 use super::site::{Site, pick};
 use super::{DefectKind, WRONG_ROWS};
 use crate::options::table::STATE_BACKEND;
@@ -70,6 +71,23 @@ pub(super) const DEFECTS: &[DefectKind] = &[
             order.iter().any(|by| by.descending && is_clock(by))
                 && (*to > 1 || order.len() > 1 || site.input(0).updates())
                 && site.can_retract()
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "top-n-without-retraction",
+        release: FlinkVersion::V2_3,
+        message: "a top-N of rows with a key keeps those that an OVER by values or a top-1 retracts",
+        remedy: "write the rows to a table first, and rank them from there",
+        is_at: |site| {
+            let Operator::Rank { partition, .. } = &site.part.operator else { return false };
+            let input = site.input(0);
+            let has_partition = |key: &ColumnSet| {
+                partition.iter().all(|at| key.contains(at) || is_constant(input.part, *at))
+            };
+            site.flink_keys().of(input.part).iter().any(has_partition)
+                && has_unnoticed_changes(&input)
+                && input.can_retract()
         },
         ..WRONG_ROWS
     },
