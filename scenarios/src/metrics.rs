@@ -560,7 +560,8 @@ impl Metrics {
     }
 
     /// Diagnoses why no checkpoint has completed recently. Checks, in order: an uncommitted
-    /// decision, repeated restarts, aborted checkpoints, and stalled checkpoints or tasks.
+    /// decision, repeated restarts unless checkpoints have expired more often, aborted checkpoints,
+    /// and stalled checkpoints or tasks.
     pub(crate) fn obstacle(
         &self,
         scenario: &Scenario,
@@ -575,17 +576,19 @@ impl Metrics {
         {
             return Some(decision);
         }
+        let is_own_failure =
+            |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
+        let aborted = self.aborted.iter().filter(is_own_failure);
+        let aborted = aborted.map(|(reason, times)| (*times, *reason)).max();
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
         if let Some((times, reason)) = self.restarted.iter().map(by_count).max()
             && times > 2
+            && aborted.is_none_or(|(aborts, why)| why != AbortReason::Expired || aborts <= times)
         {
             let timeout = scenario.cluster.deploy_timeout;
             return Some(Obstacle::Restarted { times, reason, timeout });
         }
-        let is_own_failure =
-            |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
-        let aborted = self.aborted.iter().filter(is_own_failure);
-        if let Some((times, reason)) = aborted.map(|(reason, times)| (*times, *reason)).max() {
+        if let Some((times, reason)) = aborted {
             return Some(Obstacle::Aborted { times, reason, timeout: scenario.checkpoint.timeout });
         }
         let barriers = scenario.recovery.takes_checkpoints();
