@@ -152,6 +152,12 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }
+    // A stored file arrives at once, so its last tuples wait for all the others.
+    let has_burst = draft.has(("medium", "stored files"))
+        || draft.has(("medium of the second topic", "stored files"));
+    if is_calm(draft) && has_burst && draft.sets("acking.message-timeout") {
+        draft.set("acking.message-timeout", "'30s'");
+    }
     draft.validate(draft.overrides)
 }
 

@@ -1,11 +1,16 @@
 //! The hard cases of Raft. Each needs settings, operations and several faults that fit together.
 
-use crate::jobs::draft::{ClusterOption, options};
+use crate::jobs::draft::{ClusterOption, Draft, options};
 
 const CLIENTS: &str = "cluster.clients = 3";
 const MANY_CLIENTS: &str = "cluster.clients = 6";
 const SNAPSHOTS: &str = "raft.snapshot-after = <<3|5>>";
 const SLOW_SYNC: &str = "disk.sync = '10ms'";
+
+/// Short checkpoints set a fast disk, without which a large job cannot meet their timeout.
+fn may_sync_slowly(draft: &Draft<'_>) -> bool {
+    !draft.has(("limits", "short checkpoints"))
+}
 
 pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
     "none", 3: [],
@@ -41,13 +46,13 @@ pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
         "fault += { on = { event = 'raft-committed', after = { event = 'raft-elected', nth = \
          '2..8' } }, times = 4, crash = { who = 'it', down = '300ms..600ms' } }",
     ],
-    "leaders crash after a commit", 1, "raft-read-before-own-term": [
+    "leaders crash after a commit", 1, "raft-read-before-own-term" if may_sync_slowly: [
         MANY_CLIENTS,
         SLOW_SYNC,
         "fault += { on = { event = '<<responded|raft-committed>>', since = 'storm' }, times = 8, \
          crash = { who = 'leader', down = '100ms..400ms' } }",
     ],
-    "power is lost in elections", 2, "raft-elected": [
+    "power is lost in elections", 2, "raft-elected" if may_sync_slowly: [
         CLIENTS,
         SLOW_SYNC,
         SNAPSHOTS,
@@ -87,7 +92,7 @@ pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
         "operation += { at = '50%', transfer = {} }",
         "fault += { at = '45%', pause = { who = 'follower-1', for = '6s' } }",
     ],
-    "members change", 2, "raft-membership-changed": [
+    "members change", 2, "raft-membership-changed" if may_sync_slowly: [
         CLIENTS,
         SLOW_SYNC,
         "raft.snapshot-after = 10",
