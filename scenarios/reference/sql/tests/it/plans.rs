@@ -54,6 +54,32 @@ fn flink_1_refuses_newer_syntax() {
     }
 }
 
+#[test]
+fn queries_in_event_time_are_accepted_as_in_flink() {
+    let views = "
+CREATE TABLE t (k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+  WITH ('connector' = 'datagen');
+CREATE VIEW sums AS SELECT k, SUM(v) AS v, MAX(ts) AS ts FROM t GROUP BY k;
+CREATE VIEW w AS SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '5' SECOND));";
+    let first_by = |order: &str| {
+        format!(
+            "INSERT INTO keyed SELECT k, v, v FROM (SELECT *, ROW_NUMBER() OVER
+             (PARTITION BY k, window_start, window_end ORDER BY {order}) AS n FROM w) WHERE n = 1"
+        )
+    };
+    for (query, is_accepted) in [
+        ("SELECT * FROM t JOIN sums FOR SYSTEM_TIME AS OF t.ts ON t.k = sums.k", true),
+        ("SELECT COUNT(*) FROM sums GROUP BY TUMBLE(ts, INTERVAL '5' SECOND)", true),
+        ("SELECT * FROM TABLE(TUMBLE(TABLE sums, DESCRIPTOR(ts), INTERVAL '5' SECOND))", false),
+        ("INSERT INTO keyed SELECT k, v, v FROM sums ORDER BY 2 LIMIT 2", false),
+        (first_by("v").as_str(), true),
+        (first_by("ts").as_str(), false),
+    ] {
+        let error = parse(&format!("{views}{query}"), FlinkVersion::V2_3).err();
+        assert_eq!(error.is_none(), is_accepted, "{query}: {error:?}");
+    }
+}
+
 /// Returns valid changes of the tables `a`, `b` and `c`, including deletes of absent keys.
 fn changes(seed: u64) -> Vec<(&'static str, Record)> {
     let mut state = seed;
