@@ -191,12 +191,18 @@ impl Relation {
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
-    /// Removes each `ORDER BY` without `LIMIT`, but the outermost if `keeps_first`.
-    pub(crate) fn remove_sorts(&mut self, mut keeps_first: bool) {
-        if matches!(self.operator, Operator::Sort(_)) && !std::mem::take(&mut keeps_first) {
+    /// Removes each sort whose order is lost in an aggregate, a join, a union or a table function.
+    pub(crate) fn remove_lost_sorts(&mut self, is_lost: bool) {
+        if is_lost && matches!(self.operator, Operator::Sort(_)) {
             *self = self.inputs.remove(0);
         }
-        self.inputs.iter_mut().for_each(|input| input.remove_sorts(keeps_first));
+        let keeps_order = matches!(
+            self.operator,
+            Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
+                | Operator::Over { .. }
+                | Operator::Rank { is_limit: false, .. }
+        );
+        self.inputs.iter_mut().for_each(|input| input.remove_lost_sorts(is_lost || !keeps_order));
     }
 
     /// Records that a query reads this tree by the name at `position`.

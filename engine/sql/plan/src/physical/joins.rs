@@ -177,7 +177,7 @@ impl PhysicalPlanner<'_> {
         };
 
         let bolt = match (as_of, window_ends, interval) {
-            (Some(as_of), ..) => self.add_temporal_join(&sides, as_of)?,
+            (Some(as_of), ..) => self.add_temporal_join(&sides, as_of),
             (_, Some(window_ends), _) => self.add_window_join(&sides, window_ends),
             (.., Some(bounds)) if is_by_clock => self.add_clock_join(&sides, &bounds),
             (.., Some(bounds)) => self.add_interval_join(&sides, &bounds),
@@ -200,16 +200,15 @@ impl PhysicalPlanner<'_> {
         self.add_bolt(name, operator, &inputs, &sides.columns, &sides.steps)
     }
 
-    fn add_temporal_join(&mut self, sides: &PlannedSides<'_>, as_of: &AsOf) -> SqlResult<JoinBolt> {
-        sides.streams[0].check_event_time("a side of this join", sides.location)?;
+    fn add_temporal_join(&mut self, sides: &PlannedSides<'_>, as_of: &AsOf) -> JoinBolt {
         self.is_order_sensitive = true;
         let (spec, outer) = (sides.spec.clone(), sides.join_type.keeps_left());
         let join = TemporalJoin { spec, outer, times: as_of.times }.into();
         let ttl = self.ttl(None, Some(sides.location), StateContent::Versions);
         let name =
             self.add_join_bolt("versions", expiring(join, ttl, Renewal::CleanupTimer), sides);
-        let has_updates = sides.streams[0].changes.has_updates;
-        Ok(JoinBolt { name, has_updates, follows_watermark: true })
+        let ChangelogTraits { has_updates, follows_watermark, .. } = sides.streams[0].changes;
+        JoinBolt { name, has_updates, follows_watermark }
     }
 
     fn add_window_join(&mut self, sides: &PlannedSides<'_>, window_ends: [usize; 2]) -> JoinBolt {

@@ -25,6 +25,7 @@ use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::unstable_columns;
 use crate::relation::{Operator, Relation, count_scans};
+use crate::settings::FlinkVersion;
 
 /// Whether a relation only applies stateless steps to a table with a primary key, whose records
 /// have both rows of an update.
@@ -107,7 +108,8 @@ impl PhysicalPlanner<'_> {
         }
         let input = self.plan_scan(table_index, &[]);
         let is_flink_table = table.description.connector != TableConnector::Scenario;
-        let can_filter = is_flink_table || drops_update_before(steps);
+        let can_filter =
+            is_flink_table && self.job.version != FlinkVersion::V1_20 || drops_update_before(steps);
         let (filter, later_steps) = match steps {
             [Step::Filter(filter), rest @ ..] if can_filter && filter.is_deterministic() => {
                 (Some(filter.clone()), rest)

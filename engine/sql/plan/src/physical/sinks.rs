@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
+use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::stateless::{SinkEncoder, Step};
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::bolts::field_names;
+use super::explain::name_list;
 use super::facts::{CaveatKind, PlannedSink};
 use super::scans::scans_change_events;
 use super::upserts::upsert_columns;
@@ -64,6 +66,9 @@ impl<'a> PhysicalPlanner<'a> {
                 stream
             }
         };
+        if target.is_some() && stream.changes.follows_watermark {
+            self.check_one_event_time()?;
+        }
         let can_drop_updates = drops_updates && stream.changes.has_updates && key.is_some();
         Ok(SinkInput { stream, key, relation, can_drop_updates })
     }
@@ -83,6 +88,22 @@ impl<'a> PhysicalPlanner<'a> {
     fn is_upsert_key(&self, key: &[usize]) -> bool {
         let key = ColumnSet::from_iter(key.iter().copied());
         self.upsert_keys().of(&self.insert.relation).iter().any(|other| other.iter().eq(&key))
+    }
+
+    /// Refuses rows with two times that could each become the timestamp of their record.
+    fn check_one_event_time(&mut self) -> SqlResult {
+        let Insert { relation, settings, location, .. } = self.insert;
+        let times = (0..relation.width()).filter(|at| relation.columns[*at].role == Role::Rowtime);
+        let times = Vec::from_iter(times);
+        let is_disabled = settings.sets.iter().any(|set| {
+            set.key == "table.exec.sink.rowtime-inserter"
+                && set.value.eq_ignore_ascii_case("DISABLED")
+        });
+        if times.len() < 2 || is_disabled {
+            return Ok(());
+        }
+        let message = format!("a sink takes one event time, not {}", name_list(relation, &times));
+        self.refuse_as_flink(location, &message, "write CAST(... AS TIMESTAMP(3)) for all but one")
     }
 
     fn check_accepts_updates(&mut self, table: &TableDescription) -> SqlResult {

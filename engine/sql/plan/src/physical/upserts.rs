@@ -19,8 +19,8 @@ use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Repetition, Stream};
 use crate::job::Insert;
 use crate::relation::changelog_mode::ChangelogTraits;
-use crate::relation::is_streamed;
 use crate::relation::upsert_keys::{ColumnSet, UpsertKeys};
+use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{
     FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
 };
@@ -41,6 +41,15 @@ fn flush_interval(table: &TableDescription) -> Option<Span> {
         return None;
     }
     parse_duration(interval.unwrap_or("1 s")).filter(|interval| interval.0 > 0)
+}
+
+/// Whether a filter follows the last aggregate or ranking. Flink 1.20 then needs `-U`.
+fn filters_results(relation: &Relation) -> bool {
+    match relation.operator {
+        Operator::Step(Step::Filter(_)) => true,
+        Operator::Group { .. } | Operator::Rank { .. } => false,
+        _ => relation.inputs.iter().any(filters_results),
+    }
 }
 
 impl PhysicalPlanner<'_> {
@@ -90,6 +99,7 @@ impl PhysicalPlanner<'_> {
         if has_updates
             && query_keys.contains(&sink_key)
             && flink_keys.contains(&sink_key)
+            && !(self.job.version == FlinkVersion::V1_20 && filters_results(query))
             && self.upsert_keys().can_omit_update_before(query)
         {
             steps.push(Step::DropUpdateBefore);

@@ -1,5 +1,8 @@
 //! Plans a query from its clauses: `WITH`, `SELECT`, `ORDER BY` and `LIMIT`.
 
+use std::borrow::Cow;
+
+use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::sort::Order;
@@ -35,7 +38,8 @@ impl Planner<'_> {
         let mut views = self.views.clone();
         for (name, columns, cte) in &query.with {
             let inner = Planner { views: &views, ..*self };
-            let relation = rename_columns(inner.plan_query(cte)?, columns)?;
+            let relation =
+                rename_columns(inner.plan_query(&self.without_void_order(cte))?, columns)?;
             views.insert(name.name.clone(), relation);
         }
         let inner = Planner { views: &views, ..*self };
@@ -48,6 +52,16 @@ impl Planner<'_> {
         }
         super::size::check_size(&subquery.relation, &query.location)?;
         Ok(Subquery { is_correlated: !subquery.on.is_empty(), ..subquery })
+    }
+
+    /// Returns a subquery of a script without an `ORDER BY` that has no limit, which Flink ignores.
+    pub(super) fn without_void_order<'q>(&self, query: &'q Query) -> Cow<'q, Query> {
+        let is_script =
+            self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario);
+        match is_script && !query.order.is_empty() && (query.limit, query.offset) == (None, 0) {
+            true => Cow::Owned(Query { order: Vec::new(), ..query.clone() }),
+            false => Cow::Borrowed(query),
+        }
     }
 
     /// Plans `ORDER BY`, `LIMIT` and `OFFSET`.

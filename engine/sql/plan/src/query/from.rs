@@ -94,7 +94,7 @@ impl Planner<'_> {
                 Subquery::uncorrelated(relation)
             }
             TableRefKind::Query { query, lateral } => {
-                self.plan_subquery(query, left.filter(|_| *lateral))?
+                self.plan_subquery(&self.without_void_order(query), left.filter(|_| *lateral))?
             }
             TableRefKind::Windows(table, call) => {
                 let (relation, scope) = self.plan_source(table)?;

@@ -51,7 +51,8 @@ impl Planner<'_> {
             return Ok(());
         }
         let bound = left.bind_expr(time)?;
-        let Some(column) = bound.as_column().filter(|_| left.role(&bound) == Role::Rowtime) else {
+        let Some(column) = bound.as_column().filter(|at| join.inputs[0].stems_from_rowtime(*at))
+        else {
             let help = "it is the column for which the left table has a WATERMARK";
             let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
             return fail_at(&time.location, message, help);

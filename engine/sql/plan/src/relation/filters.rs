@@ -1,6 +1,7 @@
 //! Pushes filters towards the tables and into joins, and turns a limited `ROW_NUMBER` into a top-N.
 
 use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{AT_LEAST, Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
@@ -48,6 +49,16 @@ impl Relation {
                 let left = self.inputs.remove(0).filter(conditions);
                 self.inputs.insert(0, left);
                 self
+            }
+            Operator::Group { keys, total_keys, .. } if total_keys.is_empty() => {
+                let is_result =
+                    |at: usize| at >= keys.len() || self.columns[at].role != Role::Plain;
+                let (kept, pushed): (Vec<_>, Vec<_>) = conditions
+                    .into_iter()
+                    .partition(|condition| condition.reads_column(&is_result));
+                let pushed = pushed.iter().map(|condition| condition.remap_columns(&|at| keys[at]));
+                self.inputs = vec![self.inputs.remove(0).filter(pushed.collect())];
+                self.add_filter(kept)
             }
             Operator::Over { .. } => self.rewrite_as_top_n(conditions),
             _ => self.add_filter(conditions),

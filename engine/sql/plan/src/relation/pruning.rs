@@ -7,7 +7,7 @@ use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_operators::stateless::Step;
 
 use super::redundancy::{remove_trivial_group, remove_unread_calls, remove_unread_over};
-use super::upsert_keys::columns_read;
+use super::upsert_keys::{columns_read, is_constant};
 use super::{Operator, Relation};
 
 /// Flink prunes twice.
@@ -78,6 +78,8 @@ pub(crate) fn prune_columns(
             }
             wanted.iter_mut().zip(needed).for_each(|(wanted, needed)| *wanted |= needed);
             mark_read(&mut wanted, &*on);
+            // The second pass moves no projection through a join.
+            read.iter().for_each(|at| wanted[*at] |= !is_logical);
             *read = (0..wanted.len()).filter(|at| wanted[*at]).collect();
             vec![wanted[..width].to_vec(), wanted[width..].to_vec()]
         }
@@ -88,9 +90,44 @@ pub(crate) fn prune_columns(
         }
         _ => relation.inputs.iter().map(all_columns).collect(),
     };
+    if is_logical && ranks_whole_rows(relation) {
+        let (mut part, mut needed) = (&mut relation.inputs[0], vec![true; width]);
+        while let Operator::Step(step) = &mut part.operator {
+            needed = prune_step(step, part.inputs[0].width(), &needed);
+            part = &mut part.inputs[0];
+        }
+        needed.fill(true);
+        return prune_columns(part, &needed, pass, tables);
+    }
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
         prune_columns(input, needed, pass, tables);
     }
+}
+
+/// Whether the keys of a ranking are columns of the aggregate, join or ranking below it. Flink then
+/// moves the projections between them above the ranking, so that they prune nothing.
+fn ranks_whole_rows(ranking: &Relation) -> bool {
+    let Operator::Rank { partition, order, is_limit: false, .. } = &ranking.operator else {
+        return false;
+    };
+    let input = &ranking.inputs[0];
+    let is_copied = |at: &usize| {
+        let source = input.lineage(*at).find(|(part, _)| {
+            !matches!(
+                part.operator,
+                Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
+            )
+        });
+        source.is_some_and(|(part, _)| {
+            matches!(
+                part.operator,
+                Operator::Group { .. } | Operator::Join { .. } | Operator::Rank { .. }
+            )
+        })
+    };
+    !order.is_empty()
+        && order.iter().all(|by| is_copied(&by.column))
+        && partition.iter().all(|at| is_constant(input, *at) || is_copied(at))
 }
 
 /// Removes the calls whose results are not `needed`. Returns the columns that the step then needs

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::column::{Role, has_window};
-use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_functions::types::{STRING, SqlType};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
@@ -105,6 +105,18 @@ pub(super) fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 
     columns
 }
 
+/// Returns the argument that a `COALESCE` of the two sides of a join key always equals.
+fn merged_key<'a>(expr: &'a Expression, join: &Relation) -> Option<&'a Expression> {
+    let Node::Call(Operation::Coalesce, args) = &expr.node else { return None };
+    let Operator::Join { join_type, on, .. } = &join.operator else { return None };
+    let is_key = |condition: &Expression| matches!(&condition.node, Node::Call(EQUAL, sides) if sides == args || sides.iter().eq(args.iter().rev()));
+    let is_never_padded = |at| !join_type.keeps(usize::from(at < join.inputs[0].width()));
+    let kept = args.iter().find(|arg| arg.as_column().is_some_and(is_never_padded));
+    kept.filter(|_| {
+        on.iter().any(|on| is_key(on) && as_equi_join(on, join.inputs[0].width()).is_some())
+    })
+}
+
 /// Returns the keys that remain after a shuffle by `columns`.
 fn after_shuffle(keys: &[ColumnSet], columns: &ColumnSet) -> Vec<ColumnSet> {
     keys.iter().filter(|key| key.is_superset(columns)).cloned().collect()
@@ -132,6 +144,9 @@ impl UpsertKeys<'_> {
     fn derive(self, relation: &Relation) -> Vec<ColumnSet> {
         let inputs = &relation.inputs;
         if let Some(row) = projection(relation) {
+            let row = Vec::from_iter(
+                row.iter().map(|expr| merged_key(expr, &inputs[0]).unwrap_or(expr).clone()),
+            );
             return self.of(&inputs[0]).iter().flat_map(|key| project_key(key, &row)).collect();
         }
         match &relation.operator {

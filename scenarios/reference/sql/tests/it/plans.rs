@@ -72,6 +72,12 @@ CREATE VIEW w AS SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '5
         ("SELECT COUNT(*) FROM sums GROUP BY TUMBLE(ts, INTERVAL '5' SECOND)", true),
         ("SELECT * FROM TABLE(TUMBLE(TABLE sums, DESCRIPTOR(ts), INTERVAL '5' SECOND))", false),
         ("INSERT INTO keyed SELECT k, v, v FROM sums ORDER BY 2 LIMIT 2", false),
+        ("CREATE TABLE p WITH ('connector' = 'print') AS SELECT ts, window_time FROM w", false),
+        ("SELECT k FROM (SELECT * FROM t ORDER BY v)", true),
+        (
+            "INSERT INTO keyed SELECT COALESCE(a.id, b.id), 1, b.v FROM a JOIN b ON a.id = b.id",
+            true,
+        ),
         (first_by("v").as_str(), true),
         (first_by("ts").as_str(), false),
     ] {

@@ -182,6 +182,10 @@ impl ScriptReader<'_> {
             columns.push(Column::new(name, *ty).with_role(role));
             exprs.push(expr);
         }
+        // If one column needs a cast, Flink casts the event times, too.
+        if exprs.iter().any(|expr| expr.as_column().is_none() && expr.as_literal().is_none()) {
+            columns.iter_mut().for_each(|column| column.role = Role::Plain);
+        }
         let is_same = |(at, expr): (usize, &Expression)| {
             expr.as_column() == Some(at) && relation.columns[at].role != Role::Proctime
         };
@@ -247,9 +251,7 @@ impl ScriptReader<'_> {
             add_placeholders(&mut relation);
         }
         if self.scenario.is_none() {
-            // Flink sorts no view and no subquery.
-            let query = &written.query.query;
-            relation.remove_sorts(!query.order.is_empty() && query.limit.is_none());
+            relation.remove_lost_sorts(false);
             self.stream_values(&mut relation, &parsed.location)?;
         }
         // A hint without an effect does not make a second sink.
