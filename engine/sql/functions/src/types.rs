@@ -272,8 +272,8 @@ impl SqlType {
         })
     }
 
-    /// Like [`SqlType::common_type`], for operators, `CASE`, `ARRAY` and `UNION`. To these, `FLOAT`
-    /// is as wide as `DOUBLE` in Flink, and the first one wins.
+    /// Like [`SqlType::common_type`], for arithmetic, `CASE`, `ARRAY` and `UNION`. To these,
+    /// `FLOAT` is as wide as `DOUBLE` in Flink, and the first one wins.
     pub fn operand_type(self, other: SqlType) -> Option<SqlType> {
         if (self, other) == (Float, Double) { Some(Float) } else { self.common_type(other) }
     }
@@ -281,12 +281,17 @@ impl SqlType {
     /// Returns the type in which two values are compared. Unlike [`SqlType::common_type`] it loses
     /// no digits, so its precision can exceed [`MAX_PRECISION`].
     pub fn comparison_type(self, other: SqlType) -> Option<SqlType> {
-        match (self.operand_type(other)?, self.precision_scale(), other.precision_scale()) {
+        match (self.common_type(other)?, self.precision_scale(), other.precision_scale()) {
             (Decimal(..), Some((p1, s1)), Some((p2, s2))) => {
                 Some(Decimal((p1 - s1).max(p2 - s2) + s1.max(s2), s1.max(s2)))
             }
             (common, ..) => Some(common),
         }
+    }
+
+    /// Like [`SqlType::comparison_type`], for `=` and `<>`, where a leading `FLOAT` wins.
+    pub fn equality_type(self, other: SqlType) -> Option<SqlType> {
+        if self == Float { self.operand_type(other) } else { self.comparison_type(other) }
     }
 
     /// Returns the result type of an arithmetic operation on two numeric types.

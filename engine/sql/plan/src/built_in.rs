@@ -72,7 +72,10 @@ pub(crate) fn check_in_1_20(call: &FunctionCall) -> SqlResult {
             return Ok(());
         }
         ("TO_TIMESTAMP_LTZ", _) => " without a precision",
-        ("TIMESTAMPADD" | "TIMESTAMPDIFF", [unit, ..]) if matches!(&unit.kind, ExprKind::Name(parts) if Unit::parse(&parts[0].name) == Some(Unit::Millisecond)) => {
+        ("TIMESTAMPADD" | "TIMESTAMPDIFF", [unit, ..])
+            if let ExprKind::Name(parts) = &unit.kind
+                && Unit::parse(&parts[0].name) == Some(Unit::Millisecond) =>
+        {
             " with MILLISECOND"
         }
         _ if name.starts_with("BITMAP_") || is_among(SINCE_2, &name) => "",

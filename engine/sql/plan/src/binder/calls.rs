@@ -130,7 +130,7 @@ impl Binder<'_> {
                 Ok(Expression::predicate(Operation::Or, vec![between(1, 2), between(2, 1)]))
             }
             ("NULLIF", [value, _]) => {
-                let both = self.coerce_with(SqlType::comparison_type, args.clone(), location)?;
+                let both = self.coerce_with(SqlType::equality_type, args.clone(), location)?;
                 let null = Expression::null(SqlType::Null);
                 let is_equal = Expression::predicate(EQUAL, both);
                 self.build_case(vec![is_equal, null, value.clone()], location)

@@ -38,7 +38,8 @@ impl Binder<'_> {
                 both[at] = both[at].clone().cast(other);
             }
         }
-        let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        let rule = if is_equality { SqlType::equality_type } else { SqlType::comparison_type };
+        let both = self.coerce_with(rule, both, location)?;
         if !is_equality && both[0].ty.is_opaque() {
             let message = format!("{} has no order", both[0].ty);
             return fail_at(location, message, "convert it to a string first");
@@ -55,7 +56,9 @@ impl Binder<'_> {
         location: &TextRange,
     ) -> SqlResult<Expression> {
         let both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
-        let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        let rule =
+            if operation == EQUAL { SqlType::equality_type } else { SqlType::comparison_type };
+        let both = self.coerce_with(rule, both, location)?;
         Ok(Expression::predicate(operation, both))
     }
 

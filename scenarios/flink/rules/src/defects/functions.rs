@@ -212,7 +212,10 @@ fn rounds_first_day_up(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::RoundTime { unit, up: true }, args) = &expr.node else {
         return false;
     };
-    let is_date = matches!(&args[0].node, Node::Call(Operation::Cast { .. }, from) if from[0].ty == SqlType::Date);
+    let is_date = match &args[0].node {
+        Node::Call(Operation::Cast { .. }, from) => from[0].ty == SqlType::Date,
+        _ => false,
+    };
     let is_wrong = |time: i64| {
         let since_start = time - unit.round(time, false).unwrap_or(time);
         let rounds_down = matches!(unit, Unit::Week | Unit::Month | Unit::Year)
