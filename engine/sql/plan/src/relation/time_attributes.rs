@@ -135,6 +135,44 @@ impl Relation {
         }
     }
 
+    /// Whether this operator waits for a time that an aggregate, a join or sessions below it can
+    /// emit after the watermark has passed.
+    pub fn awaits_old_times(
+        &self,
+        tables: &[Table],
+        follows_watermark: &dyn Fn(&Relation) -> bool,
+    ) -> bool {
+        let takes_any_time = match &self.operator {
+            Operator::Step(Step::Windows(_, windows)) => windows.in_group_by,
+            Operator::Sessions { in_group_by, .. } => *in_group_by,
+            Operator::Join { as_of, .. } => as_of.is_some(),
+            Operator::Over { .. } | Operator::Sort(_) => false,
+            _ => return false,
+        };
+        let is_held = |(part, at): (&Relation, usize)| {
+            matches!(
+                part.operator,
+                Operator::Group { .. } | Operator::Join { .. } | Operator::Sessions { .. }
+            ) && if part.windowing(tables).is_some() {
+                !part.is_window_time(at)
+            } else {
+                takes_any_time && !follows_watermark(part)
+            }
+        };
+        self.inputs.iter().any(|input| {
+            let mut times = (0..input.width()).filter(|at| input.stems_from_rowtime(*at));
+            times.any(|at| input.any_origin(at, &is_held))
+        })
+    }
+
+    /// Whether a predicate holds in the lineage of a column, in any branch of a union.
+    fn any_origin(&self, at: usize, holds: &dyn Fn((&Relation, usize)) -> bool) -> bool {
+        self.lineage(at).any(|(part, at)| {
+            holds((part, at))
+                || part.operator == Operator::Union && part.inputs[1].any_origin(at, holds)
+        })
+    }
+
     /// Whether this is a top-1 by one time attribute.
     pub(crate) fn is_deduplication(&self) -> bool {
         let Operator::Rank { order, from: 1, to: 1, is_limit: false, .. } = &self.operator else {

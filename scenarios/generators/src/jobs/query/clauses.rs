@@ -79,7 +79,8 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
     k, SESSION(ts, {span})|k, {simple} OVER (PARTITION BY k ORDER BY ts) AS v FROM p|k, v FROM p
     QUALIFY ROW_NUMBER() OVER (PARTITION BY k, v ORDER BY ts) = 1>>";
     "temporal join of missing times" =>
-        "WITH latest AS {versions} SELECT x.k, y.v FROM {padded times} x <<LEFT |>>JOIN latest
+        "WITH latest AS <<{versions}|{versions}|{versions}|(SELECT k, MAX(v) AS v, MAX(ts) AS ts
+    FROM {y} GROUP BY k)>> SELECT x.k, y.v FROM {padded times} x <<LEFT |>>JOIN latest
     FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k";
     "bounds in a filter", property: Property::TakesUpdates =>
         "SELECT x.k, y.v FROM {x} x<<, {y} y WHERE {keys} AND {bounds}| JOIN {y} y ON {keys}
@@ -124,7 +125,8 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
     "window after a join" =>
         "SELECT k, {simple} AS v FROM (<<SELECT x.k, y.v, y.ts FROM {x} x JOIN {y} y ON {keys} AND
     {bounds}|SELECT k, y.v, ts FROM {x} x JOIN {y} y USING (k, ts)|SELECT k, w AS v, ts FROM {rows}
-    c (m, w) JOIN {x} ON k = m>>) GROUP BY k, TUMBLE(ts, {span2})";
+    c (m, w) JOIN {x} ON k = m|SELECT k, MIN(v) AS v, MAX(ts) AS ts FROM {x} GROUP BY k>>)
+    GROUP BY k, TUMBLE(ts, {span2})";
     "window after a pattern", property: Property::Pattern =>
         "SELECT k, {simple} AS v FROM (SELECT k, v, ts FROM {x}<<| UNION ALL SELECT 7, v, ts FROM
     {y}>>) MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.v AS v, MATCH_ROWTIME() AS t ONE

@@ -4,7 +4,8 @@
 use stormglass_api::component::ComponentError;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, Topology};
-use stormglass_sql::job::Job;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::physical::traits_of;
 use stormglass_sql::relation::determinism::{draws_random_numbers, unstable_columns};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
@@ -65,14 +66,17 @@ pub(super) fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec
 /// Whether punctual records of a table cause no late rows. Retractions and matches have earlier
 /// times than the records that cause them, so their watermarks wait for the end.
 fn keeps_rows_punctual(job: &Job, table: usize) -> bool {
-    let emits_old_times = |part: &Relation| match part.operator {
+    let emits_old_times = |insert: &Insert, part: &Relation| match part.operator {
         Operator::Table(at) => job.tables[at].mode != ChangelogMode::Insert,
         Operator::Rank { .. } | Operator::Match(..) | Operator::Changelog(..) => true,
-        _ => false,
+        _ => part.awaits_old_times(&job.tables, &|below| {
+            traits_of(job, insert, below).is_some_and(|traits| traits.follows_watermark)
+        }),
     };
-    let queries = job.inserts.iter().map(|insert| &insert.relation);
-    let mut readers = queries.filter(|query| query.scanned_tables().contains(&table));
-    job.is_streamed(table) && !readers.any(|query| query.any(&emits_old_times))
+    let mut readers =
+        job.inserts.iter().filter(|insert| insert.relation.scanned_tables().contains(&table));
+    job.is_streamed(table)
+        && !readers.any(|insert| insert.relation.any(&|part| emits_old_times(insert, part)))
 }
 
 /// Returns for each batch the highest watermark before it that makes no record late.

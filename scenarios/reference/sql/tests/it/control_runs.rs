@@ -149,3 +149,13 @@ fn on_conflict_keeps_the_second_of_two_equal_rows_if_one_is_deleted() {
     let delete = r#"{"op":"d","before":{"k":1,"ms":0}}"#;
     assert_plan_is_exact("debezium-json", statements, &[insert, insert, delete]);
 }
+
+#[test]
+fn the_old_times_of_aggregates_and_joins_are_not_late() {
+    for rows in ["SELECT MAX(ts) AS ts FROM t GROUP BY k", "SELECT t.ts FROM t JOIN t u USING (k)"]
+    {
+        let query =
+            format!("SELECT COUNT(*) FROM ({rows}) GROUP BY TUMBLE(ts, INTERVAL '1' SECOND)");
+        assert_plan_is_exact("csv", &query, &["1,1000", "2,5000", "1,9000"]);
+    }
+}
