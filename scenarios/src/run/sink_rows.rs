@@ -69,9 +69,17 @@ pub(super) fn compare_with_whole_input(
 pub(super) fn add_files(cluster: &SimulatedCluster, progress: &Progress, outcome: &mut RunOutcome) {
     let (setup, recorder) = (&*cluster.setup, cluster.world.watcher().rows.as_ref());
     let Some(log) = recorder.and_then(|recorder| recorder.checkpoints.as_ref()) else { return };
+    let Some(parsed) = setup.scenario.origin.script() else { return };
+    let (job, is_finished) = (&parsed.script().job, progress.complete_at.is_some());
     for rows in &mut outcome.rows {
         if setup.savepoint.is_none() && setup.has_all_rows(&rows.sink) {
-            outcome.warnings.extend(log.add_files(rows, setup, progress.complete_at.is_some()));
+            outcome.warnings.extend(log.add_files(
+                rows,
+                job,
+                &setup.topology,
+                &setup.log,
+                is_finished,
+            ));
         }
     }
 }

@@ -363,6 +363,12 @@ pub fn is_streamed(relation: &Relation, table: usize) -> bool {
     }
 }
 
+/// Whether `TO_CHANGELOG` or `FROM_CHANGELOG` reads a table, so that its single changes matter.
+pub fn is_below_changelog(relation: &Relation, table: usize) -> bool {
+    relation
+        .any(&|part| matches!(part.operator, Operator::Changelog(..)) && is_streamed(part, table))
+}
+
 pub fn count_scans(relation: &Relation, table: usize) -> usize {
     let own = usize::from(relation.operator == Operator::Table(table));
     own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()

@@ -132,6 +132,16 @@ fn codes_of_changes_are_generated_and_judged() {
 }
 
 #[test]
+fn check_expects_the_retractions_that_codes_stand_for() {
+    let folder = job(
+        "checked-codes",
+        "CREATE TABLE log (op STRING, n INT) WITH ('topic' = 'log') LIKE clicks;
+         SELECT page, n FROM FROM_CHANGELOG(TABLE log);",
+    );
+    assert_shows(&folder.shell("stormglass check job.sql"), 0, &["clear"]);
+}
+
+#[test]
 fn all_mistakes_are_printed_with_their_places() {
     let folder = job("mistakes", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
     assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);

@@ -14,7 +14,7 @@ use stormglass_generated_rows::history::{HistorySource, TableEvent};
 use stormglass_sim::time::Span;
 use stormglass_sql::Script;
 use stormglass_sql::job::Job;
-use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql::relation::{Operator, Relation, is_below_changelog};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::dice::Dice;
@@ -288,6 +288,8 @@ struct LiveRow {
 struct TopicWriter<'a> {
     table: &'a Table,
     is_versioned: bool,
+    /// Whether the true changes are those of faultless records, with their own kinds and metadata.
+    keeps_records: bool,
     live: Vec<LiveRow>,
     offset: u64,
     truth: Vec<TrueChange>,
@@ -297,8 +299,10 @@ impl<'a> TopicWriter<'a> {
     fn new(job: &'a Job, at: usize) -> Self {
         let mut queries = job.inserts.iter().map(|insert| &insert.relation);
         let is_versioned = queries.any(|query| versioned_tables(query).contains(&at));
+        let keeps_records = !is_versioned
+            && job.inserts.iter().any(|insert| is_below_changelog(&insert.relation, at));
         let (live, truth) = Default::default();
-        TopicWriter { table: &job.tables[at], is_versioned, live, offset: 0, truth }
+        TopicWriter { table: &job.tables[at], is_versioned, keeps_records, live, offset: 0, truth }
     }
 
     /// Returns the records of an event; none if it changes nothing.
@@ -327,7 +331,18 @@ impl<'a> TopicWriter<'a> {
         let record = stamped(self.table.encode(RowKind::Insert, &event.row)?, event);
         let insert = records.last().map(|last| StepRecord { record, ..last.clone() });
         let new = LiveRow { id: event.id.clone(), written: event.row.clone(), insert };
-        self.apply(event, old, new, arrival);
+        if self.keeps_records && fault != Some(HazardKind::KeyChange) {
+            let known = old.filter(|old| old.insert.is_some()).map(|old| old.written);
+            let faultless = self.records(event, known.as_deref(), None)?;
+            let written = records.iter().filter(|_| known.is_some() || !event.deletes);
+            for (record, place) in faultless.into_iter().zip(written.cycle()) {
+                let row = StepRecord { record: stamped(record, event), ..place.clone() };
+                self.truth.push(TrueChange { kind: ChangeKind::New, row, arrival });
+            }
+            self.live.extend((!event.deletes).then_some(new));
+        } else {
+            self.apply(event, old, new, arrival);
+        }
         Ok(records)
     }
 

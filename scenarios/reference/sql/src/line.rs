@@ -30,7 +30,7 @@ pub(crate) enum Lane {
     /// All records of a schedule, numbered by their steps.
     Steps,
     Partition(u16),
-    /// A single record of a queue.
+    /// A single record of a queue, or the changes of the key that begins with this record.
     Record(u32),
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Partition, Root};
+use stormglass_api::log::InputLog;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
@@ -12,13 +14,13 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 use stormglass_sql::TableConnector;
+use stormglass_sql::job::Job;
 use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 use stormglass_sql_reference::sink_files::SinkFiles;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
 use super::{SinkRows, VisibleChange};
-use crate::run::Setup;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointLog {
@@ -55,7 +57,7 @@ impl CheckpointLog {
 
     /// Returns a step for the start, and one with the records of each completed checkpoint. Records
     /// and the ends of tables come `lag` steps late.
-    fn steps(&self, Setup { topology, log, .. }: &Setup, lag: usize) -> Vec<InputStep> {
+    fn steps(&self, topology: &Topology, log: &InputLog, lag: usize) -> Vec<InputStep> {
         let step = |at: &Instant| InputStep {
             clock: at.since(Instant::ZERO).as_millis(),
             ..InputStep::default()
@@ -98,15 +100,17 @@ impl CheckpointLog {
     pub(crate) fn add_files(
         &self,
         rows: &mut SinkRows,
-        setup: &Setup,
+        job: &Job,
+        topology: &Topology,
+        log: &InputLog,
         is_finished: bool,
     ) -> Option<Warning> {
-        let job = &setup.scenario.origin.script()?.script().job;
         let inserts = || job.inserts.iter().filter(|insert| insert.sink == rows.sink);
         // The results of a watermark can miss the checkpoint of the record that has raised it.
         let lag = inserts().any(|insert| insert.relation.uses_event_time());
-        let (target, mut steps) = (inserts().next()?.target?, self.steps(setup, lag.into()));
-        if is_finished && !setup.log.is_unbounded {
+        let (target, mut steps) =
+            (inserts().next()?.target?, self.steps(topology, log, lag.into()));
+        if is_finished && !log.is_unbounded {
             steps.last_mut()?.ended.extend(job.tables.iter().map(|table| table.name.clone()));
         }
         let checkpoints = Vec::from_iter(self.completed.keys());

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql::binder::Scope;
+use stormglass_sql::relation::is_below_changelog;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
@@ -26,6 +27,8 @@ pub(super) struct TableReader<'a> {
     table: &'a Table,
     changes: &'a [InputChange],
     in_order: bool,
+    /// Whether `TO_CHANGELOG` can turn the old rows of change events into inserts.
+    shows_retractions: bool,
     uncertain: &'a BTreeSet<usize>,
     /// The place of the table's name in the query.
     location: &'a TextRange,
@@ -59,6 +62,8 @@ impl<'a> TableReader<'a> {
             table,
             changes,
             in_order: *in_order,
+            shows_retractions: table.mode == ChangelogMode::All
+                && context.insert.is_some_and(|insert| is_below_changelog(&insert.relation, index)),
             uncertain,
             location,
             replaced,
@@ -70,6 +75,10 @@ impl<'a> TableReader<'a> {
         let has_upserts =
             self.context.insert.is_some_and(|insert| insert.settings.normalizes(self.table));
         self.grid(match self.context.moment {
+            // A retraction can have other values than its row.
+            Moment::AnyTime if self.shows_retractions => {
+                (0..self.changes.len()).map(|at| self.line(at).doubted(&self.race())).collect()
+            }
             Moment::AnyTime => self.optional_lines(&self.race()),
             Moment::Versions => {
                 self.by_key().iter().flat_map(|changes| self.versions(changes)).collect()
@@ -101,7 +110,8 @@ impl<'a> TableReader<'a> {
             {
                 return None;
             }
-            let mut live = None;
+            // Only the changes of one key keep their order.
+            let (mut live, lane) = (None, Lane::Record(changes[0] as u32));
             for at in changes {
                 let emitted = match (live, self.adds(at)) {
                     (None, true) => vec![(RowKind::Insert, at)],
@@ -114,7 +124,8 @@ impl<'a> TableReader<'a> {
                     }
                     _ => Vec::new(),
                 };
-                let line = |at| Line { arrival: None, ..self.line(at) };
+                let arrival = Some(Arrival { lane, number: at as u32 });
+                let line = |at| Line { arrival, ..self.line(at) };
                 history.extend(emitted.into_iter().map(|(kind, at)| (kind, line(at))));
                 live = self.adds(at).then_some(at);
             }
