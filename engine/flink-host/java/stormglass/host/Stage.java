@@ -156,7 +156,10 @@ final class Stage {
                 Sandbox.influencesOnWorker().forEach(identity::used);
             }
         }
-        orderTimers();
+        // A stepped session has no twin, and is compared with recordings row by row.
+        if (!Sandbox.isStepped()) {
+            orderTimers();
+        }
     }
 
     States states() {
