@@ -33,8 +33,12 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
             new TreeMap<>(OF_CDC).forEach((key, own) -> all.put(key, all.remove("value." + own)));
         }
         String name = table.context.getObjectIdentifier().getObjectName();
-        all.put("topic", text(table.option("topic", name)));
-        all.put("partition", of(DataTypes.INT().notNull(), SourceRecord::partition));
+        // The topics take turns in the partitions of the table.
+        String[] topics = table.option("topic", name).split("\\s*;\\s*");
+        all.put("topic", of(DataTypes.STRING().notNull(),
+                record -> StringData.fromString(topics[record.partition() % topics.length])));
+        all.put("partition",
+                of(DataTypes.INT().notNull(), record -> record.partition() / topics.length));
         all.put("headers", of(
                 DataTypes.MAP(DataTypes.STRING(), DataTypes.BYTES()).notNull(), Metadata::headers));
         all.put("leader-epoch", of(DataTypes.INT(), record -> 0));
