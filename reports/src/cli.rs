@@ -97,7 +97,7 @@ pub enum CliCommand {
     /// A hazard is a way in which Flink, by design and without an error, gives other rows than the
     /// script means: for example, because state has expired. The command searches for a few rows
     /// that show each hazard, and tries a remedy. It fails if it finds a hazard that is not
-    /// allowed.
+    /// allowed. With --flink, the cases also run on that Flink, and show its defects.
     Check(CheckArgs),
     /// Check that a changed script or jar starts from a savepoint
     ///

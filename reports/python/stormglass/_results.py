@@ -13,6 +13,7 @@ Verdict = Literal[
     "warning",
     "restores",
     "hazard",
+    "defect",
     "broken",
     "missed",
     "refused",

@@ -143,7 +143,7 @@ fn racing_tasks_need_a_materializer() {
     assert_prints(&folder, "check job.sql", 1, "one task is faster");
     folder.write("job.sql", BOATS);
     // A materializer does not remove the rows of a failed attempt.
-    assert_prints(&folder, "check job.sql", 1, "hazard: recovery in places\n");
+    assert_prints(&folder, "check job.sql", 1, "hazard: recovery in places; on the built-in");
 }
 
 #[test]

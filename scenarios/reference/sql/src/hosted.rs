@@ -143,12 +143,11 @@ impl HostedDriver {
             let tasks = readers(graph, run, &record.table);
             run.call_each(&tasks, &TaskAction::Read(source_record(record)))?;
         }
-        if !step.holds_watermarks && graph.tables.iter().any(|table| table.watermark.is_some()) {
-            for chain in 0..graph.chains.len() {
-                let tasks = run.tasks(chain).to_vec();
-                run.call_each(&tasks, &TaskAction::Watermark)?;
-            }
-        }
+if !step.holds_watermarks {
+let timed = graph.tables.iter().filter(|table| table.watermark.is_some());
+let tasks = Vec::from_iter(timed.flat_map(|table| readers(graph, run, &table.name)));
+tasks.chunks(1).try_for_each(|task| run.call_each(task, &TaskAction::Watermark))?;
+}
         for table in &step.ended {
             let tasks = readers(graph, run, table);
             run.call_each(&tasks, &TaskAction::LastWatermark)?;
