@@ -82,7 +82,9 @@ impl HostedSink {
     pub(super) fn changes(&self, schedule: &Schedule) -> Result<Vec<Vec<Row>>, Void> {
         self.run(schedule).map_err(|failure| {
             if failure.kind == HostFailureKind::Exception {
-                return Void::Fails(ComponentError(failure.message));
+                // The frames of the stack follow the exception.
+let exception = failure.message.lines().next().unwrap_or_default();
+return Void::Fails(ComponentError(exception.into()));
             }
             Void::Obstacle(self.obstacle.get_or_init(|| failure).to_string())
         })

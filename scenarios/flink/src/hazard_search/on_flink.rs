@@ -31,6 +31,8 @@ const WORK_PER_CASE: usize = 100;
 const WORK_OF_SHRINKING: usize = 40_000;
 /// Minimum number of cases of a trial, however many sinks share the seeds.
 const LEAST_CASES: usize = 8;
+/// Divides the seeds of a job without an exchange, whose rows do not meet each other.
+const SINGLE_CHAIN_DIVISOR: usize = 4;
 
 /// The engine that runs a case, and the source of the expected rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,9 +88,10 @@ impl FlinkScript<'_> {
                     let subject = self.subject(&script, &hosted, check.basis)?;
                     let title = format!("{} on Flink", own.sink);
                     check.confirm(&subject, own);
-                    let effort = |trial| {
+let divisor = if hosted.has_exchange() { 1 } else { SINGLE_CHAIN_DIVISOR };
+let effort = |trial| {
                         on_trial(&title, trial);
-                        effort(trial, seeds.start, seeds_per_sink)
+                        effort(trial, seeds.start, seeds_per_sink / divisor)
                     };
                     check.add_trials(&subject, self.text, asked, &effort);
                     check.obstacle = hosted.obstacle.get().map(HostFailure::to_string);
@@ -152,13 +155,13 @@ impl FlinkScript<'_> {
 /// Most defects need no disturbance, so the trials without one get most of the seeds.
 fn effort(trial: CheckTrial, first_seed: u64, seeds: usize) -> Effort {
     let seeds_per_case = match trial {
-        CheckTrial::Changes => 2,
-        CheckTrial::Bursts | CheckTrial::LateRow => 4,
-        _ => 12,
+        CheckTrial::Changes => 3,
+        CheckTrial::Bursts | CheckTrial::LateRow => 5,
+        _ => 20,
     };
     let cases = (seeds / seeds_per_case).max(LEAST_CASES);
     let work = cases.saturating_mul(WORK_PER_CASE);
-    Effort { first_seed, cases, work, shrunk_cases: 3, shrinking_work: WORK_OF_SHRINKING }
+    Effort { first_seed, cases, work, shrunk_cases: 2, shrinking_work: WORK_OF_SHRINKING }
 }
 
 impl SinkCheck {

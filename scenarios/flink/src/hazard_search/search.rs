@@ -244,6 +244,7 @@ impl Subject<'_> {
         if self.basis != CheckBasis::Flink || case.seed.is_multiple_of(SEEDS_PER_SILENT_CASE) {
             return true;
         }
+self.work.set(self.work.get() + case.events.len());
         let own = self.render(case).and_then(|input| self.run_own(&input.schedule));
         own.ok().is_none_or(|own| own.changes.iter().flatten().any(|(_, rows)| !rows.is_empty()))
     }

@@ -19,7 +19,7 @@ impl<'a> CheckedJob<'a> {
     pub(super) fn load(scenario: &'a Scenario, registry: &Registry) -> Result<Self, Diagnostic> {
         let parsed = scenario.origin.script().expect("`with_script` has checked it");
         let text = scenario.origin.hosted_script().unwrap_or(parsed.text());
-        let lack_of_meaning = parsed.unplanned.as_ref().map(|_| "only Flink plans it".to_string());
+        let lack_of_meaning = scenario.lack_of_meaning();
         let flink = scenario.load_script(registry)?.map(|job| FlinkScript {
             job,
             text,

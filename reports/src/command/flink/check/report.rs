@@ -235,7 +235,7 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
             Some("another order of these records gives the expected rows")
         }
         CheckTrial::LateRow => {
-            Some("the last record is late; the result neither has it nor lacks it")
+            Some("the last record is late; the rows are wrong also if it counts as dropped")
         }
         CheckTrial::BriefDeletes => Some("the expected row is deleted, and then written again"),
         _ => None,
@@ -250,7 +250,7 @@ fn cause_text(finding: &CheckFinding) -> String {
         (_, Some(cause)) => cause.message.clone(),
         _ if let Some(error) = &finding.failure => format!(
             "the query has a result, but the job fails on Flink: {}",
-            error.lines().next().unwrap_or_default().trim_end_matches('.')
+            error.trim_end_matches('.')
         ),
         _ if finding.blame == Blame::FlinkDefect => {
             "Flink ends with other rows than the query means, and no hazard explains it".into()
@@ -428,7 +428,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     }
     notes.sort_by_key(|(label, _)| *label);
     notes.extend(assumptions(parsed, sinks).map(|text| ("assumed", text)));
-    for note in parsed.script().notes() {
+    for note in parsed.notes() {
         let label = match note.kind {
             ScriptNoteKind::StandIn | ScriptNoteKind::Cut => "stand-in",
             ScriptNoteKind::Version => "release",
