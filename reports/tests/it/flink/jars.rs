@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::program::{Folder, PROGRAM, ProgramOutput};
 use crate::programs::assert_says;
 
+mod check;
 mod project;
 mod scripts;
 

@@ -82,14 +82,22 @@ pub enum Blame {
     FlinkDefect,
     /// The job fails on Flink although it has a result.
     FlinkFailure,
+    /// Flink computes other values from a single record. The meaning uses our functions and formats,
+    /// so it cannot tell which engine is right.
+    OtherValue,
 }
 
 impl Blame {
     fn of(cause: Option<&PlanHazard>, comparison: &Comparison) -> Blame {
+        let has_other_values = comparison.input.truth.len() == 1
+            && comparison.wrong.values().sum::<i64>() == 0
+            && comparison.found.values().all(|times| *times > 0)
+            && comparison.input.schedule.steps.iter().all(|step| !step.end.is_crash());
         match cause {
             _ if comparison.violation.is_some() => Blame::Defect,
             _ if comparison.failure.is_some() => Blame::FlinkFailure,
             Some(cause) => Blame::Hazard(cause.kind),
+            None if comparison.deviates && has_other_values => Blame::OtherValue,
             None if comparison.deviates => Blame::FlinkDefect,
             None => Blame::Unknown,
         }
@@ -99,6 +107,7 @@ impl Blame {
         match self {
             Blame::Hazard(kind) => kind.name(),
             Blame::Unknown | Blame::Defect => "unexplained",
+            Blame::OtherValue => "other-value",
             Blame::FlinkDefect => "wrong-rows",
             Blame::FlinkFailure => "failure",
         }

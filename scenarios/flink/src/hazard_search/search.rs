@@ -148,7 +148,9 @@ impl Subject<'_> {
             CheckTrial::ReplayOrder => *dice.pick(&[1, 2, 2, 5]),
             _ => dice.between(1, 5),
         };
-        let is_crowded = self.hosted.is_some() && dice.below(2) == 0;
+        // Of a stand-in it is unknown which nulls fail the job.
+        let is_crowded =
+            self.hosted.is_some() && dice.below(if self.is_planned { 2 } else { 4 }) == 0;
         let mut history = self.source.draw(history_seed, entities, &gaps, is_crowded);
         let (tables, versioned) = (&self.script.job.tables, versioned_tables(&self.sink.relation));
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
@@ -244,7 +246,7 @@ impl Subject<'_> {
         if self.basis != CheckBasis::Flink || case.seed.is_multiple_of(SEEDS_PER_SILENT_CASE) {
             return true;
         }
-self.work.set(self.work.get() + case.events.len());
+        self.work.set(self.work.get() + case.events.len());
         let own = self.render(case).and_then(|input| self.run_own(&input.schedule));
         own.ok().is_none_or(|own| own.changes.iter().flatten().any(|(_, rows)| !rows.is_empty()))
     }
@@ -275,9 +277,10 @@ self.work.set(self.work.get() + case.events.len());
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
                 let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
                 let smaller_blame = self.blame(&case, &comparison);
-                // Only a hazard may turn out to be something else.
-                (smaller_blame == blame || matches!(blame, Blame::Hazard(_)))
-                    .then_some((case, comparison))
+                // A hazard may turn out to be anything else, and any case to be a function's value.
+                ([blame, Blame::OtherValue].contains(&smaller_blame)
+                    || matches!(blame, Blame::Hazard(_)))
+                .then_some((case, comparison))
             });
             match wrong {
                 Some(wrong) => (case, comparison) = wrong,

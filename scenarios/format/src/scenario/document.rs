@@ -597,11 +597,16 @@ impl ParsedFile {
                 |help| self.diagnostic(value.error(format!("`{key}` cannot be '{text}'"), help));
             cluster.set(key, text).map_err(refuse)?;
         }
-        let mut script = match ScenarioScript::parse(name, text, &cluster, functions) {
+        let mut parsed = ScenarioScript::parse(name, text, &cluster, functions);
+        if parsed.is_err() && runs_on_flink(tree) {
+            // Flink itself decides what its release refuses.
+            cluster = cluster.with_version(FlinkVersion::Any);
+            parsed = ScenarioScript::parse(name, text, &cluster, Vec::new());
+        }
+        let mut script = match parsed {
             Err(problem) if runs_on_flink(tree) => {
                 // The stand-in is added when Flink has planned the script.
                 let Some(tables) = stand_in_text(tree) else { return Ok(None) };
-                let cluster = cluster.with_version(FlinkVersion::Any);
                 let Ok(mut script) = ScenarioScript::parse(name, tables, &cluster, Vec::new())
                 else {
                     return Err(problem);

@@ -255,6 +255,11 @@ fn cause_text(finding: &CheckFinding) -> String {
         _ if finding.blame == Blame::FlinkDefect => {
             "Flink ends with other rows than the query means, and no hazard explains it".into()
         }
+        _ if finding.blame == Blame::OtherValue => {
+            "Flink (actual) and Stormglass (expected) differ in a function or a format, and either \
+             can be wrong"
+                .into()
+        }
         _ => "no known hazard fits, so this may be a defect of Stormglass".into(),
     }
 }
