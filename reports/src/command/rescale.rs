@@ -48,8 +48,8 @@ impl fmt::Display for ComponentTasks {
 /// If the arguments, or a file that they name, are invalid.
 pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
     args.outputs.check()?;
-    let rerun_command = shell::command(&rerun_args(args));
     let (scenario, files) = files::load_job(&args.scenario, &args.settings, registry)?;
+    let rerun_command = shell::command(&rerun_args(args));
     let parallelism = args.rescale.iter().map(|ComponentTasks { component, tasks }| {
         Override::at(&["topology", "parallelism", component], *tasks).with_origin("--rescale")
     });

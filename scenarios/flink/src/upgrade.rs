@@ -49,7 +49,7 @@ pub enum UpgradeObstacle {
     Setting(String),
     /// A script has no topology, with the error.
     Plan(String),
-    /// The host of Flink has stopped a job, with the reason.
+    /// A job has not run on Flink, with the reason.
     Host(String),
 }
 
@@ -218,6 +218,10 @@ pub fn upgrade(
     findings.input_errors =
         [old_outcome, new_outcome].map(|result| result.err().map(|error| error.0));
 
+    if let Some(error) = hosted.and(findings.input_errors.iter().flatten().next()) {
+        let remedy = "give records for both jobs with --input";
+        return Err(UpgradeObstacle::Host(format!("Flink fails on the input: {error}; {remedy}")));
+    }
     let runs = findings.input_errors == [None, None];
     findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs)?);
     let has_unclaimed = new.is_modelled && !new.claims_all_of(&old)

@@ -151,9 +151,7 @@ pub(super) fn restore(
         affected: [].into(),
     };
     restore.attempt.states = if version.is_modelled { restore.refusals() } else { Vec::new() };
-    if runs {
-        restore.ask_flink()?;
-    }
+    restore.ask_flink()?;
     if restore.attempt.states.is_empty() && version.is_modelled && !restore.attempt.is_unmodelled {
         restore.attempt.states = restore.assign_states();
         restore.check_sinks();

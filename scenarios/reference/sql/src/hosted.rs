@@ -101,8 +101,8 @@ impl HostedDriver {
         HostedDriver { job, race, run: None, is_running: false, replayed: Vec::new() }
     }
 
-    /// Returns the driver of a job that starts from a savepoint of this one at `clock`, and the fate
-    /// of each state. This job can continue.
+    /// Returns the driver of a job that starts from a savepoint of this one at `clock`, and the
+    /// fate of each state. This job can continue.
     ///
     /// # Errors
     /// If the host fails.
@@ -143,11 +143,11 @@ impl HostedDriver {
             let tasks = readers(graph, run, &record.table);
             run.call_each(&tasks, &TaskAction::Read(source_record(record)))?;
         }
-if !step.holds_watermarks {
-let timed = graph.tables.iter().filter(|table| table.watermark.is_some());
-let tasks = Vec::from_iter(timed.flat_map(|table| readers(graph, run, &table.name)));
-tasks.chunks(1).try_for_each(|task| run.call_each(task, &TaskAction::Watermark))?;
-}
+        if !step.holds_watermarks {
+            let timed = graph.tables.iter().filter(|table| table.watermark.is_some());
+            let tasks = Vec::from_iter(timed.flat_map(|table| readers(graph, run, &table.name)));
+            tasks.chunks(1).try_for_each(|task| run.call_each(task, &TaskAction::Watermark))?;
+        }
         for table in &step.ended {
             let tasks = readers(graph, run, table);
             run.call_each(&tasks, &TaskAction::LastWatermark)?;

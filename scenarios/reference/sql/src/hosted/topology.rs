@@ -23,7 +23,7 @@ use crate::meaning::sorted_maps;
 use crate::run_oracle::JobOracle;
 use crate::run_oracle::on_flink::HostedPlan;
 
-/// Leaves the decoding to Flink. The table's own spout says how files and generators fill the topic.
+/// Leaves the decoding to Flink. The table's own spout says how the topic is filled.
 #[derive(Clone, Debug)]
 struct TableReader(Box<dyn Spout>);
 
