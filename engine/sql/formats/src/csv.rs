@@ -36,6 +36,8 @@ pub struct CsvFormat {
     /// Whether fields are read as databases and spreadsheets export them: an empty one without
     /// quotes is null, and any text that `CAST` accepts or a time of ISO 8601 is a value.
     pub is_export: bool,
+    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    pub trims_decimals: bool,
 }
 
 impl Default for CsvFormat {
@@ -49,6 +51,7 @@ impl Default for CsvFormat {
             null_literal: None,
             ignore_parse_errors: false,
             is_export: false,
+            trims_decimals: false,
         }
     }
 }
@@ -174,6 +177,9 @@ impl CsvFormat {
             Value::List(items) => {
                 let item = |(at, item)| self.unquoted(item, ty.item_type(at));
                 items.iter().enumerate().map(item).collect::<Vec<_>>().join(&self.element_delimiter)
+            }
+            _ if self.trims_decimals && matches!(ty, SqlType::Decimal(_, 1..)) => {
+                text::trimmed_decimal(value, ty)
             }
             _ => text::write(value, ty, TimestampStyle::Sql),
         }

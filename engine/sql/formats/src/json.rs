@@ -26,6 +26,8 @@ pub struct JsonFormat {
     pub timestamps: TimestampStyle,
     /// Whether a decimal is written as `100.00` instead of `1E+2`.
     pub has_plain_decimals: bool,
+    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    pub trims_decimals: bool,
     /// Whether nulls are left out of the objects that are written.
     pub omits_nulls: bool,
     pub null_keys: NullMapKeys,
@@ -317,6 +319,9 @@ impl JsonFormat {
             (Value::Float(number), _) if !number.is_finite() => write_quoted(out, &text()),
             (_, SqlType::Decimal(_, scale)) if !self.has_plain_decimals => {
                 *out += &text::shortest_decimal(value, scale);
+            }
+            (_, SqlType::Decimal(_, 1..)) if self.trims_decimals => {
+                *out += &text::trimmed_decimal(value, ty)
             }
             _ if ty.is_number() || ty == SqlType::Boolean => *out += &text(),
             _ => write_quoted(out, &text()),

@@ -136,6 +136,8 @@ pub(crate) fn build_format(
     format: &TableFormat,
 ) -> Result<Arc<dyn RowFormat>, SettingsError> {
     let mut options = FormatOptions::default();
+    options.csv.trims_decimals = format.trims_decimals;
+    options.json.trims_decimals = format.trims_decimals;
     for (name, option) in table.format_options(format) {
         let (key, place) = (&option.key, option.location.clone());
         if !known_options(format.name).any(|known| known == name) {

@@ -106,6 +106,11 @@ pub(super) fn write(value: &Value, ty: SqlType, style: TimestampStyle) -> String
     text.replace(' ', &style.separator().to_string()) + zone
 }
 
+/// Formats a decimal that has a fraction without trailing zeros: 100.00 is `100`.
+pub(super) fn trimmed_decimal(value: &Value, ty: SqlType) -> String {
+    write(value, ty, TimestampStyle::Sql).trim_end_matches('0').trim_end_matches('.').to_string()
+}
+
 /// Formats a decimal like Java's `BigDecimal.stripTrailingZeros().toString()`: 100.00 is `1E+2`.
 pub(super) fn shortest_decimal(value: &Value, scale: u8) -> String {
     let (mut units, mut scale) = (decimal::unpack(value), i32::from(scale));

@@ -92,6 +92,8 @@ pub struct TableFormat {
     pub name: &'static str,
     /// Prefix of the format's options, such as `value.json.`.
     pub prefix: String,
+    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    pub trims_decimals: bool,
 }
 
 /// An option after `WITH`. The value of a secret is replaced by stars.

@@ -157,6 +157,9 @@ pub(super) fn connect(
     if matches!(table.connector, Unknown | TableConnector::TableFormat | Cdc) {
         table.stand_ins.push(format!("{role} stands in for the connector '{connector}'"));
     }
+    for format in table.format.iter_mut().chain(&mut table.key_format) {
+        format.trims_decimals = declaration.session.version == FlinkVersion::V1_20;
+    }
     let mut notes = check_options(table, declaration.session.version)?;
     let stand_in = |text: &String| ScriptNote {
         topic: NoteTopic::TablePart(text.clone()),
@@ -194,7 +197,11 @@ fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableF
     let Some(written) = table.option(key).map(str::to_ascii_lowercase) else { return Ok(None) };
     let side = key.strip_suffix("format").unwrap_or_default();
     if let Some(name) = FORMATS.into_iter().find(|name| *name == written) {
-        return Ok(Some(TableFormat { name, prefix: format!("{side}{name}.") }));
+        return Ok(Some(TableFormat {
+            name,
+            prefix: format!("{side}{name}."),
+            trims_decimals: false,
+        }));
     }
     if table.connector == Scenario {
         let help = suggest(&written, FORMATS, "formats");
@@ -207,7 +214,7 @@ fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableF
     if !table.stand_ins.contains(&text) {
         table.stand_ins.push(text);
     }
-    Ok(Some(TableFormat { name, prefix: format!("{side}{name}.") }))
+    Ok(Some(TableFormat { name, prefix: format!("{side}{name}."), trims_decimals: false }))
 }
 
 fn choose_formats(table: &mut TableDescription, declaration: Declaration<'_>) -> SqlResult {
@@ -235,7 +242,8 @@ fn choose_formats(table: &mut TableDescription, declaration: Declaration<'_>) ->
         (Cdc, _) => Some("debezium-json"),
         _ => Some("json"),
     };
-    let default = default.map(|name| TableFormat { name, prefix: format!("{name}.") });
+    let default =
+        default.map(|name| TableFormat { name, prefix: format!("{name}."), trims_decimals: false });
     table.format = table.format.take().or(default);
     Ok(())
 }

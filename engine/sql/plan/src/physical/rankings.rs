@@ -116,7 +116,8 @@ impl PhysicalPlanner<'_> {
         let awaits_first =
             self.job.version != FlinkVersion::V1_20 && self.insert.settings.mini_batch().is_none();
         let is_by_rowtime = relation.is_deduplication() && follows_watermark;
-        if is_by_rowtime && has_updates && self.job.version == FlinkVersion::V1_20 {
+        let is_by_time = is_by_rowtime || relation.is_deduplication() && by_clock.is_some();
+        if is_by_time && has_updates && self.job.version == FlinkVersion::V1_20 {
             self.refuse_updates("a deduplication of Flink 1.20", location)?;
         }
         if let [by] = order

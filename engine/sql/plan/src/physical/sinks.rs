@@ -12,7 +12,7 @@ use super::explain::name_list;
 use super::facts::{CaveatKind, PlannedSink};
 use super::scans::scans_change_events;
 use super::upserts::upsert_columns;
-use super::{PhysicalPlanner, Repetition, Stream};
+use super::{PhysicalPlanner, Repetition, Stream, traits_of};
 use crate::job::Insert;
 use crate::relation::upsert_keys::ColumnSet;
 use crate::relation::{Operator, Relation};
@@ -69,6 +69,7 @@ impl<'a> PhysicalPlanner<'a> {
         if target.is_some() && stream.changes.follows_watermark {
             self.check_one_event_time()?;
         }
+        self.check_united_times()?;
         let can_drop_updates = drops_updates && stream.changes.has_updates && key.is_some();
         Ok(SinkInput { stream, key, relation, can_drop_updates })
     }
@@ -104,6 +105,27 @@ impl<'a> PhysicalPlanner<'a> {
         }
         let message = format!("a sink takes one event time, not {}", name_list(relation, &times));
         self.refuse_as_flink(location, &message, "write CAST(... AS TIMESTAMP(3)) for all but one")
+    }
+
+    /// Refuses a column of the result that unites an event time with a former one. Flink casts
+    /// only the times whose types differ before it optimizes the query.
+    fn check_united_times(&mut self) -> SqlResult {
+        let (job, insert) = (self.job, self.insert);
+        let is_mixed = |(part, at): (&Relation, usize)| {
+            let is_time = |side: &Relation| {
+                side.columns[at].role == Role::Rowtime
+                    && traits_of(job, insert, side).is_some_and(|traits| traits.follows_watermark)
+            };
+            matches!(part.operator, Operator::Union)
+                && part.inputs.iter().all(|side| side.stems_from_rowtime(at))
+                && is_time(&part.inputs[0]) != is_time(&part.inputs[1])
+        };
+        if !(0..insert.relation.width()).flat_map(|at| insert.relation.lineage(at)).any(is_mixed) {
+            return Ok(());
+        }
+        let message = "only one side of a UNION has kept its event time";
+        let help = "write CAST(... AS TIMESTAMP(3)) on both sides";
+        self.refuse_as_flink(&insert.location, message, help)
     }
 
     fn check_accepts_updates(&mut self, table: &TableDescription) -> SqlResult {
