@@ -62,7 +62,13 @@ impl Names<'_> {
         let job_warnings = outcome.warnings.iter().filter(|warning| {
             !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
         });
-        let of_job = job_warnings.map(|warning| (warning.name(), self.warning(warning)));
+        let is_defect = |warning: &&Warning| matches!(warning, Warning::FlinkDefect { .. });
+        let defects = outcome.warnings.iter().filter(is_defect).map(|defect| self.warning(defect));
+        let defects = Vec::from_iter(defects).join("; ");
+        let of_job = job_warnings.map(|warning| match is_defect(&warning) {
+            true => (warning.name(), defects.clone()),
+            false => (warning.name(), self.warning(warning)),
+        });
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });

@@ -17,7 +17,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
-use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
 use stormglass_sql::{SCRIPT_EPOCH, timestamp_text};
 use stormglass_sql_reference::flink_defects::defects_on;
@@ -96,11 +96,11 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         is_known &= own.next().is_none();
     }
     let mut defects = if is_known { Vec::new() } else { flink_defects(script) };
-    if is_known || !records.is_empty() {
-        records.sort_by_key(|placed| placed.record.arrival);
+    let has_files = is_known || !records.is_empty();
+    for records in reading_orders(records).into_iter().filter(|_| has_files) {
         let empty = InputStep { clock: SCRIPT_EPOCH.as_millis(), ..InputStep::default() };
         let step = |record| InputStep { records: vec![record], ..empty.clone() };
-        let last = InputStep { ended: tables, ..empty.clone() };
+        let last = InputStep { ended: tables.clone(), ..empty.clone() };
         let steps = Vec::from_iter(records.into_iter().map(step).chain([last]));
         defects.extend(defects_on(script, &steps));
     }
@@ -111,6 +111,18 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         defect: UserText(text),
     };
     SortedSet::from_iter(texts).into_iter().map(warning).collect()
+}
+
+/// Returns the order of arrival, and with several tables also the orders in which one is ahead.
+fn reading_orders(mut records: Vec<StepRecord>) -> Vec<Vec<StepRecord>> {
+    records.cold_sort_by_key(|placed| placed.record.arrival);
+    let tables = SortedSet::from_iter(records.iter().map(|placed| placed.table.clone()));
+    let ahead = tables.iter().filter(|_| tables.len() > 1).map(|table| {
+        let mut order = records.clone();
+        order.cold_sort_by_key(|placed| placed.table != *table);
+        order
+    });
+    ahead.chain([records.clone()]).collect()
 }
 
 /// Warns about the records and fields in files that the tables of a script pass over.

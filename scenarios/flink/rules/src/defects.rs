@@ -138,9 +138,8 @@ pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
 /// As [`flink_defects`]. With an `input`, only defects that it can set off are returned. These
 /// include the defects that any job can meet with unusual records.
 pub fn find_defects(script: &Script, input: Option<&dyn DefectInput>) -> Vec<FlinkDefect> {
-    let roots = script.job.inserts.iter().rev().map(|insert| Site::root(script, insert, input));
-    let (mut sites, mut found) = (Vec::from_iter(roots), Vec::new());
-    while let Some(site) = sites.pop() {
+    let mut found = Vec::new();
+    for site in script.job.inserts.iter().flat_map(|insert| Site::all(script, insert, input)) {
         let kinds = DefectKind::all().filter(|kind| kind.affects(script.job.version));
         for kind in kinds.filter(|kind| (kind.is_at)(&site)) {
             let (sink, location) = (site.insert.sink.clone(), site.location().clone());
@@ -149,7 +148,6 @@ pub fn find_defects(script: &Script, input: Option<&dyn DefectInput>) -> Vec<Fli
                 found.push(defect);
             }
         }
-        sites.extend((0..site.part.inputs.len()).map(|side| site.input(side)));
     }
     found
 }

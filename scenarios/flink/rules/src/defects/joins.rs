@@ -66,6 +66,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         // `MiniBatchStreamingJoinOperator` assumes that both versions have the same matches.
         is_at: |site| {
             site.insert.settings.mini_batch().is_some()
+                && !is_multi_join(site)
                 && padded_sides(site)
                     .any(|side| has_condition(site, side) && can_change_match(site, side))
         },
@@ -91,13 +92,16 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "a multi-join makes a window join a regular one, which takes late rows, emits at \
                   once and keeps all rows",
         remedy: "turn 'table.optimizer.multi-join.enabled' off",
-        is_at: |site| {
-            use JoinType::{Inner, Left, Right};
-            matches!(site.part.operator, Operator::Join { join_type: Inner | Left | Right, .. })
-                && site.enables("table.optimizer.multi-join.enabled")
-                && site.part.windowing(&site.script.job.tables).is_some()
-                && site.only_inserts()
-        },
+        is_at: |site| is_multi_join(site) && is_window_join(site),
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "multi-join-mix-up",
+        release: FlinkVersion::V2_3,
+        message: "the planner takes two multi-joins whose columns have the same types for one, and \
+                  uses its rows for both",
+        remedy: "turn 'table.optimizer.multi-join.enabled' off",
+        is_at: has_twin,
         ..WRONG_ROWS
     },
 ];
@@ -204,4 +208,29 @@ fn splits_versions(site: &Site<'_>) -> bool {
     };
     let differs = |old: &[Value], new: &[Value]| values(&others, old) != values(&others, new);
     !others.is_empty() && can_replace(&site.input(1), &|row| values(&keys, row), &differs)
+}
+
+fn is_window_join(site: &Site<'_>) -> bool {
+    site.part.windowing(&site.script.job.tables).is_some() && site.only_inserts()
+}
+
+fn is_multi_join(site: &Site<'_>) -> bool {
+    use JoinType::{Inner, Left, Right};
+    matches!(site.part.operator, Operator::Join { join_type: Inner | Left | Right, .. })
+        && site.script.job.version != FlinkVersion::V1_20
+        && site.sets("table.optimizer.multi-join.enabled", "true")
+        && site.traits().is_some_and(|traits| !traits.follows_watermark || is_window_join(site))
+}
+
+/// `FlinkLogicalMultiJoin` has neither inputs nor conditions in its digest, only its row type.
+fn has_twin(site: &Site<'_>) -> bool {
+    let types = |join: &Site<'_>| {
+        let of_side =
+            |side: Site<'_>| Vec::from_iter(side.needed.iter().map(|at| side.part.columns[*at].ty));
+        [of_side(join.input(0)), of_side(join.input(1))].concat()
+    };
+    is_multi_join(site)
+        && Site::all(site.script, site.insert, None).iter().any(|other| {
+            is_multi_join(other) && other.part != site.part && types(other) == types(site)
+        })
 }

@@ -111,7 +111,7 @@ fn aggregates_windowed_rows(site: &Site<'_>) -> bool {
 fn filters_row_number(site: &Site<'_>) -> bool {
     let Operator::Step(Step::Filter(condition)) = &site.part.operator else { return false };
     let ranking = site.below().part;
-    let Operator::Rank { order, .. } = &ranking.operator else { return false };
+    let Operator::Rank { order, from, to, .. } = &ranking.operator else { return false };
     let is_number = |at| {
         let mut copies = site.part.lineage(at);
         copies.any(|(part, at)| std::ptr::eq(part, ranking) && at + 1 == part.width())
@@ -127,7 +127,8 @@ fn filters_row_number(site: &Site<'_>) -> bool {
         _ => false,
     };
     let mut tests = condition.clone().conjuncts().into_iter();
-    !matches!(order[..], [by] if !by.descending)
+    from < to
+        && !matches!(order[..], [by] if !by.descending)
         && tests.any(|test| test.reads_column(&is_number) && !is_harmless(&test))
         && !site.insert.settings.is_batch
 }

@@ -15,7 +15,6 @@ use stormglass_sql_operators::sort::{Order, compare_rows};
 use super::aggregates::has_unnoticed_changes;
 use super::site::{Site, pick};
 use super::{DefectKind, WRONG_ROWS};
-use crate::options::table::STATE_BACKEND;
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
@@ -138,10 +137,7 @@ fn misses_retraction(site: &Site<'_>) -> bool {
     let Operator::Rank { partition, order, from, to, .. } = &site.part.operator else {
         return false;
     };
-    let is_off_heap = site.insert.settings.applied.iter().any(|option| {
-        STATE_BACKEND.starts_with(&option.key)
-            && ["rocksdb", "forst"].contains(&&*option.value.to_ascii_lowercase())
-    });
+    let is_off_heap = site.has_backend("rocksdb") || site.has_backend("forst");
     if *from == 1 || is_off_heap || is_numbered(site) || !site.input(0).updates() {
         return false;
     }

@@ -17,6 +17,7 @@ use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
 
 use super::{DefectInput, TimedChange};
+use crate::options::table::STATE_BACKEND;
 
 pub(super) struct Site<'a> {
     pub(super) script: &'a Script,
@@ -34,17 +35,23 @@ pub(super) fn pick<'c>(row: &[Value], columns: impl IntoIterator<Item = &'c usiz
 }
 
 impl<'a> Site<'a> {
-    pub(super) fn root(
+    /// Returns all operators of an insert.
+    pub(super) fn all(
         script: &'a Script,
         insert: &'a Insert,
         known: Option<&'a dyn DefectInput>,
-    ) -> Self {
+    ) -> Vec<Self> {
         let (part, needed) = (&insert.relation, (0..insert.relation.width()).collect());
         let mut site = Site { script, insert, part, needed, omits_before: false, known };
         let keys = site.flink_keys();
         site.omits_before = site.sink_key().is_some_and(|key| keys.of(part).contains(&key))
             && keys.can_omit_update_before(part);
-        site
+        let (mut unvisited, mut all) = (vec![site], Vec::new());
+        while let Some(site) = unvisited.pop() {
+            unvisited.extend((0..site.part.inputs.len()).map(|side| site.input(side)));
+            all.push(site);
+        }
+        all
     }
 
     pub(super) fn input(&self, side: usize) -> Site<'a> {
@@ -68,9 +75,17 @@ impl<'a> Site<'a> {
         }
     }
 
-    pub(super) fn enables(&self, key: &str) -> bool {
+    /// Whether the script sets an option to this value.
+    pub(super) fn sets(&self, key: &str, value: &str) -> bool {
         let set = self.insert.settings.sets.iter().rfind(|option| option.key == key);
-        set.is_some_and(|set| set.value.eq_ignore_ascii_case("true"))
+        set.is_some_and(|set| set.value.eq_ignore_ascii_case(value))
+    }
+
+    pub(super) fn has_backend(&self, name: &str) -> bool {
+        self.insert.settings.applied.iter().any(|option| {
+            [STATE_BACKEND, "state.backend"].contains(&option.key.as_str())
+                && option.value.eq_ignore_ascii_case(name)
+        })
     }
 
     /// Returns the columns of the inputs on which the needed columns depend; `None` for all.

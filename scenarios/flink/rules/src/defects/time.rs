@@ -85,6 +85,18 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: reads_padded_time,
         ..WRONG_ROWS
     },
+    DefectKind {
+        name: "window-heap-timers",
+        release: FlinkVersion::V1_20,
+        message: "with state in RocksDB and timers on the heap, a window aggregate loses keys",
+        remedy: "leave 'state.backend.rocksdb.timer-service.factory' at ROCKSDB",
+        is_at: |site| {
+            site.sets("state.backend.rocksdb.timer-service.factory", "heap")
+                && site.has_backend("rocksdb")
+                && site.sliced_windows().is_some()
+        },
+        ..WRONG_ROWS
+    },
 ];
 
 /// Returns the offsets of a zone in January and in July, in milliseconds.

@@ -16,7 +16,8 @@ fn shapes_are_told_apart() {
         };
         let options = FlinkOptions::new(version).for_script();
         let script = Script::parse(&format!("{tables}\n{query}"), &options).expect(case);
-        let names = Vec::from_iter(flink_defects(&script).iter().map(|found| found.kind.name));
+        let mut names = Vec::from_iter(flink_defects(&script).iter().map(|found| found.kind.name));
+        names.dedup();
         assert_eq!(names, Vec::from_iter((expected != "none").then_some(expected)), "{case}");
     }
 }
