@@ -185,7 +185,7 @@ fn of_note(note: &ScriptNote, script: &Script, rows: RowOrigin) -> Option<Unsimu
         IgnoredInput::MisspeltOption { key, meant } => UnsimulatedInput::misspelt(key, meant),
         IgnoredInput::Function(_) if rows == RowOrigin::Generated => return None,
         IgnoredInput::Function(name) => {
-            UnsimulatedInput::new(name, "its values are made up, unless `--functions` has its code")
+            UnsimulatedInput::new(name, "its values are made up without `--functions` or `--flink`")
         }
         IgnoredInput::Overwrite => {
             UnsimulatedInput::new("OVERWRITE", "Flink removes the rows of the earlier INSERT")
