@@ -288,7 +288,7 @@ fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
 }
 
 /// Whether the result is that of audited operators, in a plan that gives the meaning of the query
-/// for these records. The meaning has neither late rows nor open windows, so a control run shows it.
+/// for these records. The meaning has no late rows or open windows, so a control run shows it.
 fn is_meaning(case: &Json, script: &Script, result: &JobResult) -> bool {
     let topology = with_reference(script.plan("case").unwrap()).build().unwrap();
     let steps = steps(case, script);

@@ -16,6 +16,8 @@ use super::rankings::is_taken_for_first_row;
 use super::site::Site;
 use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
+const NO_SPLIT: &str = "turn 'table.optimizer.distinct-agg.split.enabled' off";
+
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "min-max-without-retraction",
@@ -50,6 +52,26 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                 && site.calls().iter().any(|(_, call)| call.distinct)
                 && site.updates()
         },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "split-last-value",
+        message: "if an aggregate with DISTINCT is split, LAST_VALUE ignores a value that it has \
+                  seen before",
+        remedy: NO_SPLIT,
+        is_at: |site| {
+            is_split(site)
+                && site.calls().iter().any(|(_, call)| call.function == Aggregate::LastValue)
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "split-null-result",
+        effect: DefectEffect::Failure,
+        message: "if an aggregate with DISTINCT is split, MIN or MAX of a NOT NULL time is null \
+                  at first, which fails a sink from CREATE TABLE AS",
+        remedy: NO_SPLIT,
+        is_at: writes_partial_result,
         ..WRONG_ROWS
     },
 ];
@@ -189,4 +211,27 @@ fn overflows(site: &Site<'_>) -> bool {
             })
             && !site.input(0).can_retract()
     })
+}
+
+/// Whether `SplitAggregateRule` computes each call in buckets of its argument first.
+fn is_split(site: &Site<'_>) -> bool {
+    matches!(site.part.operator, Operator::Group { .. })
+        && site.sets("table.optimizer.distinct-agg.split.enabled", "true")
+        && site.calls().iter().any(|(_, call)| call.distinct)
+        && !site.calls().iter().any(|(_, call)| call.function.collects())
+        && site.updates()
+}
+
+fn writes_partial_result(site: &Site<'_>) -> bool {
+    let query = &site.insert.relation;
+    let is_written = |column| {
+        let mut sources = (0..query.width()).flat_map(|at| query.lineage(at));
+        sources.any(|(part, at)| std::ptr::eq(part, site.part) && at == column)
+    };
+    is_split(site)
+        && site.insert.settings.mini_batch().is_none()
+        && site.insert.target.is_some()
+        && site.calls().into_iter().any(|(at, call)| {
+            call.ty.is_timestamp() && site.input(0).is_not_null(&call.args[0]) && is_written(at)
+        })
 }

@@ -229,8 +229,18 @@ fn has_twin(site: &Site<'_>) -> bool {
             |side: Site<'_>| Vec::from_iter(side.needed.iter().map(|at| side.part.columns[*at].ty));
         [of_side(join.input(0)), of_side(join.input(1))].concat()
     };
-    is_multi_join(site)
-        && Site::all(site.script, site.insert, None).iter().any(|other| {
-            is_multi_join(other) && other.part != site.part && types(other) == types(site)
-        })
+    if !is_multi_join(site) {
+        return false;
+    }
+    // At that time, only the projection directly above a join may have removed columns.
+    let mut joins = Site::all(site.script, site.insert, None);
+    for mut parent in Site::all(site.script, site.insert, None) {
+        if matches!(parent.part.operator, Operator::Step(Step::Project(_))) {
+            parent.needed = (0..parent.part.width()).collect();
+            joins.push(parent.below());
+        }
+    }
+    joins.retain(is_multi_join);
+    let (own, others): (Vec<_>, Vec<_>) = joins.iter().partition(|join| join.part == site.part);
+    own.iter().any(|join| others.iter().any(|other| types(other) == types(join)))
 }

@@ -76,7 +76,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "top-n-without-retraction",
         release: FlinkVersion::V2_3,
-        message: "a top-N of rows with a key keeps those that an OVER by values or a top-1 retracts",
+        message: "a top-N of rows with a key keeps those that an OVER by values or a top-1 \
+                  retracts",
         remedy: "write the rows to a table first, and rank them from there",
         is_at: |site| {
             let Operator::Rank { partition, .. } = &site.part.operator else { return false };

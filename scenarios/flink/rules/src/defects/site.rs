@@ -236,6 +236,9 @@ impl<'a> Site<'a> {
             (Operator::Union, _) => {
                 (0..self.part.inputs.len()).all(|side| self.input(side).is_column_not_null(at))
             }
+            (Operator::Step(Step::Windows(..)) | Operator::Sessions { .. }, _) if at >= width => {
+                true
+            }
             (Operator::Match(..), _) => false,
             _ => at < width && input.is_column_not_null(at),
         }
