@@ -104,7 +104,7 @@ impl KeyedState {
         self
     }
 
-    fn timer_heap(&mut self, domain: TimeDomain) -> Option<&mut TimerHeap> {
+    pub(crate) fn timer_heap(&mut self, domain: TimeDomain) -> Option<&mut TimerHeap> {
         self.timers.as_mut()?.heap.as_mut().filter(|_| domain == TimeDomain::Event)
     }
 
@@ -191,6 +191,7 @@ impl KeyedState {
     /// current.
     pub fn pop_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
         let (at, mut position) = self.due_timer(domain, until)?;
+        self.timer_heap(domain).into_iter().for_each(|heap| heap.flush(until));
         match self.pop_heap(domain, at) {
             Some(first) => position = first,
             None => _ = self.timer_queue(domain)?.pop(),

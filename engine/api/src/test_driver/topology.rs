@@ -76,6 +76,9 @@ pub struct TopologyHarness {
     /// State of the random order of tasks, see [`TopologyHarness::race`].
     race: Option<i64>,
     listener: Option<Rc<dyn AuditListener>>,
+    /// Returns the time until which Flink would buffer a tuple, and set no timer for it. That
+    /// affects only the order of equal timers.
+    pub buffered_until: fn(&Component, &[Value]) -> Option<i64>,
 }
 
 #[derive(Clone, Debug)]
@@ -127,6 +130,7 @@ impl TopologyHarness {
             draws: 0,
             race: None,
             listener: None,
+            buffered_until: |_, _| None,
         }
     }
 
@@ -224,7 +228,11 @@ impl TopologyHarness {
     /// # Errors
     /// If a bolt returns an error.
     pub fn flush(&mut self) -> Outcome {
-        self.fire_processing_timers(i64::MAX, |timing| timing.flushes)
+        self.fire_processing_timers(i64::MAX, |timing| timing.flushes)?;
+        let states = self.bolts.iter_mut().flatten().filter_map(|bolt| bolt.keyed.as_mut());
+        let heaps = states.filter_map(|state| state.timer_heap(TimeDomain::Event));
+        heaps.for_each(|heap| heap.flush(i64::MAX));
+        Ok(())
     }
 
     fn fire_processing_timers(&mut self, until: i64, chosen: fn(&Timing) -> bool) -> Outcome {
@@ -393,6 +401,14 @@ impl TopologyHarness {
                         continue;
                     };
                     bolt.foreign_rows = rows.unwrap_or_default();
+                    let deadline =
+                        tuple.and_then(|it| (self.buffered_until)(component, &it.values));
+                    let deadline = deadline.filter(|time| *time > bolt.current_watermark());
+                    if let Some(state) = &mut bolt.keyed
+                        && let Some(heap) = state.timer_heap(TimeDomain::Event)
+                    {
+                        heap.buffer(deadline);
+                    }
                     match &element {
                         StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
                         StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{CurrentWatermark, PassThrough, SqlBolt, StreamOperator};
@@ -28,6 +29,7 @@ use crate::upserts::Upserts;
 use crate::window::processing_time::ClockAggregate;
 use crate::window::sessions::SessionWindows;
 use crate::window::slices::SliceAggregate;
+use stormglass_sql_functions::datetime::zone::window_deadline;
 
 macro_rules! operators {
     ($($name:ident)*) => {
@@ -86,6 +88,22 @@ pub struct SpoutDefinition {
     /// Column types of the table.
     pub types: Vec<SqlType>,
     pub steps: Vec<Step>,
+}
+
+impl OperatorDefinition {
+    /// Returns the deadline of a row's window, if Flink's `WindowAggOperator` buffers the row.
+    pub fn buffered_until(&self, row: &[Value]) -> Option<i64> {
+        let (end, zone) = match &self.kind {
+            _ if !self.saves_watermark => return None,
+            SqlOperator::SliceAggregate(slices) => {
+                return Some(slices.slicing.deadline(row[slices.slicing.end_column].as_int()?));
+            }
+            SqlOperator::GroupAggregate(group) => (group.window_end?, group.zone),
+            SqlOperator::TopN(top) => (top.window_end?, top.zone),
+            _ => return None,
+        };
+        Some(window_deadline(row[end].as_int()?, zone))
+    }
 }
 
 impl BoltDefinition {

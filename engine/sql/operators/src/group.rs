@@ -37,6 +37,20 @@ pub struct GroupAggregate {
 }
 
 impl GroupAggregate {
+    /// Whether a row changes the sums of a variance. Flink emits these sums, and then divides them.
+    pub fn feeds_variance(&self, row: &[Value]) -> Outcome<bool> {
+        for call in self.calls.calls.iter() {
+            if matches!(call.function, Aggregate::Variance { .. })
+                && !call.distinct
+                && call.filter.as_ref().map_or(Ok(true), |filter| filter.holds(row))?
+                && call.args[0].eval(row)? != Value::Null
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Forgets the expired values that a row would meet, and renews those that it writes. A
     /// distinct value of inserts is written only once.
     fn expire_values(
@@ -146,7 +160,11 @@ impl StreamOperator for GroupAggregate {
                 (before, _) if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) => {
                     cx.emit(RowKind::Delete, before)
                 }
-                (before, after) if before == after && self.ttl.is_none() => Ok(()),
+                (before, after)
+                    if before == after && self.ttl.is_none() && !self.feeds_variance(row)? =>
+                {
+                    Ok(())
+                }
                 (before, after) => {
                     cx.emit(RowKind::UpdateBefore, before)?;
                     cx.emit(RowKind::UpdateAfter, after)

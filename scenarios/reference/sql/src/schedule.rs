@@ -147,6 +147,10 @@ fn saves_watermark(component: &Component) -> bool {
     bolt.is_some_and(|bolt| bolt.operator.saves_watermark)
 }
 
+fn buffered_until(component: &Component, tuple: &[Value]) -> Option<i64> {
+    component.definition()?.downcast_ref::<BoltDefinition>()?.operator.buffered_until(&tuple[1..])
+}
+
 /// A job that runs step by step, with one task per operator.
 #[derive(Debug)]
 pub struct ScheduleDriver<'a> {
@@ -165,6 +169,7 @@ pub struct ScheduleDriver<'a> {
 impl<'a> ScheduleDriver<'a> {
     pub fn new(job: &'a Job, topology: &'a Topology) -> Self {
         let mut harness = TopologyHarness::new(topology);
+        harness.buffered_until = buffered_until;
         let auditor = SharedAuditor::attach(&mut harness, specification);
         let scanned = job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables());
         let tables = scanned.map(|at| (job.tables[at].name.as_str(), job.is_streamed(at)));

@@ -110,9 +110,13 @@ impl IntervalJoin {
             };
             // Flink keeps the rows in a map by their time.
             let mut rows = Vec::from_iter(output.chunks(width));
+            let column = side * self.spec.widths[0] + times[side];
+            let time_of = |row: &[Value]| row[column].as_int().unwrap_or(0);
             rows.cold_sort_by_key(|row| {
-                let time = row[side * self.spec.widths[0] + times[side]].as_int().unwrap_or(0);
-                bucket((time ^ time >> 32) as u32, count)
+                let time = time_of(row);
+                let first = output.chunks(width).position(|other| time_of(other) == time);
+                // Small maps keep their first size, because many rows share their time.
+                (bucket((time ^ time >> 32) as u32, 0), first)
             });
             rows.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))
         })?;

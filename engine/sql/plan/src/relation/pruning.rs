@@ -96,7 +96,9 @@ pub(crate) fn prune_columns(
             needed = prune_step(step, part.inputs[0].width(), &needed);
             part = &mut part.inputs[0];
         }
-        needed.fill(true);
+        // A row number is a column only if it is read.
+        let is_ranking = matches!(part.operator, Operator::Rank { .. });
+        needed[..part.width() - usize::from(is_ranking)].fill(true);
         return prune_columns(part, &needed, pass, tables);
     }
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
@@ -107,16 +109,15 @@ pub(crate) fn prune_columns(
 /// Whether the keys of a ranking are columns of the aggregate, join or ranking below it. Flink then
 /// moves the projections between them above the ranking, so that they prune nothing.
 fn ranks_whole_rows(ranking: &Relation) -> bool {
-    let Operator::Rank { partition, order, is_limit: false, .. } = &ranking.operator else {
+    let Operator::Rank { partition, order, is_limit, .. } = &ranking.operator else {
         return false;
     };
     let input = &ranking.inputs[0];
     let is_copied = |at: &usize| {
-        let source = input.lineage(*at).find(|(part, _)| {
-            !matches!(
-                part.operator,
-                Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
-            )
+        let source = input.lineage(*at).find(|(part, _)| match part.operator {
+            Operator::Step(Step::Project(_) | Step::Extend(_)) => false,
+            Operator::Step(Step::Filter(_)) => *is_limit,
+            _ => true,
         });
         source.is_some_and(|(part, _)| {
             matches!(

@@ -77,6 +77,11 @@ impl Relation {
             Operator::Join { join_type, .. } => {
                 !join_type.keeps(usize::from(at < part.inputs[0].width()))
             }
+            // `TUMBLE_ROWTIME` has the type of its argument.
+            Operator::Step(Step::Windows(time, WindowAssigner { in_group_by: true, .. }))
+            | Operator::Sessions { time, in_group_by: true, .. } => {
+                part.inputs[0].is_time_required(*time, tables)
+            }
             Operator::Union => part.inputs[1].is_time_required(at, tables),
             _ => true,
         })

@@ -108,7 +108,7 @@ impl Model for UpdatingGroup {
             _ => self.output = Some(concat(cx.key, &self.group.results(calls))),
         }
         // An equal row renews the state of the next operator.
-        if before != self.output || ttl.is_some() {
+        if before != self.output || ttl.is_some() || aggregate.feeds_variance(input.row)? {
             cx.replace(before, self.output.clone());
         }
         Ok(())
