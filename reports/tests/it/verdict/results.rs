@@ -463,3 +463,16 @@ fn a_row_that_still_waits_for_its_partner_in_processing_time_is_not_missing() {
     );
     expect(&script("waits-for-partner", &text), "job.sql", 0, "cells open");
 }
+
+#[test]
+fn a_run_warns_of_a_defect_of_flink_unless_its_rows_avoid_it() {
+    let query = "SELECT v FROM t QUALIFY ROW_NUMBER() OVER (ORDER BY v) = 1";
+    let folder = script("flink-defect", &format!("CREATE TABLE t (v INT) {KAFKA}; {query};"));
+    let warning = "line 1: a defect of Flink 2.3 (top-1-without-retraction";
+    let warns = |arguments| expect(&folder, arguments, 0, MEANS).contains(warning);
+    assert!(warns("job.sql") && !warns("job.sql --allow flink-defects"));
+    for (second, is_new_leader) in [(1, true), (3, false)] {
+        add_records(&folder, [json!({ "v": 2 }), json!({ "v": second })], "");
+        assert_eq!(warns("job.toml"), is_new_leader);
+    }
+}
