@@ -31,6 +31,15 @@ fn hides_monotonicity(relation: &Relation) -> bool {
     }
 }
 
+/// Whether a filter follows the last aggregate or ranking. Flink then needs `-U`.
+pub(super) fn filters_results(relation: &Relation) -> bool {
+    match relation.operator {
+        Operator::Step(Step::Filter(_)) => true,
+        Operator::Group { .. } | Operator::Rank { .. } => false,
+        _ => relation.inputs.iter().any(filters_results),
+    }
+}
+
 /// Chooses the rows that a top-N must store, given the changes of its input.
 pub fn rank_strategy(
     child: &Relation,
@@ -55,6 +64,7 @@ pub fn rank_strategy(
     let stays_in_partition = partition.iter().all(|at| key.contains(at) || is_constant(child, *at));
     if input.has_deletes
         || hides_monotonicity(child)
+        || filters_results(child)
         || !stays_in_partition
         || order.is_empty()
         || !order.iter().all(only_moves_up)

@@ -15,12 +15,13 @@ use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
 use super::explain::name_list;
 use super::facts::{CaveatKind, StateContent, StatefulBolt};
+use super::rankings::filters_results;
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Repetition, Stream};
 use crate::job::Insert;
 use crate::relation::changelog_mode::ChangelogTraits;
+use crate::relation::is_streamed;
 use crate::relation::upsert_keys::{ColumnSet, UpsertKeys};
-use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{
     FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
 };
@@ -41,15 +42,6 @@ fn flush_interval(table: &TableDescription) -> Option<Span> {
         return None;
     }
     parse_duration(interval.unwrap_or("1 s")).filter(|interval| interval.0 > 0)
-}
-
-/// Whether a filter follows the last aggregate or ranking. Flink 1.20 then needs `-U`.
-fn filters_results(relation: &Relation) -> bool {
-    match relation.operator {
-        Operator::Step(Step::Filter(_)) => true,
-        Operator::Group { .. } | Operator::Rank { .. } => false,
-        _ => relation.inputs.iter().any(filters_results),
-    }
 }
 
 impl PhysicalPlanner<'_> {

@@ -11,7 +11,7 @@ use super::upsert_keys::{ColumnSet, columns_read, is_constant, join_columns, pro
 use super::{Operator, Relation};
 
 /// Whether Flink knows that no two rows are equal in these columns (`FlinkRelMdColumnUniqueness`).
-/// Only upserts enforce a primary key, and a watermark hides it.
+/// Only changes enforce a primary key, and a watermark hides it.
 fn is_unique(relation: &Relation, columns: &ColumnSet, tables: &[Table]) -> bool {
     let inputs = &relation.inputs;
     if let Some(row) = projection(relation) {
@@ -22,7 +22,8 @@ fn is_unique(relation: &Relation, columns: &ColumnSet, tables: &[Table]) -> bool
     match &relation.operator {
         Operator::Table(at) => {
             let table = &tables[*at];
-            table.mode == ChangelogMode::Upsert
+            table.mode != ChangelogMode::Insert
+                && !table.key.is_empty()
                 && table.description.watermark.is_none()
                 && table.key.iter().all(|at| columns.contains(at))
         }
