@@ -341,29 +341,31 @@ impl StreamOperator for WindowJoin {
             return Ok(());
         }
         let spec = &self.spec;
-        let mut joined = vec![false; right.len()];
-        for packed_row in &left {
-            let (left_row, mut is_unmatched) = (unpack_row(packed_row), true);
-            for (at, other) in right.iter().enumerate() {
+        let (side, outer, inner) =
+            if self.join_type == JoinType::Right { (1, right, left) } else { (0, left, right) };
+        let mut joined = vec![false; inner.len()];
+        for packed_row in &outer {
+            let (row, mut is_unmatched) = (unpack_row(packed_row), true);
+            for (at, other) in inner.iter().enumerate() {
                 let other = unpack_row(other);
-                if spec.can_match(0, left_row) && spec.matches(0, left_row, other)? {
+                if spec.can_match(side, row) && spec.matches(side, row, other)? {
                     (is_unmatched, joined[at]) = (false, true);
                     if self.join_type.has_right_columns() {
-                        cx.emit(RowKind::Insert, &spec.concat(0, left_row, Some(other)))?;
+                        cx.emit(RowKind::Insert, &spec.concat(side, row, Some(other)))?;
                     }
                 }
             }
             match self.join_type {
-                JoinType::Left | JoinType::Full if is_unmatched => {
-                    cx.emit(RowKind::Insert, &spec.concat(0, left_row, None))?;
+                JoinType::Left | JoinType::Right | JoinType::Full if is_unmatched => {
+                    cx.emit(RowKind::Insert, &spec.concat(side, row, None))?;
                 }
-                JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, left_row)?,
-                JoinType::Anti if is_unmatched => cx.emit(RowKind::Insert, left_row)?,
+                JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, row)?,
+                JoinType::Anti if is_unmatched => cx.emit(RowKind::Insert, row)?,
                 _ => {}
             }
         }
-        if self.join_type.keeps_right() {
-            for (other, _) in right.iter().zip(joined).filter(|(_, joined)| !joined) {
+        if self.join_type == JoinType::Full {
+            for (other, _) in inner.iter().zip(joined).filter(|(_, joined)| !joined) {
                 cx.emit(RowKind::Insert, &spec.concat(1, unpack_row(other), None))?;
             }
         }

@@ -96,9 +96,9 @@ pub(crate) fn prune_columns(
             needed = prune_step(step, part.inputs[0].width(), &needed);
             part = &mut part.inputs[0];
         }
-        // A row number is a column only if it is read.
-        let is_ranking = matches!(part.operator, Operator::Rank { .. });
-        needed[..part.width() - usize::from(is_ranking)].fill(true);
+        // A `LIMIT` has no row number in Flink.
+        let is_limit = matches!(part.operator, Operator::Rank { is_limit: true, .. });
+        needed[..part.width() - usize::from(is_limit)].fill(true);
         return prune_columns(part, &needed, pass, tables);
     }
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
