@@ -54,7 +54,7 @@ fn is_injective(from: SqlType, to: SqlType) -> bool {
 }
 
 /// Returns the column whose values an expression maps one to one.
-pub(super) fn source_column(expr: &Expression) -> Option<usize> {
+pub fn source_column(expr: &Expression) -> Option<usize> {
     match &expr.node {
         Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) => match &args[..] {
             [arg] if is_injective(arg.ty, expr.ty) => source_column(arg),

@@ -3,8 +3,8 @@
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::relation::Operator;
-use stormglass_sql::relation::upsert_keys::projection;
+use stormglass_sql::relation::upsert_keys::{projection, source_column};
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -72,6 +72,13 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                   at first, which fails a sink from CREATE TABLE AS",
         remedy: NO_SPLIT,
         is_at: writes_partial_result,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "set-operation-columns",
+        message: "EXCEPT ALL and INTERSECT ALL compare only what the query around selects of them",
+        remedy: "keep all their columns up to the sink, or remove ALL",
+        is_at: projects_before_comparing,
         ..WRONG_ROWS
     },
 ];
@@ -233,5 +240,32 @@ fn writes_partial_result(site: &Site<'_>) -> bool {
         && site.insert.target.is_some()
         && site.calls().into_iter().any(|(at, call)| {
             call.ty.is_timestamp() && site.input(0).is_not_null(&call.args[0]) && is_written(at)
+        })
+}
+
+/// Returns the columns of a chain of projections and filters, over those of the operator below.
+fn composed(part: &Relation) -> Vec<Expression> {
+    match (projection(part), &part.operator) {
+        (Some(row), _) => {
+            let input = composed(&part.inputs[0]);
+            row.iter().map(|expr| expr.substitute(&input)).collect()
+        }
+        (_, Operator::Step(Step::Filter(_))) => composed(&part.inputs[0]),
+        _ => Expression::columns(&part.columns),
+    }
+}
+
+/// Flink moves a projection below each set operation with `ALL`, which is right only for a union.
+fn projects_before_comparing(site: &Site<'_>) -> bool {
+    let Some(counts) = site.multiset_counts() else { return false };
+    let Operator::Group { keys, .. } = &counts.part.operator else { return false };
+    let row = composed(site.part);
+    let selected = Vec::from_iter(site.needed.iter().map(|at| &row[*at]));
+    let mut seen = SortedMap::new();
+    !(0..keys.len()).all(|at| selected.iter().any(|expr| source_column(expr) == Some(at)))
+        && counts.can_emit(|change| {
+            let projected = Vec::from_iter(selected.iter().flat_map(|expr| expr.eval(&change.row)));
+            let whole = &change.row[..keys.len()];
+            seen.insert(projected, whole.to_vec()).is_some_and(|other| other != whole)
         })
 }

@@ -1,6 +1,7 @@
 //! Valid queries on which Flink's planner fails.
 
 use stormglass_sql::FlinkVersion;
+use stormglass_sql::relation::upsert_keys::ColumnSet;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -58,6 +59,21 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                   is no bound",
         remedy: "compare the row number only with constants, by <, <=, =, >= or >",
         is_at: filters_row_number,
+        ..REFUSAL
+    },
+    DefectKind {
+        name: "session-key-twice",
+        error: "IllegalArgumentException",
+        message: "the planner fails if the key of SESSION is selected twice before a join, or \
+                  after EXCEPT ALL or INTERSECT ALL",
+        remedy: "select the key once",
+        is_at: |site| match site.part.operator {
+            Operator::Join { .. } => (0..2).map(|side| site.input(side)).any(|input| {
+                input.part.windowing(&site.script.job.tables).is_some()
+                    && repeats_session_key(&input)
+            }),
+            _ => site.multiset_counts().is_some() && repeats_session_key(site),
+        },
         ..REFUSAL
     },
 ];
@@ -131,4 +147,16 @@ fn filters_row_number(site: &Site<'_>) -> bool {
         && !matches!(order[..], [by] if !by.descending)
         && tests.any(|test| test.reads_column(&is_number) && !is_harmless(&test))
         && !site.insert.settings.is_batch
+}
+
+/// `FlinkRelMdWindowProperties` asserts that a projection has each such key once.
+fn repeats_session_key(site: &Site<'_>) -> bool {
+    let mut keys = ColumnSet::new();
+    site.needed.iter().any(|column| {
+        let key = site.part.lineage(*column).find(|(part, at)| match &part.operator {
+            Operator::Sessions { partition, in_group_by: false, .. } => partition.contains(at),
+            _ => false,
+        });
+        key.is_some_and(|(_, at)| !keys.insert(at))
+    })
 }

@@ -75,6 +75,13 @@ impl<'a> Site<'a> {
         }
     }
 
+    /// Returns the aggregate of `EXCEPT ALL` or `INTERSECT ALL`, if this projects their result.
+    pub(super) fn multiset_counts(&self) -> Option<Site<'a>> {
+        let Operator::Step(Step::Project(_)) = self.part.operator else { return None };
+        let below = self.below();
+        matches!(below.part.operator, Operator::Step(Step::Repeat(_))).then(|| below.below())
+    }
+
     /// Whether the script sets an option to this value.
     pub(super) fn sets(&self, key: &str, value: &str) -> bool {
         let set = self.insert.settings.sets.iter().rfind(|option| option.key == key);
