@@ -51,6 +51,13 @@ public class Time {
         }
         patches.instead("java.time.Clock", "currentInstant",
                 call -> Instant.ofEpochMilli(readForCaller()));
+        // The cache of a top-N expires with its time to live. Compiled code must outlast a jump.
+        for (int version = 30; version < 40; version++) {
+            String guava = "org.apache.flink.shaded.guava" + version + ".com.google.common";
+            patches.instead(guava + ".base.Ticker$1", "read", call -> Unnoticed.nanoTime());
+        }
+        patches.filter("org.apache.flink.table.runtime.generated.CompileUtils", "ofMinutes",
+                real -> Duration.ofNanos(Long.MAX_VALUE));
         patches.before("java.util.concurrent.TimeUnit", "sleep", call -> {
             if (isSimulated(Sandbox.caller()) && !Thread.currentThread().isInterrupted()) {
                 pass(((TimeUnit) call[0]).toMillis((long) call[1]));
