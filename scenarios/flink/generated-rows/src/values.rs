@@ -194,6 +194,14 @@ impl<'a> ValueSource<'a> {
         let may_be_null = !row.is_required && !slots.any(slot, &|at| slots[at].is_required);
         let is_null = match &self.options[slot] {
             Some(options) => (self.random.below(1_000) as f64) < options.null_rate * 1_000.0,
+            // One entity has a null for its key in all tables, so that nulls meet in joins.
+            None if self.is_crowded
+                && row.passes
+                && row.entity == 1
+                && slots.demands(slot).is_identifier =>
+            {
+                true
+            }
             None if row.passes => match self.choices[slot].passing[..] {
                 [] => self.is_crowded && self.chance(CROWDED_NULL_PERCENT),
                 [Value::Null] => true,

@@ -356,8 +356,8 @@ impl<'a> TopicWriter<'a> {
             Some(old) if event.deletes && self.is_versioned => {
                 if has_old_rows {
                     add(ChangeKind::Replaced, old);
-                    add(ChangeKind::New, &new);
                 }
+                add(ChangeKind::New, &new);
                 add(ChangeKind::Deleted, &new);
             }
             Some(old) if event.deletes || old.id != new.id => add(ChangeKind::Deleted, old),

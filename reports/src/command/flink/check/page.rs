@@ -122,7 +122,7 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
     for (label, style, rows, is_always_shown) in [
         ("correct", Style::Dim, &finding.correct, false),
         ("expected", Style::Green, &finding.expected, true),
-        ("actual", Style::Red, &finding.actual, true),
+        ("actual", Style::Red, &finding.actual, !finding.fails),
         ("retracted", Style::Red, &finding.unmatched, false),
     ] {
         rows.iter().take(limit).for_each(|row| add(label, style, row.clone()));

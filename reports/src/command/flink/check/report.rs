@@ -78,6 +78,8 @@ pub(super) struct ReportedHazard {
     pub(super) allowed: bool,
     /// Whether Flink is to blame, and no hazard of the script.
     pub(super) is_defect: bool,
+    /// Whether the job fails, and so has no actual rows.
+    pub(super) fails: bool,
     /// With `--flink`: whether the rows are those of Flink.
     pub(super) confirmed: Option<bool>,
     pub(super) line: Option<usize>,
@@ -327,6 +329,7 @@ impl ReportedHazard {
             sink_title: sink_title(parsed, &finding.case.sink),
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             is_defect: finding.blame.is_on_flink(),
+            fails: finding.failure.is_some(),
             confirmed: job.flink.as_ref().map(|_| finding.case.basis != CheckBasis::Stormglass),
             line: location.map(|location| parsed.line(location)),
             view: location.and_then(|at| parsed.script().view_at(at.start)).map(String::from),
