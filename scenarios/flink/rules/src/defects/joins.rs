@@ -4,7 +4,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql::FlinkVersion;
-use stormglass_sql::relation::{Operator, as_equi_join};
+use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
@@ -102,6 +102,14 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                   uses its rows for both",
         remedy: "turn 'table.optimizer.multi-join.enabled' off",
         is_at: has_twin,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "join-of-window-top-n",
+        message: "a regular join keeps one row of a window top-N for each partition and rank, \
+                  whatever its window",
+        remedy: "write the top-N to a table first, and join that",
+        is_at: stores_by_key_without_window,
         ..WRONG_ROWS
     },
 ];
@@ -243,4 +251,25 @@ fn has_twin(site: &Site<'_>) -> bool {
     joins.retain(is_multi_join);
     let (own, others): (Vec<_>, Vec<_>) = joins.iter().partition(|join| join.part == site.part);
     own.iter().any(|join| others.iter().any(|other| types(other) == types(join)))
+}
+
+/// Flink's unique key of a window top-N lacks the window, and a join stores its rows by that key.
+fn stores_by_key_without_window(site: &Site<'_>) -> bool {
+    let Operator::Join { as_of: None, .. } = site.part.operator else { return false };
+    let loses_rows = |side: usize| {
+        let input = site.input(side);
+        let is_window_rank = |part: &Relation| {
+            matches!(part.operator, Operator::Rank { .. })
+                && part.windowing(&site.script.job.tables).is_some()
+        };
+        input.part.any(&is_window_rank)
+            && input.only_inserts()
+            && site.flink_keys().of(input.part).into_iter().any(|key| {
+                let mut sound = site.sound_keys().of(input.part).into_iter();
+                key.is_subset(&input.needed)
+                    && !sound.any(|sound| sound.is_subset(&key))
+                    && can_replace(&input, &|row| pick(row, &key), &|_, _| true)
+            })
+    };
+    (0..2).any(loses_rows) && site.traits().is_some_and(|traits| !traits.follows_watermark)
 }
