@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Apache Flink 2.3.0 (PyPI: apache-flink-libraries): a regular join forgets all but the last window
-# of a window top-N. A row that arrives later on the other side matches one winner in place of three.
+# of a window top-N. A row that arrives later on the other side matches one winner, not three.
 # Release 1.20.5 has the same plan.
 #
 # The planner removes the bounds of the window from the partition of the top-N, and then takes the
