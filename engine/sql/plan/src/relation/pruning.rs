@@ -109,15 +109,16 @@ pub(crate) fn prune_columns(
 /// Whether the keys of a ranking are columns of the aggregate, join or ranking below it. Flink then
 /// moves the projections between them above the ranking, so that they prune nothing.
 fn ranks_whole_rows(ranking: &Relation) -> bool {
-    let Operator::Rank { partition, order, is_limit, .. } = &ranking.operator else {
+    let Operator::Rank { partition, order, is_limit: false, .. } = &ranking.operator else {
         return false;
     };
     let input = &ranking.inputs[0];
     let is_copied = |at: &usize| {
-        let source = input.lineage(*at).find(|(part, _)| match part.operator {
-            Operator::Step(Step::Project(_) | Step::Extend(_)) => false,
-            Operator::Step(Step::Filter(_)) => *is_limit,
-            _ => true,
+        let source = input.lineage(*at).find(|(part, _)| {
+            !matches!(
+                part.operator,
+                Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
+            )
         });
         source.is_some_and(|(part, _)| {
             matches!(

@@ -1,5 +1,7 @@
 //! Defects of aggregates.
 
+use std::collections::BTreeMap;
+
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
@@ -7,13 +9,14 @@ use stormglass_sql::relation::upsert_keys::{projection, source_column};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::cast::to_float;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 use stormglass_sql_operators::stateless::Step;
 
 use super::rankings::is_taken_for_first_row;
-use super::site::Site;
+use super::site::{Site, pick};
 use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 const NO_SPLIT: &str = "turn 'table.optimizer.distinct-agg.split.enabled' off";
@@ -32,6 +35,14 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "with mini-batch, COLLECT keeps a retracted value with a count of 0",
         remedy: "SET 'table.optimizer.agg-phase-strategy' = 'ONE_PHASE'",
         is_at: merges_retractions,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "variance-after-retraction",
+        release: FlinkVersion::V2_3,
+        message: "after retractions, a variance or standard deviation of equal values can be null",
+        remedy: "compute it from SUM and COUNT",
+        is_at: rounds_below_zero,
         ..WRONG_ROWS
     },
     DefectKind {
@@ -268,4 +279,27 @@ fn projects_before_comparing(site: &Site<'_>) -> bool {
             let whole = &change.row[..keys.len()];
             seen.insert(projected, whole.to_vec()).is_some_and(|other| other != whole)
         })
+}
+
+/// `WelfordM2AggFunction` returns null if a retraction rounds its sum of squares below 0.
+fn rounds_below_zero(site: &Site<'_>) -> bool {
+    let Operator::Group { keys, .. } = &site.part.operator else { return false };
+    site.calls().into_iter().any(|(_, call)| {
+        let mut groups = BTreeMap::<Vec<Value>, [f64; 3]>::new();
+        matches!(call.function, Aggregate::Variance { .. })
+            && site.input(0).updates()
+            && site.input(0).can_emit(|change| {
+                let value = match call.args[0].eval(&change.row) {
+                    Ok(Value::Null) | Err(_) => return false,
+                    Ok(value) => to_float(&value, call.args[0].ty),
+                };
+                let [count, mean, squares] = groups.entry(pick(&change.row, keys)).or_default();
+                let weight = if change.kind.adds() { 1.0 } else { -1.0 };
+                let distance = weight * (value - *mean);
+                *count += weight;
+                *mean = if *count > 0.0 { *mean + distance / *count } else { 0.0 };
+                *squares = if *count > 0.0 { *squares + distance * (value - *mean) } else { 0.0 };
+                *squares < 0.0
+            })
+    })
 }
