@@ -82,8 +82,8 @@ pub enum Blame {
     FlinkDefect,
     /// The job fails on Flink although it has a result.
     FlinkFailure,
-    /// Flink computes other values from a single record. The meaning uses our functions and formats,
-    /// so it cannot tell which engine is right.
+    /// Flink computes other values from a single record. The meaning uses our functions and
+    /// formats, so it cannot tell which engine is right.
     OtherValue,
 }
 
