@@ -56,7 +56,7 @@ fn late_rows_and_expiry_are_told_from_defects() {
         SELECT SUM(v) FROM a GROUP BY TUMBLE(ts, INTERVAL '5' SECOND)";
     write_job(&project.folder, queries, &[(1, 1), (2, 20), (4, 2), (8, 21)]);
     let output = project.stormglass(&format!("{RUN} --allow ttl --set 'fault=[]'"));
-    assert_names(&output, 0, &["ttl leaves 1 row wrong", "late rows make 1 visible row"]);
+    assert_names(&output, 0, &["ttl leaves 4 rows wrong", "late rows make 1 visible row"]);
 }
 
 #[test]
