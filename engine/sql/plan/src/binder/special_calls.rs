@@ -84,14 +84,16 @@ impl Binder<'_> {
                 return fail_at(location, format!("{name} with a seed is not supported"), help);
             }
             ("UNIX_TIMESTAMP", []) => call("EPOCH", vec![Expression::now()])?,
-            ("UNIX_TIMESTAMP", [text, ..]) => {
+            ("UNIX_TIMESTAMP", _) => {
                 let mut args = args.to_vec();
                 args.resize_with(args.len().max(2), default_pattern);
                 let seconds =
                     call("EPOCH", vec![function(&time::PARSE_INSTANT_LENIENTLY, &args)?])?;
                 // A text that does not fit gives the smallest number.
                 let literal = |value: Value| Expression::literal(value, SqlType::BigInt);
-                let is_null = Expression::predicate(Operation::IsNull, vec![text.clone()]);
+                let test = |arg| Expression::predicate(Operation::IsNull, vec![arg]);
+                let is_null =
+                    Expression::predicate(Operation::Or, args.into_iter().map(test).collect());
                 let either = vec![seconds, literal(i64::MIN.into())];
                 let either = Expression::call(Operation::Coalesce, either, SqlType::BigInt);
                 self.build_case(vec![is_null, literal(Value::Null), either], location)?
