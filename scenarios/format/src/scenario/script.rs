@@ -98,6 +98,7 @@ impl ScenarioScript {
     pub fn notes(&self) -> impl Iterator<Item = &ScriptNote> + Clone {
         self.script.notes().iter().filter(|note| {
             let is_for_own_engine = matches!(note.ignored, Some(IgnoredInput::Function(_)))
+                || note.kind == ScriptNoteKind::Version
                 || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::StandIn;
             self.unplanned.is_none() && !(self.is_hosted && is_for_own_engine)
         })

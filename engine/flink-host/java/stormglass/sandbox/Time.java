@@ -51,6 +51,9 @@ public class Time {
         }
         patches.instead("java.time.Clock", "currentInstant",
                 call -> Instant.ofEpochMilli(readForCaller()));
+        // The start of a task is timed by the virtual clock, and must not end before it begins.
+        patches.filter("org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder",
+                "currentTimeMillis", real -> Math.max((long) real, Sandbox.now()));
         // The cache of a top-N expires with its time to live. Compiled code must outlast a jump.
         for (int version = 30; version < 40; version++) {
             String guava = "org.apache.flink.shaded.guava" + version + ".com.google.common";

@@ -93,7 +93,7 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
     let view = finding.view.as_ref().map_or(String::new(), |view| format!(", in the view {view}"));
     let operator = finding.operator.filter(|_| terminal.is_verbose());
     let operator = operator.map_or(String::new(), |name| format!(" (operator: {name})"));
-    let confirmation = match finding.confirmed.filter(|_| !finding.is_defect) {
+    let confirmation = match finding.confirmed {
         Some(true) => " Confirmed on Flink.",
         Some(false) => {
             " Shown only on the built-in engine: there is no reference for Flink's rows."

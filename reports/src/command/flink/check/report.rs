@@ -80,7 +80,7 @@ pub(super) struct ReportedHazard {
     pub(super) is_defect: bool,
     /// Whether the job fails, and so has no actual rows.
     pub(super) fails: bool,
-    /// With `--flink`: whether the rows are those of Flink.
+    /// Of a hazard with `--flink`: whether the rows are those of Flink.
     pub(super) confirmed: Option<bool>,
     pub(super) line: Option<usize>,
     /// The view that contains the line.
@@ -330,7 +330,11 @@ impl ReportedHazard {
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             is_defect: finding.blame.is_on_flink(),
             fails: finding.failure.is_some(),
-            confirmed: job.flink.as_ref().map(|_| finding.case.basis != CheckBasis::Stormglass),
+            confirmed: job
+                .flink
+                .as_ref()
+                .and(finding.kind())
+                .map(|_| finding.case.basis != CheckBasis::Stormglass),
             line: location.map(|location| parsed.line(location)),
             view: location.and_then(|at| parsed.script().view_at(at.start)).map(String::from),
             operator: finding.operator.as_ref().map(|state| state.operator),
