@@ -115,7 +115,8 @@ pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
     let oracle = JobOracle::of(&origin.topology)?;
     if let Some(hosted) = &oracle.hosted {
         // State can have expired before a savepoint.
-        let lasting_job = Some(hosted.without_expiry().filter(|_| origin.savepoint.is_none())?);
+        let lasting_job =
+            Some(hosted.without_expiry().ok()?.filter(|_| origin.savepoint.is_none())?);
         let record = RecordOptions::default();
         return Some(Setup { lasting_job, record, fail_fast: false, ..origin.clone() });
     }

@@ -182,6 +182,13 @@ impl<'a> SqlCheck<'a> {
             check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
         };
         let mut deviations = self.explain(sink, oracle, meaning, &run, control);
+        // If Flink fails to load the job without expiry, nothing shows that expiry is the cause.
+        if let Some(hosted) = &self.oracle.hosted
+            && self.without_expiry.get().is_some_and(|results| results.is_empty())
+            && deviations.iter().any(|it| it.hazard() == Some(HazardKind::Ttl))
+        {
+            hosted.without_expiry().map_err(abstained)?;
+        }
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
         let mut replaced = self.whole.replaced_rows(oracle, meaning, seen);
@@ -193,7 +200,8 @@ impl<'a> SqlCheck<'a> {
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
         if deviations.iter().any(|it| it.cause == DeviationCause::LateRows)
-            && let Some(wrong) = self.whole.wrong_by_late_rows(oracle, &at_any_time)
+            && let Some(wrong) =
+                self.whole.wrong_by_late_rows(oracle, &at_any_time).map_err(abstained)?
             && let Some(finding) = self.of_flink(sink, "the rules for late rows allow", &wrong)
         {
             findings.report(self.run.dataflow.subject_of(sink.id), finding, []);

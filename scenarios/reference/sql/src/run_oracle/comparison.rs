@@ -138,11 +138,20 @@ impl<'a> InputComparison<'a> {
 
     /// Returns the rows in which Flink differs from our audited operators if the same rows are late
     /// for both. Only columns that the query determines are compared.
-    pub fn wrong_by_late_rows(&self, sink: &SinkOracle, meaning: &Meaning) -> Option<Deviation> {
-        let open = meaning.openings().iter().map(|part| part.column).collect::<Option<_>>()?;
-        let both = self.hosted()?.run_both(false).ok()?;
+    pub fn wrong_by_late_rows(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+    ) -> Result<Option<Deviation>, String> {
+        let open = meaning.openings().iter().map(|part| part.column).collect::<Option<_>>();
+        let (Some(open), Some(hosted)) = (open, self.hosted()) else { return Ok(None) };
+        let both = hosted.run_both(false)?;
         let [flink, own] = both.map(|result| result.table(&sink.plan.name, sink.upsert_key()));
-        Deviation::new(sink, DeviationCause::Unexplained, stable_difference(&flink, &own, &open))
+        Ok(Deviation::new(
+            sink,
+            DeviationCause::Unexplained,
+            stable_difference(&flink, &own, &open),
+        ))
     }
 
     /// Returns the meaning for a run whose clocks have stayed in a range, if the clock leaves a

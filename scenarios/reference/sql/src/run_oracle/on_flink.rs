@@ -57,12 +57,12 @@ pub struct PossibleRules {
 
 impl HostedPlan {
     /// Returns the job with times to live that no run reaches, if it has the same chains.
-    pub fn without_expiry(&self) -> Option<Arc<LoadedJob>> {
-        let lasting = self.load(self.lasting_spec()).ok()?;
+    pub fn without_expiry(&self) -> Result<Option<Arc<LoadedJob>>, String> {
+        let lasting = self.load(self.lasting_spec())?;
         let [ours, theirs] = [&self.loaded, &lasting].map(|job| {
             Vec::from_iter(job.graph.chains.iter().map(|it| (it.name.clone(), it.inputs.clone())))
         });
-        (ours == theirs).then_some(lasting)
+        Ok((ours == theirs).then_some(lasting))
     }
 
     fn load(&self, spec: JobSpec) -> Result<Arc<LoadedJob>, String> {
