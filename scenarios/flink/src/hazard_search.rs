@@ -92,6 +92,8 @@ pub struct SinkCheck {
     pub tried: Vec<(CheckTrial, u64)>,
     /// The trials that apply to the sink, but were not asked for.
     pub assumed: Vec<CheckTrial>,
+    /// The trials that were not made on Flink, because they need the meaning of the query.
+    pub untried: Vec<CheckTrial>,
     /// The reasons why undisturbed cases had no expected rows, each with the number of cases.
     pub undetermined: BTreeMap<String, u64>,
     /// The trials in which the job has failed, each with its first error and the number of cases.
@@ -193,6 +195,8 @@ impl SinkCheck {
                 self.assumed.push(trial);
             } else if subject.can_judge(trial) {
                 self.add_trial(subject, text, trial, &begin(trial));
+            } else {
+                self.untried.push(trial);
             }
         }
     }

@@ -191,6 +191,8 @@ impl Subject<'_> {
             }
             LateRow => Vec::new(),
             _ if let Some(part) = &comparison.order_dependence => vec![self.order_hazard(part)],
+            // No tasks race here, so disorder does not explain rows that only Flink has.
+            Changes | Bursts | Restart if comparison.deviates => planned(&[Ttl, NonDeterministic]),
             Changes | Bursts | Restart | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
             Races => planned(&[Disorder]),
             LookupChanges => planned(&[NonDeterministic]),

@@ -83,8 +83,8 @@ impl HostedSink {
         self.run(schedule).map_err(|failure| {
             if failure.kind == HostFailureKind::Exception {
                 // The frames of the stack follow the exception.
-let exception = failure.message.lines().next().unwrap_or_default();
-return Void::Fails(ComponentError(exception.into()));
+                let exception = failure.message.lines().next().unwrap_or_default();
+                return Void::Fails(ComponentError(exception.into()));
             }
             Void::Obstacle(self.obstacle.get_or_init(|| failure).to_string())
         })

@@ -83,13 +83,17 @@ impl FlinkScript<'_> {
         for own in own {
             let mut check = SinkCheck { basis: self.basis(&own), ..SinkCheck::of(&own.sink) };
             match self.part(&own.sink) {
-                Err(obstacle) => check.obstacle = Some(obstacle),
+                Err(obstacle) => {
+                    check.obstacle = Some(obstacle);
+                    (check.findings, check.shrunk) = (own.findings, own.shrunk);
+                    check.unshown = own.unshown;
+                }
                 Ok((script, hosted)) => {
                     let subject = self.subject(&script, &hosted, check.basis)?;
                     let title = format!("{} on Flink", own.sink);
                     check.confirm(&subject, own);
-let divisor = if hosted.has_exchange() { 1 } else { SINGLE_CHAIN_DIVISOR };
-let effort = |trial| {
+                    let divisor = if hosted.has_exchange() { 1 } else { SINGLE_CHAIN_DIVISOR };
+                    let effort = |trial| {
                         on_trial(&title, trial);
                         effort(trial, seeds.start, seeds_per_sink / divisor)
                     };
@@ -171,7 +175,7 @@ impl SinkCheck {
         for (finding, case) in own.findings.into_iter().zip(own.shrunk) {
             let result = subject.can_judge(case.trial).then(|| subject.compare(&case));
             let finding = match (finding.blame, result) {
-                (Blame::Defect, _) | (_, None) => finding,
+                (Blame::Defect, _) | (_, None | Some(Err(_))) => finding,
                 (_, Some(Ok(comparison))) if comparison.is_wrong() => {
                     let saved = subject.save(&case, &comparison);
                     let confirmed = subject.finding(saved, comparison, finding.kind());

@@ -408,6 +408,10 @@ fn limits(sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
     add("values are left open", open.map(ToString::to_string).collect());
     let undetermined = sinks.iter().flat_map(|sink| sink.undetermined.keys());
     add("some cases are not compared", undetermined.cloned().collect());
+    let untried = sinks.iter().flat_map(|sink| &sink.untried);
+    add("not tried on Flink", untried.map(|trial| trial_words(*trial).into()).collect());
+    let obstacles = sinks.iter().filter_map(|sink| sink.obstacle.clone());
+    add("the search on Flink has ended early", obstacles.collect());
     lines
 }
 
@@ -422,7 +426,11 @@ fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)
 
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
-    for SinkCheck { sink, tried, undetermined, failures, open, .. } in sinks {
+    for SinkCheck { sink, tried, undetermined, failures, open, untried, obstacle, .. } in sinks {
+        for trial in untried {
+            notes.push(("limit", format!("{sink}: not tried on Flink: {}", trial_words(*trial))));
+        }
+        notes.extend(obstacle.iter().map(|why| ("ended early", format!("{sink}: {why}"))));
         let trials = tried
             .iter()
             .map(|&(trial, cases)| format!("{} ({})", trial_words(trial), count(cases)));
@@ -498,11 +506,16 @@ fn summary(
         list.push(format!("{name} in {}", sink_title(parsed, &finding.case.sink)));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
+    let mut findings = sinks.iter().flat_map(|sink| &sink.findings);
+    let has_unknown_cause = findings.any(|finding| finding.blame == Blame::Unknown);
     let mut text = match verdict {
         CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
         CheckVerdict::Defect | CheckVerdict::Hazard => open.join(", "),
         CheckVerdict::Obstacle(why) => why.clone(),
-        CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
+        CheckVerdict::Unexplained if has_unknown_cause => {
+            "rows are wrong for an unknown cause".into()
+        }
+        CheckVerdict::Unexplained => "Flink and Stormglass compute different values".into(),
         CheckVerdict::NoRows(sink) => {
             format!("no case had rows in {} that could be compared", sink_title(parsed, sink))
         }
