@@ -26,6 +26,9 @@ use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
 use crate::page::{Table, Terminal};
 
+/// Highest step of a saved case. All steps before it are run, also the empty ones.
+const MAX_STEP: u64 = 10_000;
+
 /// Arguments of `diff-flink`.
 #[derive(Clone, Debug, Args)]
 pub struct DiffFlinkArgs {
@@ -116,6 +119,11 @@ fn read_case(path: &Path, needs_outputs: bool) -> Result<Json, Diagnostic> {
         .map_err(|error| problem(&format!("a case must be JSON: {error}")))?;
     if !case["script"].is_string() {
         return Err(problem("a case needs a `script`").help("name a file that --out has saved"));
+    }
+    let steps = records(&case).into_iter().map(|(_, record)| step_of(&record));
+    if let Some(step) = steps.chain(case["crash_after_step"].as_u64()).find(|at| *at > MAX_STEP) {
+        let why = format!("step {step} is above the limit of {MAX_STEP}");
+        return Err(problem(&why).help("number the steps without gaps"));
     }
     if needs_outputs && case["outputs"].is_null() && case["error"].is_null() {
         return Err(problem("this case has no `outputs`").help("record them with --flink DIR"));

@@ -85,16 +85,17 @@ pub fn predicts(defect: &DefectKind, agreement: Agreement, case: &Json) -> bool 
             agreement == Agreement::OnlyFlinkRefuses && error.contains(defect.error)
         }
         DefectEffect::Failure => agreement == Agreement::FlinkFailsFirst,
-        DefectEffect::Rows => {
-            matches!(agreement, Agreement::OtherTable | Agreement::FlinkFailsFirst)
-        }
+        DefectEffect::Rows => agreement == Agreement::OtherTable,
     }
 }
 
 fn classify(case: &Json, (outputs, error): &JobResult) -> (Agreement, String) {
     // The step before which a job ends, unless it is refused.
     let end = |error: &Json| if error.is_null() { Some(u64::MAX) } else { error["step"].as_u64() };
-    let has_same_table = |(place, ours): (&String, &Vec<Json>)| {
+    let recorded = case["outputs"].as_object().into_iter().flat_map(|places| places.keys());
+    let places = Vec::from_iter(outputs.keys().chain(recorded));
+    let has_same_table = |place: &String| {
+        let ours = outputs.get(place).map(Vec::as_slice).unwrap_or_default();
         final_table(case, place, ours) == final_table(case, place, list(&case["outputs"][place]))
     };
     let agreement = match (end(error), end(&case["error"])) {
@@ -106,7 +107,7 @@ fn classify(case: &Json, (outputs, error): &JobResult) -> (Agreement, String) {
         (Some(end), _) => match difference(case, outputs, end) {
             None if error.is_null() => return (Agreement::EqualRecords, String::new()),
             None => Agreement::BothFail,
-            Some(first) if outputs.iter().all(has_same_table) => {
+            Some(first) if places.iter().copied().all(has_same_table) => {
                 return (Agreement::EqualTable, first);
             }
             Some(first) => return (Agreement::OtherTable, first),

@@ -11,7 +11,7 @@ use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_api::topology::ReadPartition;
 use stormglass_flink::differential::case::steps;
-use stormglass_flink::differential::comparison::{CaseComparison, predicts};
+use stormglass_flink::differential::comparison::{Agreement, CaseComparison, predicts};
 use stormglass_flink_rules::DefectKind;
 use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
 use stormglass_sql_formats::SqlType;
@@ -326,8 +326,13 @@ fn explains(defect: &DefectKind, case: &Json, script: &Script, result: &JobResul
     } else {
         // A table can be wrong for a while, and right in the end.
         let mut until = (0..steps(case, script).len() as u64).rev().map(|step| up_to(case, step));
-        until.any(|case| predicts(defect, CaseComparison::new(&case).agreement, &case))
-            && is_meaning(case, script, result)
+        let shows_defect = |case: Json| {
+            let agreement = CaseComparison::new(&case).agreement;
+            // Wrong rows can fail a recorded job.
+            predicts(defect, agreement, &case)
+                || defect.effect == DefectEffect::Rows && agreement == Agreement::FlinkFailsFirst
+        };
+        until.any(shows_defect) && is_meaning(case, script, result)
     }
 }
 
