@@ -30,7 +30,7 @@ final class Load {
         Sandbox.enterLoad(code);
         try {
             return spec.hasNonNull("script") ? plan(spec.get("script")) : runMain();
-        } catch (Failure refused) {
+        } catch (Throwable refused) {
             RunFolder.clear();
             code.close();
             throw refused;
