@@ -55,7 +55,11 @@ const CONSTRUCTS: &[(&str, &str)] = &[
 ];
 
 pub fn unsupported<T>(location: &TextRange, name: &str) -> SqlResult<T> {
-    Err(error_at(location, format!("{name} is not supported"), USE_FLINK))
+    let remedy = match name {
+        "ALTER MATERIALIZED TABLE" => "create the table once, with its final definition",
+        _ => USE_FLINK,
+    };
+    Err(error_at(location, format!("{name} is not supported"), remedy))
 }
 
 /// Adds Flink as a second remedy.
