@@ -19,13 +19,13 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 use self::case::Case;
 pub use self::case::CaseInput;
 pub use self::finding::{Blame, CheckCase, CheckFinding, TriedRemedy};
-pub use self::on_flink::{CheckBasis, FlinkScript};
+pub use self::on_flink::FlinkScript;
 pub use self::recording::{recorded_case, text_of};
 use self::reference::depends_on_order;
 pub use self::replay::StepEffects;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Comparison, Subject, Void};
-pub use self::trial::CheckTrial;
+pub use self::trial::{CheckBasis, CheckTrial};
 pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 
 mod case;

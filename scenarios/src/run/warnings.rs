@@ -301,8 +301,8 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
     let old = cluster.setup.old_run().filter(|old| old.facts.states.is_empty());
     let silent = topology.sinks().filter(|sink| {
         outcome.published.get(sink.name.as_str()) == Some(&0)
-// A rescaled job may have published all its rows before.
-&& old.is_none_or(|old| old.outcome.published.get(sink.name.as_str()) <= Some(&0))
+            // A rescaled job may have published all its rows before.
+            && old.is_none_or(|old| old.outcome.published.get(sink.name.as_str()) <= Some(&0))
             && sink.name != DEAD_LETTERS
             && expected.get(sink.name.as_str()).is_none_or(|rows| rows != NO_ROWS)
             && !sink.inputs.iter().all(is_reject_stream)

@@ -584,11 +584,11 @@ fn neighbours(bound: &Value, ty: SqlType) -> Vec<Value> {
             vec![time.saturating_sub(unit).into(), time.saturating_add(unit).into()]
         }
         Value::Str(text) => {
-let mut lower = text.to_string();
-let last = lower.pop().and_then(|last| char::from_u32(u32::from(last).checked_sub(1)?));
-lower.extend(last.filter(|last| last.is_alphanumeric()));
-vec![lower.into(), format!("{text}0").into()]
-}
+            let mut lower = text.to_string();
+            let last = lower.pop().and_then(|last| char::from_u32(u32::from(last).checked_sub(1)?));
+            lower.extend(last.filter(|last| last.is_alphanumeric()));
+            vec![lower.into(), format!("{text}0").into()]
+        }
         _ => Vec::new(),
     }
 }

@@ -12,9 +12,8 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts};
 use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
 
 use super::case::{Case, CaseInput, stamped};
-use super::on_flink::CheckBasis;
 use super::subject::{Comparison, Subject, is_lateness};
-use super::trial::CheckTrial;
+use super::trial::{CheckBasis, CheckTrial};
 
 /// A case with exact records, which is independent of the generator.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -6,7 +6,6 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_rules::HazardKind;
@@ -22,7 +21,7 @@ use super::finding::{Blame, CheckFinding, TriedRemedy};
 use super::hosted_sink::{HostedSink, written_tables};
 use super::reference::surplus;
 use super::subject::{Comparison, Subject, Void};
-use super::trial::CheckTrial;
+use super::trial::{CheckBasis, CheckTrial};
 use super::{Effort, SinkCheck, search_hazards};
 
 /// Steps of tasks per case after which a trial on Flink ends early.
@@ -33,19 +32,6 @@ const WORK_OF_SHRINKING: usize = 40_000;
 const LEAST_CASES: usize = 8;
 /// Divides the seeds of a job without an exchange, whose rows do not meet each other.
 const SINGLE_CHAIN_DIVISOR: usize = 4;
-
-/// The engine that runs a case, and the source of the expected rows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum CheckBasis {
-    /// Our engine, against the meaning of the query.
-    #[default]
-    Stormglass,
-    /// Flink, against the meaning of the query.
-    Flink,
-    /// Flink, against its own run without the disturbance.
-    FlinkUndisturbed,
-}
 
 /// A script that the user's Flink has planned.
 #[derive(Debug)]

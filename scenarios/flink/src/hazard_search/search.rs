@@ -9,9 +9,8 @@ use stormglass_sql_functions::dice::Dice;
 
 use super::case::{Case, versioned_tables};
 use super::finding::Blame;
-use super::on_flink::CheckBasis;
 use super::subject::{Comparison, Subject};
-use super::trial::CheckTrial;
+use super::trial::{CheckBasis, CheckTrial};
 
 /// Maximum number of events in a case, after its first rows.
 const MAX_EVENTS: u64 = 16;

@@ -23,9 +23,8 @@ use stormglass_sql_reference::with_reference;
 
 use super::case::{Case, CaseInput};
 use super::hosted_sink::HostedSink;
-use super::on_flink::CheckBasis;
 use super::reference::{SinkReference, depends_on_order, surplus};
-use super::trial::CheckTrial;
+use super::trial::{CheckBasis, CheckTrial};
 use crate::defects;
 
 /// Number of orders of racing tasks in which a case runs.

@@ -79,3 +79,16 @@ impl CheckTrial {
             || matches!(self.hazard(), Some(LateRows | VersionTime | Watermark))
     }
 }
+
+/// The engine that runs a case, and the source of the expected rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckBasis {
+    /// Our engine, against the meaning of the query.
+    #[default]
+    Stormglass,
+    /// Flink, against the meaning of the query.
+    Flink,
+    /// Flink, against its own run without the disturbance.
+    FlinkUndisturbed,
+}

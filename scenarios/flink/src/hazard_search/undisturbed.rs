@@ -12,10 +12,9 @@ use stormglass_sql_reference::schedule::Schedule;
 
 use super::case::CaseInput;
 use super::hosted_sink::HostedSink;
-use super::on_flink::CheckBasis;
 use super::reference::surplus;
 use super::subject::{Comparison, Subject, Void};
-use super::trial::CheckTrial;
+use super::trial::{CheckBasis, CheckTrial};
 
 /// Shifts of the clock in milliseconds. The last changes each field of a date and of a time.
 const CLOCK_SHIFTS: [i64; 3] = [1, 2, 400 * DAY + 3_661_003];

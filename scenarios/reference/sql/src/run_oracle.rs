@@ -13,13 +13,13 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{Topology, WholeInput};
 use stormglass_api::value::Value;
+use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
 use stormglass_sql::relation::Operator;
 
-use self::on_flink::HostedPlan;
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
 use crate::table_input::InputGaps;
@@ -42,6 +42,13 @@ pub struct JobOracle {
     pub hosted: Option<HostedPlan>,
     stages: Vec<Stage>,
     stateful_bolts: Vec<StatefulBolt>,
+}
+
+#[derive(Clone, Debug)]
+pub struct HostedPlan {
+    pub loaded: Arc<LoadedJob>,
+    /// The same job with our operators.
+    pub(crate) own: Topology,
 }
 
 #[derive(Clone, Debug)]

@@ -55,7 +55,7 @@ pub(crate) struct PoisonInputChecker {
     last_executed: Option<(TaskId, Root)>,
     /// The error of the task that is about to fail, and whether it came from a callback.
     pending_error: Option<(ComponentError, bool)>,
-    /// The cause of that error, if it is the failure of a child process.
+    /// The failures of child processes since a task last failed.
     child_failures: Vec<ChildFailure>,
     /// By component and record: the number of failures, and the last error.
     failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,

@@ -73,7 +73,7 @@ impl Relation {
         }
     }
 
-    /// Moves the conditions of `ON` that read one side to that side, unless the join keeps its rows.
+    /// Moves the conditions of `ON` that read one side to that side, unless its rows are kept.
     pub(crate) fn push_join_conditions(&mut self) {
         let Operator::Join { join_type, on, .. } = &mut self.operator else { return };
         let width = self.inputs[0].width();

@@ -109,7 +109,10 @@ pub(super) fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 
 fn merged_key<'a>(expr: &'a Expression, join: &Relation) -> Option<&'a Expression> {
     let Node::Call(Operation::Coalesce, args) = &expr.node else { return None };
     let Operator::Join { join_type, on, .. } = &join.operator else { return None };
-    let is_key = |condition: &Expression| matches!(&condition.node, Node::Call(EQUAL, sides) if sides == args || sides.iter().eq(args.iter().rev()));
+    let is_key = |condition: &Expression| match &condition.node {
+        Node::Call(EQUAL, sides) => sides == args || sides.iter().eq(args.iter().rev()),
+        _ => false,
+    };
     let is_never_padded = |at| !join_type.keeps(usize::from(at < join.inputs[0].width()));
     let kept = args.iter().find(|arg| arg.as_column().is_some_and(is_never_padded));
     kept.filter(|_| {

@@ -20,8 +20,7 @@ use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::target_name;
 use crate::meaning::sorted_maps;
-use crate::run_oracle::JobOracle;
-use crate::run_oracle::on_flink::HostedPlan;
+use crate::run_oracle::{HostedPlan, JobOracle};
 
 /// Leaves the decoding to Flink. The table's own spout says how the topic is filled.
 #[derive(Clone, Debug)]

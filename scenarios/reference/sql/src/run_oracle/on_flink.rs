@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::time::END;
-use stormglass_api::topology::{ReadPartition, Topology};
+use stormglass_api::topology::ReadPartition;
 use stormglass_audit::auditor::LateInput;
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_host::graph::JobSpec;
@@ -27,7 +27,7 @@ use super::comparison::upstream_names;
 use super::control_run::{CLOCK, TIMER_HORIZON, in_order_of_arrival};
 use super::disturbances::{LateInputs, WaitingKeys};
 use super::source_keys::decode;
-use super::{JobOracle, SinkOracle};
+use super::{HostedPlan, JobOracle, SinkOracle};
 use crate::hosted::topology::{column_types, with_sorted_maps};
 use crate::schedule::{
     BoltRule, InputStep, Schedule, ScheduleDriver, ScheduleResult, StepEnd, StepRecord,
@@ -37,13 +37,6 @@ use crate::schedule::{
 const LASTING: &str = "3650 d";
 /// Maximum number of steps in which both engines read the input.
 const MAX_STEPS: usize = 200;
-
-#[derive(Clone, Debug)]
-pub struct HostedPlan {
-    pub loaded: Arc<LoadedJob>,
-    /// The same job with our operators.
-    pub(crate) own: Topology,
-}
 
 /// The rules that can have acted before a sink.
 #[derive(Debug, Default)]
