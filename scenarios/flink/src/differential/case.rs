@@ -353,13 +353,15 @@ pub fn run_script(case: &Json) -> JobResult {
 /// Describes the first difference from the recorded outputs in the steps before `end`.
 pub fn difference(case: &Json, outputs: &Outputs, end: u64) -> Option<String> {
     let places = case["outputs"].as_object().into_iter().flatten().map(|(place, _)| place);
-    let is_compared =
-        |place: &&String| !place.starts_with("explain") && !place.starts_with("describe");
-    places.chain(outputs.keys()).filter(is_compared).find_map(|place| {
+    places.chain(outputs.keys()).filter(|place| is_compared(place)).find_map(|place| {
         let got = lines(case, place, outputs.get(place).map_or(&[], Vec::as_slice), end);
         let recorded = lines(case, place, list(&case["outputs"][place]), end);
         let at = (0..got.len().max(recorded.len())).find(|at| got.get(*at) != recorded.get(*at))?;
         let rest = |lines: &[String]| lines[at..lines.len().min(at + 6)].join("\n             ");
         Some(format!("  {place}\n    got      {}\n    recorded {}", rest(&got), rest(&recorded)))
     })
+}
+
+pub(super) fn is_compared(place: &str) -> bool {
+    !place.starts_with("explain") && !place.starts_with("describe")
 }

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use stormglass_flink_rules::{DefectEffect, DefectKind};
 use stormglass_sql_reference::flink_defects::defects_on;
 
-use super::case::{JobResult, difference, list, parse, parsed, run_script, steps};
+use super::case::{JobResult, difference, is_compared, list, parse, parsed, run_script, steps};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Agreement {
@@ -93,7 +93,7 @@ fn classify(case: &Json, (outputs, error): &JobResult) -> (Agreement, String) {
     // The step before which a job ends, unless it is refused.
     let end = |error: &Json| if error.is_null() { Some(u64::MAX) } else { error["step"].as_u64() };
     let recorded = case["outputs"].as_object().into_iter().flat_map(|places| places.keys());
-    let places = Vec::from_iter(outputs.keys().chain(recorded));
+    let places = Vec::from_iter(outputs.keys().chain(recorded).filter(|place| is_compared(place)));
     let has_same_table = |place: &String| {
         let ours = outputs.get(place).map(Vec::as_slice).unwrap_or_default();
         final_table(case, place, ours) == final_table(case, place, list(&case["outputs"][place]))

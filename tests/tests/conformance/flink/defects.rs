@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use stormglass_api::topology::ReadPartition;
 use stormglass_flink::differential::case::steps;
 use stormglass_flink::differential::comparison::{Agreement, CaseComparison, predicts};
-use stormglass_flink_rules::DefectKind;
+use stormglass_flink_rules::{DefectEffect, DefectKind};
 use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
 use stormglass_sql_formats::SqlType;
 use stormglass_sql_reference::flink_defects::defects_on;
