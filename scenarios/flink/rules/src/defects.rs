@@ -1,65 +1,27 @@
 //! Known defects of Flink. Stormglass keeps the right result, and warns of their shapes.
 //!
-//! Each [`DefectKind`] is tested at each operator of a query, its `site`. The test looks at the
-//! plan first. If the input is known, it also asks whether the operator's rows can set it off.
+//! Each `kind` of defect is tested at each operator of a query, its `site`. The test looks at the
+//! plan first. If the `input` is known, it also asks whether the operator's rows can set it off.
 
 use std::fmt;
 use std::ops::Range;
 
-use stormglass_api::component::Record;
-use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
-use stormglass_sql::job::Insert;
-use stormglass_sql::relation::Relation;
 use stormglass_sql::{FlinkVersion, Script};
 
+pub use self::input::{DefectInput, TimedChange};
+pub use self::kind::{DefectEffect, DefectKind};
 use self::site::Site;
 
 mod aggregates;
 mod functions;
+mod input;
 mod joins;
+mod kind;
 mod planner;
 mod rankings;
 mod records;
 mod site;
 mod time;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DefectEffect {
-    /// The planner fails.
-    Refusal,
-    /// The running job fails.
-    Failure,
-    /// Rows are wrong, which can also fail the job.
-    Rows,
-}
-
-#[derive(Debug)]
-pub struct DefectKind {
-    pub name: &'static str,
-    pub effect: DefectEffect,
-    /// The release that has the defect, of 1.20 and 2.3; `Any` for both.
-    pub release: FlinkVersion,
-    /// The report in Flink's issue tracker, if one is known.
-    pub issue: Option<&'static str>,
-    /// A part of the error of Flink's planner; empty for other effects.
-    pub error: &'static str,
-    pub message: &'static str,
-    pub remedy: &'static str,
-    is_at: fn(&Site<'_>) -> bool,
-}
-
-/// The defaults of a kind.
-const WRONG_ROWS: DefectKind = DefectKind {
-    name: "",
-    effect: DefectEffect::Rows,
-    release: FlinkVersion::Any,
-    issue: None,
-    error: "",
-    message: "",
-    remedy: "",
-    is_at: |_| false,
-};
 
 impl DefectKind {
     /// The name by which `--allow` accepts all kinds.
@@ -111,23 +73,6 @@ pub struct FlinkDefect {
     pub sink: String,
     /// Byte range in the script.
     pub location: Range<usize>,
-}
-
-/// The known input of a job.
-pub trait DefectInput {
-    /// Returns the right changes of a part of a query; `None` if they fail or are too many.
-    fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>>;
-    fn records(&self, table: &str) -> Vec<&Record>;
-}
-
-#[derive(Clone, Debug)]
-pub struct TimedChange {
-    pub kind: RowKind,
-    pub row: Vec<Value>,
-    /// Index of the step of the input that causes the change.
-    pub step: usize,
-    /// The lowest watermark of the tables below, before that step.
-    pub watermark: i64,
 }
 
 /// Returns the known defects of Flink whose shape the job has.

@@ -12,21 +12,15 @@ use stormglass_sql_functions::types::SqlType;
 
 use super::Table;
 use super::description::TableConnector;
+use super::metadata::{PATH_HEADER, path_of};
 use crate::{DecodedRows, FormatColumn, error, print};
 
-/// Header of a record with the path of its file.
-const PATH_HEADER: &str = "file.path";
 /// The characters that Hive escapes in a path, besides control characters.
 const ESCAPED: &str = "\"#%'*/:=?\\{}[]^";
 
 /// Whether readers pass over a file or folder of this name.
 pub fn is_hidden(name: &str) -> bool {
     name.starts_with(['.', '_'])
-}
-
-pub(super) fn path_of(record: &Record) -> Option<&str> {
-    let (_, path) = record.headers().iter().find(|(name, _)| name == PATH_HEADER)?;
-    str::from_utf8(path).ok()
 }
 
 /// Returns the folder of a partition with these names and values: `dt=2026-01-01/hr=10/`.

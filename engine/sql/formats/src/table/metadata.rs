@@ -9,11 +9,17 @@ use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::types::SqlType;
 
 use super::description::{ColumnOrigin, TableConnector, TableDescription};
-use super::files::path_of;
 use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
+/// Header of a record with the path of its file.
+pub(super) const PATH_HEADER: &str = "file.path";
+
+pub(super) fn path_of(record: &Record) -> Option<&str> {
+    let (_, path) = record.headers().iter().find(|(name, _)| name == PATH_HEADER)?;
+    str::from_utf8(path).ok()
+}
 
 #[derive(Clone, Debug)]
 enum Property {

@@ -12,8 +12,8 @@ use stormglass_sql_functions::types::SqlType;
 
 use super::Table;
 use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
-use super::files::path_of;
 use super::metadata::MetadataColumn;
+use super::metadata::path_of;
 use super::record_parts::KIND_COLUMN;
 use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;

@@ -15,9 +15,9 @@ use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 use stormglass_sql_operators::stateless::Step;
 
+use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::rankings::is_taken_for_first_row;
 use super::site::{Site, pick};
-use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 const NO_SPLIT: &str = "turn 'table.optimizer.distinct-agg.split.enabled' off";
 

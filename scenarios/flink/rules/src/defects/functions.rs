@@ -11,9 +11,9 @@ use stormglass_sql_functions::scalar::has_offset;
 use stormglass_sql_functions::scalar::json::RETURNED;
 use stormglass_sql_functions::types::Arithmetic;
 
+use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;
 use super::time::zone_offsets;
-use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {

@@ -9,8 +9,9 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
 
+use super::input::TimedChange;
+use super::kind::{DefectKind, WRONG_ROWS};
 use super::site::{Site, pick};
-use super::{DefectKind, TimedChange, WRONG_ROWS};
 
 const HIDE_KEY: &str = "hide the key from the planner, as in CONCAT(id, ''), so that the sink \
                         gets a materializer";

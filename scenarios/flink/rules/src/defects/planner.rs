@@ -7,8 +7,8 @@ use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
+use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;
-use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 const REFUSAL: DefectKind = DefectKind { effect: DefectEffect::Refusal, ..WRONG_ROWS };
 

@@ -13,8 +13,8 @@ use stormglass_sql_operators::rank::RankStrategy;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 
 use super::aggregates::has_unnoticed_changes;
+use super::kind::{DefectKind, WRONG_ROWS};
 use super::site::{Site, pick};
-use super::{DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {

@@ -6,8 +6,8 @@ use stormglass_sql::relation::upsert_keys::projection;
 use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType, TableConnector};
 use stormglass_sql_formats::table::Table;
 
+use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;
-use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {

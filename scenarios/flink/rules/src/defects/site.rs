@@ -16,7 +16,7 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
 
-use super::{DefectInput, TimedChange};
+use super::input::{DefectInput, TimedChange};
 use crate::options::table::STATE_BACKEND;
 
 pub(super) struct Site<'a> {

@@ -13,8 +13,8 @@ use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
 use stormglass_sql_operators::stateless::Step;
 
+use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::{Site, pick};
-use super::{DefectEffect, DefectKind, WRONG_ROWS};
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
