@@ -109,9 +109,13 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
         });
         let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
         let keys = was.options.iter().chain(&is.options).map(|option| &option.key);
-        for key in keys.filter(|key| was.option(key) != is.option(key)) {
+        let keys = keys.filter(|key| was.option(key) != is.option(key)).map(String::as_str);
+        let [before, after] = [was, is].map(|table| {
+            Vec::from_iter(table.partitioned_by.iter().map(|at| &table.columns[*at].name))
+        });
+        for key in keys.chain((before != after).then_some("PARTITIONED BY")) {
             let changed = findings.changed_options.entry(is.declared_name.clone()).or_default();
-            changed.insert(key.clone());
+            changed.insert(key.into());
         }
         let needs_contents = saved.inputs.is_empty() || saved.reads_updates;
         if needs_contents && was.place == is.place && was.storage != is.storage {
