@@ -22,6 +22,12 @@ mod registry;
 pub mod text;
 pub mod time;
 
+/// Maximum number of arguments of a function that builds a collection.
+const MANY: usize = 10_000;
+pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+const UNIX_TIMESTAMP: &str = "UNIX_TIMESTAMP";
+const VARIANT_ITEM_NAME: &str = "VARIANT[]";
+
 pub type Argument = (Value, SqlType);
 
 pub struct ScalarFunction {
@@ -106,7 +112,7 @@ impl BoundFunction {
 
     /// Whether the call still needs the zone of the session as its last argument.
     pub(crate) fn lacks_zone(&self, args: &[Expression]) -> bool {
-        self.function.name == time::PARSE_INSTANT_LENIENTLY.name && args.len() == 2
+        self.function.name == UNIX_TIMESTAMP && args.len() == 2
     }
 
     /// Whether a call that fails with sample values beside its literals fails for every row.
@@ -117,7 +123,7 @@ impl BoundFunction {
                 self.compiled.is_none() && !self.is_pattern_variable
             }
             "TO_TIMESTAMP_LTZ" | "ENCODE" | "DECODE" | "SHA2" => are_options_fixed,
-            name if name == json::VARIANT_ITEM.name => false,
+            VARIANT_ITEM_NAME => false,
             _ => true,
         }
     }
@@ -430,7 +436,7 @@ fn instr(args: &[Argument], _: SqlType) -> Result<Value, String> {
 
 fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
     let pattern = DatePattern::new(pattern.unwrap_or_default(), PatternUse::Format)?;
-    let input_pattern = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
+    let input_pattern = DatePattern::new(DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
     Ok(Arc::new(move |args| {
         // For a string, Flink uses `SimpleDateFormat`, and reads a date and whole seconds.
         let text = match &args[0].0 {
@@ -445,7 +451,7 @@ fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
 fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
     let pattern =
         pattern.map(|pattern| DatePattern::new(pattern, PatternUse::Parse)).transpose()?;
-    let default = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::Parse)?;
+    let default = DatePattern::new(DEFAULT_PATTERN, PatternUse::Parse)?;
     Ok(Arc::new(move |args| {
         let text = string_arg(args, 0);
         let as_sql = || datetime::parse_loose_timestamp(text, pattern.is_some());
@@ -631,7 +637,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("INSTR", (2, 4), |t| texts_then_ints(2, t).then_some(SqlType::Int), instr),
     lenient(
         "PRINTF",
-        (1, collections::MANY),
+        (1, MANY),
         |t| {
             // Java would print the addresses of the others.
             let is_plain = |ty: &SqlType| !ty.is_nested() && *ty != SqlType::Bytes;

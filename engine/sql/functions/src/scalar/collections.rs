@@ -4,15 +4,12 @@
 use stormglass_api::value::Value;
 
 use super::{
-    Argument, FIRST_ARG_TYPE, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
+    Argument, FIRST_ARG_TYPE, MANY, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
     text_result, texts_then_ints, with_pattern,
 };
 use crate::cast::{compare, entries, list, map_of};
 use crate::regex::Regex;
 use crate::types::{STRING, SqlType};
-
-/// Maximum number of arguments of a function that builds a collection.
-pub(super) const MANY: usize = 10_000;
 
 fn element_type(ty: SqlType) -> Option<SqlType> {
     match ty {

@@ -9,10 +9,9 @@ use stormglass_api::value::Value;
 use self::path::{JsonPath, PathMiss};
 pub use self::text::object;
 use self::text::{Normalizer, document, elements, is_scalar, quote};
-use super::collections::MANY;
 use super::{
-    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TypeRule, int_arg, lenient, strict,
-    string_arg, text_result, texts_then_ints, with_pattern,
+    Argument, CompiledFn, MANY, ScalarFunction, TEXT_TO_TEXT, TypeRule, VARIANT_ITEM_NAME, int_arg,
+    lenient, strict, string_arg, text_result, texts_then_ints, with_pattern,
 };
 use crate::cast::{self, entries, list};
 use crate::types::{STRING, SqlType};
@@ -57,7 +56,7 @@ const TO_VARIANT: TypeRule =
 
 /// `variant[position]` and `variant['key']`: null if there is no such element.
 pub const VARIANT_ITEM: ScalarFunction = strict(
-    "VARIANT[]",
+    VARIANT_ITEM_NAME,
     (2, 2),
     |t| (t[1].is_text() || t[1].is_integer()).then_some(SqlType::Variant),
     |a, _| {

@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use stormglass_api::value::Value;
 
+pub use super::DEFAULT_PATTERN;
 use super::{
-    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, extract_field, int_arg,
-    milliseconds, strict, string_arg, texts_then_ints, with_pattern,
+    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, UNIX_TIMESTAMP, extract_field,
+    int_arg, milliseconds, strict, string_arg, texts_then_ints, with_pattern,
 };
 use crate::datetime::pattern::{DatePattern, PatternUse};
 use crate::datetime::zone::Zone;
 use crate::datetime::{self, Unit};
 use crate::types::SqlType;
-
-pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
 
 /// Compiles a function that parses a text. An offset in the text is subtracted; without one, the
 /// zone in the optional third argument is.
@@ -50,7 +49,7 @@ pub const PARSE_INSTANT: ScalarFunction = with_pattern(
 
 /// The parsing of `UNIX_TIMESTAMP`. The planner appends the zone of the session.
 pub const PARSE_INSTANT_LENIENTLY: ScalarFunction = with_pattern(
-    "UNIX_TIMESTAMP",
+    UNIX_TIMESTAMP,
     (1, 2),
     |t| texts_then_ints(2, t).then_some(SqlType::TimestampLtz(3)),
     |pattern| parser(pattern, PatternUse::ParseLeniently),
