@@ -49,17 +49,17 @@ impl Section {
         variants
     }
 
-    fn check(self) -> Result<(), String> {
+    fn mistakes(self) -> Vec<String> {
         let (variants, mut script) = (self.variants(), NumberedScript::with_tables());
         let ranges = Vec::from_iter(variants.iter().map(|variant| script.append(&variant.text)));
         let options = FlinkOptions::new(FlinkVersion::V2_3).for_script();
         let (planned, errors) = Script::read(&script.text, &options, None);
         let plans = explanations(&planned);
-        variants.iter().zip(ranges).try_for_each(|(variant, numbers)| {
+        Vec::from_iter(variants.iter().zip(ranges).filter_map(|(variant, numbers)| {
             let error = errors.iter().find(|error| numbers.contains(&error.statement));
             let own = plans.iter().filter(|(number, _)| numbers.contains(number));
-            variant.check(error, own.map(|(_, plan)| plan.as_str()).collect())
-        })
+            variant.check(error, own.map(|(_, plan)| plan.as_str()).collect()).err()
+        }))
     }
 }
 
@@ -118,13 +118,13 @@ fn expand(case: &str) -> Vec<String> {
 
 #[test]
 fn statements_have_their_results() {
-    let wrong = Vec::from_iter(Section::all().filter_map(|section| section.check().err()));
+    let wrong = Vec::from_iter(Section::all().flat_map(Section::mistakes));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
 fn each_kind_of_wrong_result_is_found() {
     for cases in ["SELECT z FROM t", "SELECT <<k|z|v>> FROM t", "SELECT k FROM t\n> Sink"] {
-        assert!(Section { cases }.check().is_err(), "{cases}");
+        assert!(!Section { cases }.mistakes().is_empty(), "{cases}");
     }
 }
