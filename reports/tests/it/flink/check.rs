@@ -73,7 +73,7 @@ fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
     let counts = "FROM (SELECT window_start, window_end, k, COUNT(*) AS v FROM TABLE(";
     let grouped = " GROUP BY window_start, window_end, k)) WHERE";
     folder.write("job.sql", &script.replace("FROM TABLE(", counts).replace(") WHERE", grouped));
-    assert_prints(&folder, "check job.sql --seeds 100", 1, "one task is faster");
+    assert_prints(&folder, "check job.sql --seeds 100", 1, "job.sql:3: rows are equal");
 }
 
 #[test]

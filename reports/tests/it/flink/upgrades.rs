@@ -150,7 +150,7 @@ fn restored_keys_are_audited_or_the_upgrade_is_not_judged() {
     assert!(!page.contains("not audited"), "{page}");
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
     // These rows are those of the uninterrupted job, whose audit covers them.
-    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "only to new records\n");
+    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "only to new records; on");
     let shorter = [expiring.as_str(), "1 h", "1 s"];
     upgrade(folder, shorter, &["--allow", "unaudited:other"], 2, "not judged: rows of `o`");
     upgrade(folder, shorter, &["--allow", "unaudited:o"], 0, "o was not audited");
