@@ -77,6 +77,26 @@ pub fn rank_strategy(
     }
 }
 
+/// Whether a pattern, or an OVER by event time, reads a part of the query.
+fn must_only_insert(part: &Relation, query: &Relation) -> bool {
+    query.any(&|above| {
+        let is_rowtime = |by: &Order| above.inputs[0].columns[by.column].role == Role::Rowtime;
+        let takes_only_inserts = match &above.operator {
+            Operator::Match(..) => true,
+            Operator::Over { order, .. } => order.iter().any(is_rowtime),
+            _ => false,
+        };
+        takes_only_inserts && passes_updates(part, above)
+    })
+}
+
+/// Whether the updates of a part reach an operator. An aggregation by windows ends them.
+fn passes_updates(part: &Relation, to: &Relation) -> bool {
+    let is_group = matches!(to.operator, Operator::Group { .. });
+    to.operator == part.operator
+        || !is_group && to.inputs.iter().any(|input| passes_updates(part, input))
+}
+
 impl PhysicalPlanner<'_> {
     /// Plans a top-N. A top-1 of inserts that are ordered by time becomes a deduplication.
     pub(super) fn plan_rank(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
@@ -123,12 +143,19 @@ impl PhysicalPlanner<'_> {
         };
 
         // Flink 1.20 and mini-batches emit the earliest row so far, as any other top-1.
-        let awaits_first =
+        let mut awaits_first =
             self.job.version != FlinkVersion::V1_20 && self.insert.settings.mini_batch().is_none();
         let is_by_rowtime = relation.is_deduplication() && follows_watermark;
         let is_by_time = is_by_rowtime || relation.is_deduplication() && by_clock.is_some();
         if is_by_time && has_updates && self.job.version == FlinkVersion::V1_20 {
             self.refuse_updates("a deduplication of Flink 1.20", location)?;
+        }
+        let keeps_first = is_by_rowtime && !has_updates && !is_final && !order[0].descending;
+        if keeps_first && !awaits_first && must_only_insert(relation, &self.insert.relation) {
+            let message = "with mini-batches, and in Flink 1.20, this deduplication updates its \
+                           rows, but a later pattern or OVER takes only inserts";
+            self.refuse_as_flink(location, message, "order it by processing time")?;
+            awaits_first = true;
         }
         if let [by] = order
             && (role(by) == Role::Proctime || is_by_rowtime && (by.descending || awaits_first))
