@@ -337,12 +337,15 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[cold]
     fn next_unanchored_child(&mut self, stream: StreamId) -> Child {
         self.charge();
+        // At a watermark these numbers are interleaved, too.
+        let stride = self.input.child_increment;
+        let first = UNANCHORED_BASE + self.input.next_child % stride;
         let Execution {
             root, parent, unanchored_streams: streams, unanchored_count: number, ..
         } = &mut self.input;
         *streams |= 1 << stream.0.min(15);
         *number += 1;
-        let child = parent.step(UNANCHORED_BASE + *number);
+        let child = parent.step(first + *number * stride);
         let (task, generation, root) = (self.task, self.env.generation, *root);
         if !root.is_timer() {
             let event = AckingEvent::Unanchored { task, generation, root, child };

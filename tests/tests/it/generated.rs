@@ -118,6 +118,11 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn timers_of_different_tasks_emit_different_messages() {
+    run_saved("timers-into-a-queue", 0, None);
+}
+
+#[test]
 fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
     run_saved("replaced-task-wakes", 8_300_151, None);
 }
