@@ -131,7 +131,7 @@ impl Context<'_> {
         let mut lines = Vec::from_iter(last.iter().filter_map(added));
         let earlier = Context { moment: Moment::AnyTime, ..*self }.source(input)?.lines;
         if !earlier.is_empty()
-            && let Some(any) = coded(Line::merged(&earlier, &origin), &RowKind::ALL[..])
+            && let Some(any) = coded(Line::merged(&earlier, &origin), RowKind::ALL)
         {
             lines.extend(vec![any.doubted(&origin); count as usize]);
         }
