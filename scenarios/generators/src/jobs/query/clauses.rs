@@ -135,7 +135,7 @@ pub(super) const DROPPING_TIME: &[Fragment] = fragments! {
         "SELECT <<k, v FROM {x} x WHERE NOT EXISTS (SELECT * FROM {y} y WHERE x.v = y.k AND
     {bounds})|x.k, y.v FROM {x} x JOIN {y} y ON x.k = y.v AND x.v = y.k + 3 AND x.ts < y.ts|x.k, y.v
     FROM {tumble} x JOIN {other windows} y ON x.v = y.v AND x.window_end = y.window_end>>";
-    "sort by time" => "SELECT k, v FROM (SELECT * FROM {x} ORDER BY ts<<|, v {direction}>>)";
+    "sort by time" => "SELECT k, v FROM {x} ORDER BY ts<<|, v {direction}>>";
     "ranking of many groups" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v {direction}, k) AS n FROM (SELECT
     k, <<MIN|MAX>>(v) AS v FROM (SELECT CAST(EXTRACT(MILLISECOND FROM ts) / 100 + SECOND(ts) % 5 *
