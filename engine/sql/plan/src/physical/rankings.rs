@@ -25,7 +25,9 @@ use crate::settings::FlinkVersion;
 fn hides_monotonicity(relation: &Relation) -> bool {
     match &relation.operator {
         Operator::Step(Step::Windows(_, windows)) if !windows.in_group_by => true,
-        Operator::Sessions { in_group_by: false, .. } | Operator::Match(..) => true,
+        Operator::Sessions { in_group_by: false, .. } | Operator::Match(..) | Operator::Sort(_) => {
+            true
+        }
         Operator::Over { .. } => false,
         _ => relation.inputs.iter().any(hides_monotonicity),
     }
@@ -77,12 +79,12 @@ pub fn rank_strategy(
     }
 }
 
-/// Whether a pattern, or an OVER by event time, reads a part of the query.
+/// Whether a pattern, a sort or an OVER by event time reads a part of the query.
 fn must_only_insert(part: &Relation, query: &Relation) -> bool {
     query.any(&|above| {
         let is_rowtime = |by: &Order| above.inputs[0].columns[by.column].role == Role::Rowtime;
         let takes_only_inserts = match &above.operator {
-            Operator::Match(..) => true,
+            Operator::Match(..) | Operator::Sort(_) => true,
             Operator::Over { order, .. } => order.iter().any(is_rowtime),
             _ => false,
         };
@@ -153,7 +155,7 @@ impl PhysicalPlanner<'_> {
         let keeps_first = is_by_rowtime && !has_updates && !is_final && !order[0].descending;
         if keeps_first && !awaits_first && must_only_insert(relation, &self.insert.relation) {
             let message = "with mini-batches, and in Flink 1.20, this deduplication updates its \
-                           rows, but a later pattern or OVER takes only inserts";
+                           rows, but a later pattern, sort or OVER takes only inserts";
             self.refuse_as_flink(location, message, "order it by processing time")?;
             awaits_first = true;
         }
