@@ -159,7 +159,7 @@ impl Bucket {
     }
 }
 
-/// Its clock counts milliseconds since the start of the job.
+/// The writer of a file sink. Its clock counts milliseconds since the start of the job.
 struct FileWriter<'a> {
     codec: TableCodec<'a>,
     policy: FilePolicy<'a>,
