@@ -271,8 +271,15 @@ impl BoltHarness {
         let component = self.topology.component(self.component_id);
         self.bolt = instantiate_bolt(component);
         let HarnessSnapshot { keyed, operator, clock } = snapshot.clone();
-        let new_clock = || WatermarkValve::new(&self.topology, component, u16::MAX);
-        self.clock = clock.map(|clock| if event_time { clock } else { new_clock() });
+        self.clock = clock.map(|saved| {
+            let mut state = saved.to_value();
+            let mut clock = WatermarkValve::new(&self.topology, component, u16::MAX);
+            if !event_time {
+                clock.reset(&mut state);
+            }
+            clock.restore(&state);
+            clock
+        });
         (self.keyed, self.operator) = (keyed, operator);
         self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
     }

@@ -66,6 +66,9 @@ pub struct WatermarkStrategy {
     pub disorder: Span,
     /// Progress of event time after which the next watermark is sent.
     pub every: Span,
+    /// Length of a mini-batch in event time. At most one watermark of each is sent, as through
+    /// Flink's `RowTimeMiniBatchAssginerOperator`.
+    pub batch: Option<Span>,
     /// Idleness timeout: a partition without a new record for this long no longer holds back the
     /// watermark. With `None` it holds it back indefinitely.
     pub idle: Option<Span>,
@@ -79,7 +82,13 @@ impl WatermarkStrategy {
     /// Bounded out-of-orderness of `disorder`. Emits a watermark every 200 ms of event time; no
     /// partition is ever idle.
     pub const fn bounded(disorder: Span) -> Self {
-        WatermarkStrategy { disorder, every: Span::millis(200), idle: None, drift: None }
+        WatermarkStrategy {
+            disorder,
+            every: Span::millis(200),
+            batch: None,
+            idle: None,
+            drift: None,
+        }
     }
     /// Marks a partition as idle after `idle` without a new record.
     #[must_use]
@@ -91,6 +100,13 @@ impl WatermarkStrategy {
     #[must_use]
     pub const fn aligned_within(self, drift: Span) -> Self {
         WatermarkStrategy { drift: Some(drift), ..self }
+    }
+    /// Whether a watermark is held back, because it ends no mini-batch since the one last `sent`.
+    pub fn is_in_batch(&self, sent: i64, watermark: i64) -> bool {
+        self.batch.is_some_and(|length| {
+            let number = |time: i64| time.saturating_add(1).div_euclid(length.as_millis().max(1));
+            number(sent) == number(watermark)
+        })
     }
 }
 
@@ -135,6 +151,8 @@ pub struct Timing {
     pub flushes: bool,
     /// See [`Declarer::clears_by_timer`](crate::topology::stream::Declarer::clears_by_timer).
     pub clears_by_timer: bool,
+    /// See [`Declarer::save_watermark`](crate::topology::stream::Declarer::save_watermark).
+    pub saves_watermark: bool,
     /// Milliseconds that the subscribers subtract from the watermarks of this component.
     pub watermark_delay: i64,
 }

@@ -393,7 +393,8 @@ pub struct CheckpointSettings {
     #[setting(draw = "0|1", when = "fault, recovery=checkpoints|micro-batches")]
     pub retries: u16,
     /// Whether event time is part of checkpoints. In Flink it is not: watermarks are reset by a
-    /// restart, so a closed window can open again and emit a second result.
+    /// restart, so a closed window can open again and emit a second result. Window functions of
+    /// SQL keep their own watermark. A script with checkpoints sets it to false.
     #[setting(default = true, structural)]
     pub event_time: bool,
     /// Whether an unaligned barrier may interrupt a task that fires timers. Otherwise it waits

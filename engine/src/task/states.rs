@@ -69,7 +69,9 @@ impl States {
         let Some(recorder) = &mut self.recorder else { return };
         let (keyed, operator) = (self.keyed.as_deref(), self.operator.as_ref());
         let state = TaskState { component: env.component(task), keyed, operator };
-        env.cx.detail(&recorder.on_saved(checkpoint, state));
+        let mut event = recorder.on_saved(checkpoint, state);
+        event.watermark = self.clock.as_ref().map_or(event.watermark, WatermarkValve::watermark);
+        env.cx.detail(&event);
     }
 
     fn keyed(&mut self) -> Option<&mut KeyedState> {
@@ -147,9 +149,9 @@ impl States {
             (None, Some(_)) => operator_mapping.stored_cells() == 0,
         };
         let slot = component.timing.watermark_slot;
-        if let (Some(operator), Some(slot)) = (&mut self.operator, slot) {
+        if let (Some(operator), Some(slot), Some(clock)) = (&mut self.operator, slot, &self.clock) {
             if !env.cluster.checkpoint.event_time {
-                operator.update(slot, &mut |cell| *cell = Value::Null);
+                operator.update(slot, &mut |cell| clock.reset(cell));
             } else if origin.is_some() {
                 operator.update(slot, &mut WatermarkValve::forget_idleness);
             }

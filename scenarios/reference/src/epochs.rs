@@ -79,6 +79,8 @@ pub struct Oracle {
     pub watermarks: TupleWatermarks,
     /// Tuples that bolts reported as late.
     pub late: Vec<LateEntry>,
+    /// By task: the highest watermark that a restart has reset.
+    lost_watermarks: Vec<i64>,
     /// By task.
     instances: Vec<TaskInstance>,
     generation: Generation,
@@ -159,6 +161,7 @@ impl Oracle {
             component.tasks().for_each(|task| operator_state[usize::from(task.0)].clone_from(&row));
         }
         Oracle {
+            lost_watermarks: vec![BEGINNING; operator_state.len()],
             operator_state,
             tables: topology.components().iter().map(table).collect(),
             positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
@@ -289,7 +292,8 @@ impl Oracle {
             let Some(slot) = bolt.timing.watermark_slot else { continue };
             for task in bolt.tasks() {
                 let words = self.operator_state[usize::from(task.0)][usize::from(slot)].items();
-                lowest = lowest.min(words.first().and_then(Value::as_int).unwrap_or(BEGINNING));
+                let now = words.first().and_then(Value::as_int).unwrap_or(BEGINNING);
+                lowest = lowest.min(now.max(self.lost_watermarks[usize::from(task.0)]));
             }
         }
         lowest
@@ -339,11 +343,17 @@ impl Oracle {
             let Some(slot) = component.timing.watermark_slot else { continue };
             for task_index in component.tasks().map(|task| usize::from(task.0)) {
                 let now = epoch::watermark(component, &self.operator_state[task_index]);
+                let cell = &mut self.operator_state[task_index][usize::from(slot)];
+                if component.timing.saves_watermark && *cell != Value::Null {
+                    *cell = Value::List(Arc::new(vec![Value::Int(now)]));
+                    continue;
+                }
+                *cell = Value::Null;
+                self.lost_watermarks[task_index] = now.max(self.lost_watermarks[task_index]);
                 if let Some(table) = &mut self.tables[usize::from(component.id.0)] {
                     let table = Arc::make_mut(table);
                     table.lost_watermark = table.lost_watermark.max(now);
                 }
-                self.operator_state[task_index][usize::from(slot)] = Value::Null;
             }
         }
     }
@@ -376,6 +386,7 @@ impl Oracle {
         }
         self.tables.clone_from(&to.tables);
         self.operator_state.clone_from(&to.operator_state);
+        self.lost_watermarks.clone_from(&to.lost_watermarks);
         self.positions.clone_from(&to.positions);
         self.skipped.clone_from(&to.skipped);
         self.spout_watermarks.clone_from(&to.spout_watermarks);

@@ -132,7 +132,12 @@ impl SpoutWatermarks {
         let mut signals = Vec::new();
         let is_due =
             next == END || all_idle || next >= last.saturating_add(strategy.every.as_millis());
-        if next > last && is_due {
+        let ends_batch =
+            strategy.batch.map(|length| length.as_millis().max(1)).is_none_or(|length| {
+                let first = last.saturating_add(1);
+                next >= first.saturating_add(length - 1 - first.rem_euclid(length))
+            });
+        if next > last && is_due && ends_batch {
             emitted.watermark = Some(next);
             signals.push(Value::Int(next));
         }
@@ -230,22 +235,30 @@ impl WatermarkMerger {
     }
 
     /// Applies a watermark or idleness signal to a task's state. Returns the task's watermark if it
-    /// has advanced, and its idleness if that has changed.
+    /// has advanced, and its idleness if that has changed. A task that `saves_watermark` also
+    /// returns it when its inputs get their first one.
     pub(crate) fn on_signal(
         &self,
         state: &mut Value,
         from: TaskId,
         signal: &Value,
+        saves_watermark: bool,
     ) -> (Option<i64>, Option<bool>) {
         let mut words: Vec<i64> = match &*state {
             Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
             _ => self.initial_state(BEGINNING),
         };
-        if self.input_offsets(&words).is_none() {
+        if let [saved] = words[..] {
+            words = self.initial_state(BEGINNING);
+            words[0] = saved;
+        } else if self.input_offsets(&words).is_none() {
             words = self.rescaled_state(&words);
         }
         let offsets = self.input_offsets(&words).unwrap_or_default();
         let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
+        let has_time =
+            |words: &[i64]| combined_watermark(&self.open_inputs(words, &offsets)) > BEGINNING;
+        let is_waiting = saves_watermark && !has_time(&words);
         for ((first, tasks, _, delay), input) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
                 let channel = input + HEADER_WORDS + CHANNEL_WORDS * usize::from(from.0 - first);
@@ -257,8 +270,9 @@ impl WatermarkMerger {
         let open = self.open_inputs(&words, &offsets);
         words[0] = before.max(combined_watermark(&open));
         let (after, is_idle) = (words[0], self.is_idle(&words, &offsets));
+        let is_sent = after > before || is_waiting && has_time(&words);
         *state = Value::List(Arc::new(words.into_iter().map(Value::Int).collect()));
-        ((after > before).then_some(after), (is_idle != was_idle).then_some(is_idle))
+        (is_sent.then_some(after), (is_idle != was_idle).then_some(is_idle))
     }
 
     /// Returns the offset of each input in `state`; `None` if the state has the layout of other

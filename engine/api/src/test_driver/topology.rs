@@ -167,17 +167,12 @@ impl TopologyHarness {
     }
 
     /// Restarts all tasks from a snapshot. Clocks and random numbers do not go back.
-    /// Event time begins anew, except in the components for which `saves_watermark` holds.
-    pub fn restore(
-        &mut self,
-        snapshot: &TopologySnapshot,
-        saves_watermark: fn(&Component) -> bool,
-    ) {
+    /// `event_time` is as in [`BoltHarness::restore`].
+    pub fn restore(&mut self, snapshot: &TopologySnapshot, event_time: bool) {
         self.spouts.clone_from(&snapshot.spouts);
         self.sent_watermarks.fill(i64::MIN);
-        for (at, component) in self.topology.components.iter().enumerate() {
-            let event_time = saves_watermark(component);
-            self.spouts[at].max_event_time.take_if(|_| !event_time);
+        for (at, spout) in self.spouts.iter_mut().enumerate() {
+            spout.max_event_time.take_if(|_| !event_time);
             if let (Some(bolt), Some(state)) = (&mut self.bolts[at], &snapshot.bolts[at]) {
                 bolt.restore(state, event_time);
             }

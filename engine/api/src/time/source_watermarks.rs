@@ -168,6 +168,7 @@ impl SourceProgress {
         let (watermark, is_idle) = (combined_watermark(statuses.clone()), all_idle(statuses));
         let sent = self.last_watermark.unwrap_or(BEGINNING);
         let is_due = watermark > sent
+            && !strategy.is_in_batch(sent, watermark)
             && (watermark >= sent.saturating_add(strategy.every.as_millis())
                 || watermark == END
                 || is_idle);

@@ -7,7 +7,7 @@
 //! all are idle, event time moves to the highest watermark.
 //!
 //! A watermark never falls, also across restarts: it is part of a checkpoint, unless
-//! `checkpoint.event-time` is off. (In Flink it is not, so that a closed window can open again.)
+//! `checkpoint.event-time` is off, as in Flink: see [`WatermarkValve::reset`].
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -54,6 +54,8 @@ impl WatermarkEvent {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatermarkValve {
     watermark: i64,
+    /// Whether the watermark outlives a reset. It is then sent again when the inputs have one.
+    is_saved: bool,
     /// Inputs, sorted by the first task of the emitting component.
     inputs: Vec<Input>,
 }
@@ -167,7 +169,7 @@ impl WatermarkValve {
         };
         let mut inputs: Vec<Input> = timed.map(|i| input(topology.component(i.from))).collect();
         inputs.cold_sort_by_key(|input| input.first_task);
-        WatermarkValve { watermark: BEGINNING, inputs }
+        WatermarkValve { watermark: BEGINNING, is_saved: component.timing.saves_watermark, inputs }
     }
 
     pub fn watermark(&self) -> i64 {
@@ -188,6 +190,7 @@ impl WatermarkValve {
         mut bug: impl FnMut(PlantedBug) -> bool,
     ) -> (Option<i64>, Option<WatermarkEvent>) {
         let (before, was_idle) = (self.watermark, all_idle(self.statuses()));
+        let awaits_inputs = self.is_saved && combined_watermark(self.statuses()) == BEGINNING;
         let has_sender = |input: &&mut Input| {
             (input.first_task.0..).take(input.channels.len()).any(|task| task == from.0)
         };
@@ -204,7 +207,8 @@ impl WatermarkValve {
         let is_idle = all_idle(self.statuses());
         let status = if is_idle { WatermarkEvent::Idle } else { WatermarkEvent::Active };
         (
-            (self.watermark > before).then_some(self.watermark),
+            (self.watermark > before || awaits_inputs && next > BEGINNING)
+                .then_some(self.watermark),
             (is_idle != was_idle).then_some(status),
         )
     }
@@ -226,8 +230,8 @@ impl WatermarkValve {
     fn from_value(state: &Value) -> Option<Self> {
         let Value::List(values) = state else { return None };
         let mut numbers = values.iter().filter_map(Value::as_int);
-        let mut valve =
-            WatermarkValve { watermark: numbers.next().unwrap_or(BEGINNING), inputs: Vec::new() };
+        let watermark = numbers.next().unwrap_or(BEGINNING);
+        let mut valve = WatermarkValve { watermark, is_saved: false, inputs: Vec::new() };
         while let (Some(count), Some(watermark)) = (numbers.next(), numbers.next()) {
             let mut channel = || {
                 let watermark = numbers.next()?;
@@ -255,6 +259,13 @@ impl WatermarkValve {
         *state = valve.to_value();
     }
 
+    /// Reduces an encoded state to the part that a checkpoint of Flink has: nothing, or only the
+    /// task's own watermark.
+    pub fn reset(&self, state: &mut Value) {
+        let saved = state.items().first().filter(|_| self.is_saved).cloned();
+        *state = saved.map_or(Value::Null, |watermark| Value::List(Arc::new(vec![watermark])));
+    }
+
     /// Restores the state that [`Self::to_value`] returned.
     ///
     /// An input whose parallelism has changed keeps its watermark until each of its new channels
@@ -263,7 +274,7 @@ impl WatermarkValve {
     pub fn restore(&mut self, state: &Value) {
         let Some(stored) = Self::from_value(state) else { return };
         self.watermark = stored.watermark;
-        if stored.inputs.len() != self.inputs.len() {
+        if !stored.inputs.is_empty() && stored.inputs.len() != self.inputs.len() {
             return self.inputs.iter_mut().for_each(|input| input.watermark = stored.watermark);
         }
         for (input, stored) in self.inputs.iter_mut().zip(stored.inputs) {

@@ -333,6 +333,7 @@ impl TopologyBuilder {
             component.timing.has_processing_timers = declared[at].has_processing_timers;
             component.timing.flushes = declared[at].flushes;
             component.timing.clears_by_timer = declared[at].clears_by_timer;
+            component.timing.saves_watermark = declared[at].saves_watermark;
             component.timing.watermark_delay = declared[at].watermark_delay;
             component.partitions = builder.partitions(&self.topics)?;
             first_task += component.parallelism;

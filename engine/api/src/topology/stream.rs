@@ -77,6 +77,7 @@ pub struct Declarer {
     pub(crate) has_processing_timers: bool,
     pub(crate) flushes: bool,
     pub(crate) clears_by_timer: bool,
+    pub(crate) saves_watermark: bool,
     pub(crate) watermark_delay: i64,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
@@ -150,6 +151,11 @@ impl Declarer {
     pub fn clears_by_timer(&mut self) -> &mut Self {
         self.clears_by_timer = true;
         self
+    }
+    /// Keeps the bolt's own watermark across a restart that resets event time, as Flink's
+    /// `WindowAggOperator` does.
+    pub fn save_watermark(&mut self) {
+        self.saves_watermark = true;
     }
     /// Holds the watermarks that the bolt passes on back by these milliseconds, because it emits
     /// tuples that are older than its own watermark.

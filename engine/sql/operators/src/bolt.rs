@@ -104,6 +104,7 @@ pub struct SqlBolt {
     /// See `OperatorContext::with_buffer`.
     pub(crate) buffer: Vec<Value>,
     pub(crate) fields: Arc<[String]>,
+    pub(crate) saves_watermark: bool,
 }
 
 impl SqlBolt {
@@ -121,6 +122,9 @@ impl Bolt for SqlBolt {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
         self.operator.declare(declarer.stream(&fields));
+        if self.saves_watermark {
+            declarer.save_watermark();
+        }
     }
     fn definition(&self) -> Option<&dyn Any> {
         Some(&*self.definition)

@@ -122,6 +122,7 @@ impl BoltDefinition {
             steps: Chain::new(self.types.len(), self.steps.clone()),
             buffer: Vec::new(),
             fields: fields.into(),
+            saves_watermark: self.operator.saves_watermark,
             definition: Arc::new(self),
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
@@ -145,6 +146,13 @@ impl Job {
         self.inserts.iter().any(|insert| insert.settings.is_batch && insert.relation.any(&waits))
     }
 
+    /// Returns the length of the mini-batches in which a table sends its watermarks.
+    pub fn watermark_batch(&self, table: usize) -> Option<Span> {
+        let readers =
+            self.inserts.iter().filter(|insert| reads_in_batches(&insert.relation, table));
+        readers.map(|insert| Some(insert.settings.mini_batch()?.0)).min().flatten()
+    }
+
     pub fn is_read(&self, table: usize) -> bool {
         self.readers(table).next().is_some()
     }
@@ -264,4 +272,14 @@ fn merged_settings(inserts: &[Insert]) -> ScriptSettings {
         }
     }
     settings
+}
+
+/// Windows in `GROUP BY` switch off the mini-batches of their sources.
+fn reads_in_batches(relation: &Relation, table: usize) -> bool {
+    match &relation.operator {
+        Operator::Table(at) => *at == table,
+        Operator::Step(Step::Windows(_, windows)) if windows.in_group_by => false,
+        Operator::Sessions { in_group_by: true, .. } => false,
+        _ => relation.inputs.iter().any(|input| reads_in_batches(input, table)),
+    }
 }

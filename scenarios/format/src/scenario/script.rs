@@ -235,6 +235,9 @@ impl ScenarioScript {
         }
         keys.set("guarantee", if is_exact { "exactly-once" } else { "at-least-once" });
         keys.set("checkpoint.interval", self.checkpoint_interval());
+        if has_barriers && !self.is_hosted {
+            keys.set("checkpoint.event-time", false);
+        }
         if let Some(pause) = self.min_pause() {
             keys.set("checkpoint.min-pause", pause);
         }

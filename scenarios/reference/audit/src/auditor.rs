@@ -17,7 +17,7 @@ use stormglass_api::operators::audit::{
     AuditEvent, AuditEventKind, Call, Effects, KeySample, TupleOrigin,
 };
 use stormglass_api::test_driver::{AuditListener, BoltHarness, TopologyHarness};
-use stormglass_api::time::{END, LateKind, TimeDomain};
+use stormglass_api::time::{BEGINNING, END, LateKind, TimeDomain};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
@@ -171,6 +171,10 @@ struct OperatorAudit {
     has_fired_timers: bool,
     /// By watermark: the earliest time, not after it, for which a tuple has left work waiting.
     overdue: BTreeMap<i64, i64>,
+    /// The highest watermark of the tasks at each checkpoint.
+    saved_watermarks: BTreeMap<CheckpointId, i64>,
+    /// The highest watermark that a restart has reset.
+    lost_watermark: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -193,6 +197,8 @@ impl Auditor {
                 unknown_key: None,
                 has_fired_timers: false,
                 overdue: BTreeMap::new(),
+                saved_watermarks: BTreeMap::new(),
+                lost_watermark: BEGINNING,
             })
         };
         let operators = topology.components().iter().map(operator).collect();
@@ -227,6 +233,8 @@ impl Auditor {
             new.rules.clone_from(&old.rules);
             new.unknown_key.clone_from(&old.unknown_key);
             new.overdue.clone_from(&old.overdue);
+            new.saved_watermarks.clone_from(&old.saved_watermarks);
+            new.lost_watermark = old.lost_watermark;
         }
     }
 
@@ -264,6 +272,16 @@ impl Auditor {
             && let Some(operator) = &mut self.operators[usize::from(event.component.0)]
         {
             self.violation = operator.on_event(&self.topology, self.sample, process, event).err();
+        }
+    }
+
+    /// Notes that a bolt has restored a checkpoint without its watermark. Inputs behind that
+    /// watermark still count as late, although the bolt takes them.
+    pub fn on_watermark_lost(&mut self, bolt: ComponentId, checkpoint: CheckpointId) {
+        if let Some(operator) = &mut self.operators[usize::from(bolt.0)]
+            && let Some(saved) = operator.saved_watermarks.get(&checkpoint)
+        {
+            operator.lost_watermark = operator.lost_watermark.max(*saved);
         }
     }
 
@@ -368,17 +386,16 @@ impl OperatorAudit {
                     return Ok(());
                 };
                 let tuple = tuple_of(topology, event.component, origin, call);
-                check(
-                    task,
-                    event,
-                    &call.key,
-                    Cause::Tuple(&tuple),
-                    &call.effects,
-                    &mut self.rules,
-                )?;
-                if let Some(due) = task.first_due_watermark().filter(|due| *due <= event.watermark)
-                {
-                    self.add_overdue(event.watermark, due);
+                let (key, cause, effects) = (&call.key[..], Cause::Tuple(&tuple), &call.effects);
+                let watermark = event.watermark.max(self.lost_watermark);
+                if watermark > event.watermark {
+                    let step =
+                        Step { key, cause, watermark, clock: event.clock, effects, probe: None };
+                    task.late_rules(&step).into_iter().for_each(|rule| self.rules.add(rule, cause));
+                }
+                check(task, event, key, cause, effects, &mut self.rules)?;
+                if let Some(due) = task.first_due_watermark().filter(|due| *due <= watermark) {
+                    self.add_overdue(watermark, due);
                 }
             }
             AuditEventKind::Read { root, effects } => {
@@ -396,6 +413,10 @@ impl OperatorAudit {
             }
             AuditEventKind::Saved { checkpoint, keys } => {
                 task.on_saved(*checkpoint, keys, &mut self.versions);
+                if let Some(checkpoint) = checkpoint.filter(|_| event.watermark > BEGINNING) {
+                    let highest = self.saved_watermarks.entry(checkpoint).or_insert(BEGINNING);
+                    *highest = event.watermark.max(*highest);
+                }
             }
         }
         Ok(())

@@ -10,7 +10,7 @@ use stormglass_api::component::{ComponentError, Outcome, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::test_driver::TopologyHarness;
-use stormglass_api::time::END;
+use stormglass_api::time::{BEGINNING, END};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::{AuditViolation, SharedAuditor};
@@ -22,7 +22,7 @@ use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::definition::BoltDefinition;
 use stormglass_sql_operators::join::lookup::CACHE;
 
-use self::mini_batch::{MapBundle, watermark_interval};
+use self::mini_batch::MapBundle;
 use crate::meaning::RowCounts;
 
 mod mini_batch;
@@ -142,11 +142,6 @@ impl Schedule {
     }
 }
 
-fn saves_watermark(component: &Component) -> bool {
-    let bolt = component.definition().and_then(|any| any.downcast_ref::<BoltDefinition>());
-    bolt.is_some_and(|bolt| bolt.operator.saves_watermark)
-}
-
 fn buffered_until(component: &Component, tuple: &[Value]) -> Option<i64> {
     component.definition()?.downcast_ref::<BoltDefinition>()?.operator.buffered_until(&tuple[1..])
 }
@@ -162,8 +157,8 @@ pub struct ScheduleDriver<'a> {
     is_streamed: BTreeMap<&'a str, bool>,
     /// The records that are read again because of a crash.
     replayed: Vec<StepRecord>,
-    /// The number of the interval of each table's last watermark.
-    intervals: Vec<Option<i64>>,
+    /// The last watermark of each table.
+    watermarks: Vec<i64>,
 }
 
 impl<'a> ScheduleDriver<'a> {
@@ -179,8 +174,8 @@ impl<'a> ScheduleDriver<'a> {
                 harness.bundle(bolt.id, Box::new(policy));
             }
         }
-        let (replayed, intervals) = (Vec::new(), vec![None; job.tables.len()]);
-        ScheduleDriver { job, topology, harness, auditor, is_streamed, replayed, intervals }
+        let (replayed, watermarks) = (Vec::new(), vec![BEGINNING; job.tables.len()]);
+        ScheduleDriver { job, topology, harness, auditor, is_streamed, replayed, watermarks }
     }
 
     /// Processes a step, and returns the changes that become visible. Records of tables without a
@@ -205,9 +200,9 @@ impl<'a> ScheduleDriver<'a> {
         }
         match checkpoint {
             Some(checkpoint) => {
-                self.harness.restore(&checkpoint, saves_watermark);
+                self.harness.restore(&checkpoint, false);
                 self.clear_lookup_caches();
-                self.intervals.fill(None);
+                self.watermarks.fill(BEGINNING);
             }
             None => self.replayed.clear(),
         }
@@ -254,10 +249,13 @@ impl<'a> ScheduleDriver<'a> {
                 self.harness.watermark(&table.name, END)?;
             } else if let Some((time, (_, delay))) = highest.zip(table.watermark)
                 && !step.holds_watermarks
+                && let Some(source) =
+                    self.topology.find(&table.name).and_then(|spout| spout.timing.source)
             {
                 let watermark = time.saturating_sub(delay);
-                let interval = watermark.saturating_add(1) / watermark_interval(self.job, at);
-                if self.intervals[at].replace(interval) != Some(interval) {
+                let sent = self.watermarks[at];
+                if watermark != sent && !source.strategy.is_in_batch(sent, watermark) {
+                    self.watermarks[at] = watermark;
                     self.harness.watermark(&table.name, watermark)?;
                 }
             }

@@ -678,7 +678,7 @@ impl EpochReplay<'_> {
         let merger = WatermarkMerger::new(topology, component, self.partitions);
         let before = cell_watermark(Some(&*cell));
         let from = entry.from.task().expect("the signal came on a channel from a task");
-        let (now, idle) = merger.on_signal(cell, from, signal);
+        let (now, idle) = merger.on_signal(cell, from, signal, component.timing.saves_watermark);
         out.watermark = watermark(component, operator_state);
         if now.is_some() {
             out.report_step(|| StepKind::Advance { from, mark: signal.clone() });

@@ -28,6 +28,7 @@ pub(crate) struct AuditCheck {
     pub(crate) auditor: Auditor,
     dataflow: Arc<Dataflow>,
     retained: Retention<()>,
+    saves_event_time: bool,
     /// For each task that has emitted from a timer: its first snapshot after the last such time.
     timer_outputs: SortedMap<TaskId, Option<CheckpointId>>,
     watermarks: SortedMap<TaskId, TaskWatermark>,
@@ -57,6 +58,7 @@ impl AuditCheck {
             timer_outputs: SortedMap::new(),
             watermarks: SortedMap::new(),
             retained: Retention::new(run.scenario.checkpoint.retained),
+            saves_event_time: run.scenario.checkpoint.event_time,
         }
     }
 
@@ -118,10 +120,16 @@ impl AuditCheck {
 
     pub(crate) fn on_observation(&mut self, node: NodeId, observation: &Observation) {
         match *observation {
-            Observation::Restored { task, generation, .. }
+            Observation::Restored { task, generation, checkpoint, .. }
                 if self.watermarks.get(&task).is_none_or(|last| last.generation <= generation) =>
             {
                 self.watermarks.insert(task, TaskWatermark { node, generation, time: BEGINNING });
+                if let Some(checkpoint) = checkpoint.filter(|_| !self.saves_event_time)
+                    && let bolt = self.dataflow.topology.component_of(task)
+                    && !bolt.timing.saves_watermark
+                {
+                    self.auditor.on_watermark_lost(bolt.id, checkpoint);
+                }
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
                 // One more than is retained: a stateful bolt goes back to it until it commits.

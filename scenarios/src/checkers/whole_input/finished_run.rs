@@ -221,7 +221,8 @@ impl FinishedRun<'_> {
         let times = (0..=u16::MAX).zip(event_times(self.dataflow, self.input, spout));
         let own = times.filter(|(partition, _)| spout.partitions.contains(partition));
         let slowest = own.map(|(_, times)| times.into_iter().max()).min().flatten();
-        let lag = strategy.disorder.as_millis() + strategy.every.as_millis() + 1;
+        let pause = strategy.every + strategy.batch.unwrap_or_default();
+        let lag = strategy.disorder.as_millis() + pause.as_millis() + 1;
         slowest.map_or(BEGINNING, |time| time.saturating_sub(lag))
     }
 
@@ -272,7 +273,14 @@ impl FinishedRun<'_> {
         self.recovery.reopened_windows().iter().any(|window| window.component == bolt.name)
             || self.has_reset_event_time()
                 && has_event_time(bolt)
+                && !bolt.timing.saves_watermark
                 && self.dataflow.upstream(bolt).any(|spout| self.can_be_late(spout))
+    }
+
+    /// Whether the audit knows each input of a bolt that was behind a lost watermark. That needs
+    /// a consistent checkpoint.
+    pub(super) fn knows_lost_watermarks(&self, bolt: &Component) -> bool {
+        self.recovery.oracle_results().is_some() && self.auditor.has_seen_all_steps(bolt.id)
     }
 
     /// Whether a record can be behind the watermark: because it is out of order by more than its

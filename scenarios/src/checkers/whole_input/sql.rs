@@ -327,18 +327,21 @@ impl<'a> SqlCheck<'a> {
                 });
             let mut applied = BTreeSet::from_iter(reported);
             applied.extend(self.run.auditor.rules(bolt.id));
-            applied.extend(self.run.has_lost_event_time(bolt).then_some(LATE_ROW));
+            if !self.run.knows_lost_watermarks(bolt) && self.run.has_lost_event_time(bolt) {
+                applied.insert(LATE_ROW);
+            }
             let at_bolt = |applied| BoltRule { bolt: bolt.name.to_string(), applied };
             rules.extend(applied.into_iter().map(at_bolt));
         }
         rules
     }
 
-    /// Returns the late inputs upstream of a sink, if the audit has seen all of them. A watermark
-    /// that has begun anew hides some.
+    /// Returns the late inputs upstream of a sink, if the audit has seen all of them.
     fn late_inputs(&self, sink: &Component, rules: &[BoltRule]) -> Option<Vec<LateInputs>> {
         let FinishedRun { dataflow, auditor, .. } = self.run;
-        if self.run.has_reset_event_time() {
+        if self.run.has_reset_event_time()
+            && !dataflow.upstream(sink).all(|bolt| self.run.knows_lost_watermarks(bolt))
+        {
             return None;
         }
         let has_late_inputs = |bolt: &&Component| {
@@ -347,8 +350,7 @@ impl<'a> SqlCheck<'a> {
         };
         let of_bolt = |bolt: &Component| {
             let inputs = auditor.late_inputs(bolt.id)?.to_vec();
-            let is_complete = !self.run.has_lost_event_time(bolt);
-            is_complete.then(|| LateInputs { bolt: bolt.name.to_string(), inputs })
+            Some(LateInputs { bolt: bolt.name.to_string(), inputs })
         };
         dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }

@@ -12,6 +12,7 @@ use crate::time::{END, WatermarkStrategy};
 const STRATEGY: WatermarkStrategy = WatermarkStrategy {
     disorder: Span::millis(5),
     every: Span::millis(10),
+    batch: None,
     idle: Some(Span::secs(1)),
     drift: None,
 };

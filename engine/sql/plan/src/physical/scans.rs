@@ -206,6 +206,7 @@ impl PhysicalPlanner<'_> {
             let disorder = Span::millis(delay.saturating_sub(1).max(0) as u64);
             let mut strategy = WatermarkStrategy::bounded(disorder);
             strategy.idle = table.idle_timeout.filter(|_| !self.job.awaits_end(table_index));
+            strategy.batch = self.job.watermark_batch(table_index);
             let emission = table.description.option("scan.watermark.emit.strategy");
             if emission.is_some_and(|name| name.eq_ignore_ascii_case("on-event")) {
                 strategy.every = Span::millis(1);

@@ -72,6 +72,13 @@ impl InsertRules<'_> {
         };
         let table = self.job.tables.iter().find(|table| table.name == spout.name.as_str());
         let wanted = table.and_then(|table| watermarks(&table.description, settings.idle_timeout));
+        // The queries that read the table decide whether it has mini-batches.
+        let batch = source.strategy.batch.filter(|length| {
+            let mut limits =
+                self.job.inserts.iter().filter_map(|insert| insert.settings.mini_batch());
+            limits.any(|(latency, _)| latency == *length)
+        });
+        let wanted = wanted.map(|strategy| WatermarkStrategy { batch, ..strategy });
         compare("watermark strategy", Some(source.strategy), wanted)
     }
 

@@ -10,7 +10,7 @@ use stormglass_api::time::TimeDomain;
 use stormglass_api::value::{Value, fingerprint};
 
 use super::versions::{StateId, VersionId, Versions};
-use crate::specification::{AppliedRule, Mismatch, Specification, Step};
+use crate::specification::{AppliedRule, Mismatch, Rule, Specification, Step};
 
 /// Number of a task's last changelog transactions that can fail to commit.
 const OPEN_TRANSACTIONS: usize = 64;
@@ -107,6 +107,18 @@ impl TaskAudit {
             }
         }
         fired
+    }
+
+    /// Returns the rules for late inputs that a step would apply. The key stays unchanged.
+    pub(super) fn late_rules(&self, step: &Step<'_>) -> Vec<AppliedRule> {
+        let mut rules = Vec::new();
+        let live = self.keys.find(fingerprint(step.key), |live| live.key == step.key);
+        if let Some(mut copy) = live.and_then(|live| live.specification.clone()) {
+            // The step has not happened, so a mismatch means nothing.
+            _ = copy.check(step, &mut rules);
+        }
+        rules.retain(|applied| matches!(applied.rule, Rule::LateRow | Rule::LateVersion));
+        rules
     }
 
     /// Checks a step of a live key, and forgets the key if nothing is left of it.

@@ -3,13 +3,10 @@
 use stormglass_api::test_driver::BundlePolicy;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::Value;
-use stormglass_sql::job::Job;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::state::hash_order::{bucket, row_hash};
-use stormglass_sql_operators::stateless::Step;
 
 /// Flink's `MapBundleOperator`: a `HashMap` by key, with a count of all rows.
 #[derive(Debug)]
@@ -45,23 +42,5 @@ impl BundlePolicy for MapBundle {
 
     fn rank(&self, key: &[Value], keys: usize) -> usize {
         bucket(row_hash(key, &self.fields), keys)
-    }
-}
-
-/// Returns the milliseconds of event time in which a table sends at most one watermark, as through
-/// Flink's `RowTimeMiniBatchAssginerOperator`. It is 1 without mini-batches.
-pub(super) fn watermark_interval(job: &Job, table: usize) -> i64 {
-    let readers = job.inserts.iter().filter(|insert| reads_in_batches(&insert.relation, table));
-    let latencies = readers.map(|insert| Some(insert.settings.mini_batch()?.0.as_millis()));
-    latencies.min().flatten().unwrap_or(1).max(1)
-}
-
-/// Windows in `GROUP BY` switch off the mini-batches of their sources.
-fn reads_in_batches(relation: &Relation, table: usize) -> bool {
-    match &relation.operator {
-        Operator::Table(at) => *at == table,
-        Operator::Step(Step::Windows(_, windows)) if windows.in_group_by => false,
-        Operator::Sessions { in_group_by: true, .. } => false,
-        _ => relation.inputs.iter().any(|input| reads_in_batches(input, table)),
     }
 }

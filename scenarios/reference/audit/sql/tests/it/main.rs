@@ -87,7 +87,7 @@ fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String
         harness.processing_time(clock).unwrap();
         harness.record(table, &input.record(table, now)).unwrap();
         if input.is_hostile && input.dice.below(12) == 0 {
-            harness.restore(&harness.snapshot(), |_| true);
+            harness.restore(&harness.snapshot(), true);
         }
         if input.dice.below(3) == 0 {
             harness.watermark(table, now - input.dice.below(2) as i64).unwrap();
