@@ -514,6 +514,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (broker, C::DeliveredAgain { task, root: root(17) }),
         (node(Role::Receiver), C::MessageInvented { task, root: root(17) }),
         (node(Role::Receiver), C::MessageRepeated { task, root: root(17) }),
+        (node(Role::Receiver), C::MessageDropped { task, root: root(17) }),
         (node(Role::Receiver), C::MessageLost { component: table, root: root(17) }),
         (worker, C::StaleRow { table, key }),
         (worker, C::UnwrittenRow { table, key }),

@@ -1,13 +1,16 @@
 //! Verifies, if sinks publish to a queue, that every message corresponds to a sink input, that a
-//! deduplicating queue has no duplicates, that the queue has each message that it confirms, and
-//! that messages survive restarts (`published-messages`).
+//! deduplicating queue drops all duplicates and only those, that the queue has each message that it
+//! confirms, and that messages survive restarts (`published-messages`).
+//!
+//! Equal ids do not prove a duplicate: a sink must have sent one output again, or a source must
+//! have read the record again. A replay that gives an id to another result is not detected here.
 //!
 //! The recovery checkers verify that sinks publish all their inputs (`no-loss`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
+use stormglass_api::ids::{Child, ComponentId, Generation, Root, Sender, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
@@ -33,6 +36,11 @@ pub(crate) struct OutputQueueChecker {
     queued: BTreeMap<Origin, u32>,
     /// Messages that a restarted broker has reported so far.
     recovered: BTreeMap<Origin, u32>,
+    /// Number of times that a source has executed each record, and each tick before it.
+    readings: BTreeMap<(Root, ComponentId, Child), usize>,
+    /// Tasks and sequence numbers of the outputs that a deduplicating queue took for one message.
+    /// By generation, because a restore can repeat tuples in flight without a reading.
+    merged: BTreeMap<(Origin, Generation), Vec<(TaskId, u32)>>,
 }
 
 impl Checker for OutputQueueChecker {
@@ -51,6 +59,8 @@ impl Checker for OutputQueueChecker {
             sink_inputs: BTreeSet::new(),
             queued: BTreeMap::new(),
             recovered: BTreeMap::new(),
+            readings: BTreeMap::new(),
+            merged: BTreeMap::new(),
         }
     }
 
@@ -59,10 +69,15 @@ impl Checker for OutputQueueChecker {
             return;
         }
         for observation in batch {
-            if let Observation::Executed { task, root, child, .. } = *observation
-                && let Some((sink, _)) = self.sink_of(task)
-            {
+            let Observation::Executed { task, from, root, child, .. } = *observation else {
+                continue;
+            };
+            if let Some((sink, _)) = self.sink_of(task) {
                 self.sink_inputs.insert((sink, root, child));
+            } else if from == Sender::BROKER
+                && let Some(source) = self.dataflow.component(task)
+            {
+                *self.readings.entry((root, source.id, child)).or_default() += 1;
             }
         }
     }
@@ -74,10 +89,30 @@ impl Checker for OutputQueueChecker {
             Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
                 (task, root, child, true)
             }
-            Observation::Queue(QueueBrokerEvent::Confirmed { task, root, child, .. }) => {
+            Observation::Queue(QueueBrokerEvent::Confirmed {
+                task,
+                generation,
+                sequence,
+                root,
+                child,
+                ..
+            }) => {
                 let component = self.dataflow.topology.component_of(task).id;
                 if !self.queued.contains_key(&(component, root, child)) {
                     self.report(component, ClusterFinding::MessageLost { component, root }, event);
+                } else if self.sinks.get(&component) == Some(&true) {
+                    let outputs =
+                        self.merged.entry(((component, root, child), generation)).or_default();
+                    if !outputs.contains(&(task, sequence)) {
+                        outputs.push((task, sequence));
+                    }
+                    if outputs.len() > self.readings_of(root) {
+                        self.report(
+                            component,
+                            ClusterFinding::MessageDropped { task, root },
+                            event,
+                        );
+                    }
                 }
                 return;
             }
@@ -105,6 +140,13 @@ impl OutputQueueChecker {
         Some((sink, *self.sinks.get(&sink)?))
     }
 
+    /// Returns the maximum number of times that a tuple of a record's tree can have been emitted.
+    fn readings_of(&self, root: Root) -> usize {
+        let readings = self.readings.range((root, ComponentId(0), Child::ROOT)..);
+        let of_root = readings.take_while(|((read, ..), _)| *read == root);
+        of_root.map(|(_, times)| *times).max().unwrap_or(1)
+    }
+
     /// Checks for lost messages once a restarted broker has reported all of its messages. It may
     /// also have messages that it had not confirmed.
     fn on_recovered(&mut self, event: &mut CheckedEvent<'_>) {
@@ -128,7 +170,7 @@ impl OutputQueueChecker {
 
 #[cfg(test)]
 mod tests {
-    use stormglass_api::ids::{Generation, Partition, TaskId};
+    use stormglass_api::ids::Partition;
     use stormglass_sim::node::NodeId;
     use stormglass_sim::time::Instant;
 
@@ -154,7 +196,12 @@ mod tests {
             let mut what = *what;
             match &mut what {
                 Observation::Appended { task, .. }
-                | Observation::Queue(QueueBrokerEvent::Found { task, .. }) => *task = sink,
+                | Observation::Queue(
+                    QueueBrokerEvent::Found { task, .. } | QueueBrokerEvent::Confirmed { task, .. },
+                ) => *task = sink,
+                Observation::Executed { .. } => {
+                    messages.on_executed(Instant::ZERO, NodeId::new(1, 1), &[what], &mut findings);
+                }
                 _ => {}
             }
             let event = Witness { at: Instant::ZERO, node: NodeId::new(1, 1), observation: what };
@@ -194,5 +241,35 @@ mod tests {
             Some("message-lost"),
         );
         assert_finding(first_finding(false, &[appended(0), recovered(0)]), Some("message-lost"));
+
+        let (task, from, root) = (TaskId(1), Sender::BROKER, root(0));
+        let [read, tick] = [child, Child::tick(1)].map(|child| Observation::Executed {
+            task,
+            from,
+            generation,
+            root,
+            child,
+            group: None,
+        });
+        let confirmed = |generation, sequence| {
+            let (task, generation) = (SINK, Generation(generation));
+            Observation::Queue(QueueBrokerEvent::Confirmed {
+                task,
+                generation,
+                sequence,
+                root,
+                child,
+                print,
+            })
+        };
+        for (later, expected) in [
+            ([tick, confirmed(1, 1)], Some("message-dropped")),
+            ([tick, confirmed(1, 0)], None),
+            ([tick, confirmed(2, 1)], None),
+            ([read, confirmed(1, 1)], None),
+        ] {
+            let history = [read, appended(0), confirmed(1, 0), later[0], later[1]];
+            assert_finding(first_finding(true, &history), expected);
+        }
     }
 }

@@ -198,6 +198,9 @@ findings! {
     /// A queue that removes duplicates has a message twice.
     MessageRepeated { task: TaskId, root: Root } = "message-repeated":
         "has a message of {task} from {root} twice, though it removes duplicates",
+    /// Different outputs have one id, so a queue that removes duplicates keeps only the first.
+    MessageDropped { task: TaskId, root: Root } = "message-dropped":
+        "dropped a new message of {task} from {root} as a duplicate",
     /// A message disappeared from the queue across a restart.
     MessageLost { component: ComponentId, root: Root } = "message-lost":
         "lacks a message of {component} from {root} after its restart",
