@@ -33,8 +33,7 @@ pub struct JobSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ScriptSpec {
     pub text: String,
-    /// A [`ScriptTable::name`]. If present, the job has only the inserts into this table, and other
-    /// statements that Flink refuses are skipped.
+    /// A [`ScriptTable::name`]. If present, the job has only the inserts into this table.
     pub sink: Option<String>,
 }
 

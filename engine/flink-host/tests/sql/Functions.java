@@ -38,4 +38,10 @@ public class Functions {
             return sum.total;
         }
     }
+
+    public static class Unfit extends ScalarFunction {
+        public Unfit() {
+            throw new IllegalStateException("no defect of Flink");
+        }
+    }
 }

@@ -75,6 +75,42 @@ SELECT missing FROM t;
 
 -- only publish-2
 SELECT v FROM t;
-SELECT missing FROM t;
 SELECT DISTINCT k FROM t;
 --> publish-2 +I ["a"]
+
+-- only publish
+SELECT v FROM t;
+ALTER TABLE t DROP missing;
+--> Plan of statement 3 in line 7
+
+SHOW TABLES; DESCRIBE t; HELP;
+SELECT 1;
+QUIT;
+SELECT 2;
+--> publish +I [1]
+
+SELECT 1;
+SHOW TABLES
+SELECT 2;
+--> Parse of statement 3 in line 6
+
+CREATE TABLE o (v INT);
+BEGIN STATEMENT SET; INSERT INTO o VALUES (0); SET 'table.exec.state.ttl' = '1 s'; END;
+--> Plan of statement 5 in line 6
+
+SELECT 1; END;
+--> Plan of statement 3 in line 5
+
+CREATE TABLE q (v INT) WITH ('connector' = 'kafka', 'format' = 'json');
+SELECT v FROM q /*+ OPTIONS('scan.startup.mode' = 'earliest') */;
+--> Plan of statement 3 in line 6
+
+CREATE TABLE q (v INT) WITH ('connector' = 'kafka', 'format' = 'json',
+'scan.startup.mode' = 'specific-offsets',
+'scan.startup.specific-offsets' = 'partition:0,offset:1;partition:1,ofset:2');
+SELECT v FROM q;
+--> Plan of statement 3 in line 8
+
+CREATE TEMPORARY SYSTEM FUNCTION unfit AS 'Functions$Unfit' USING JAR 'classes';
+SELECT unfit(v) FROM t;
+--> Plan of statement 3 in line 6

@@ -77,7 +77,7 @@ pub struct ScriptNote {
 /// The subject of a note, by which a short report merges it with others.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NoteTopic {
-    /// Addresses, credentials and other options of one table that need no simulation.
+    /// Options of one table that need no simulation, or that its real connector refuses.
     TableOptions,
     /// A stand-in for a part of a table, described without the table's name.
     TablePart(String),

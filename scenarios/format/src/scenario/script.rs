@@ -94,11 +94,11 @@ impl ScenarioScript {
     }
 
     /// Returns the notes that apply to its engine. Flink has the functions, and reads all
-    /// statements, settings and hints itself.
+    /// statements, settings and hints itself. It cannot check the options of a replaced connector.
     pub fn notes(&self) -> impl Iterator<Item = &ScriptNote> + Clone {
         self.script.notes().iter().filter(|note| {
             let is_for_own_engine = matches!(note.ignored, Some(IgnoredInput::Function(_)))
-                || note.kind == ScriptNoteKind::Version
+                || note.kind == ScriptNoteKind::Version && note.topic != NoteTopic::TableOptions
                 || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::StandIn;
             self.unplanned.is_none() && !(self.is_hosted && is_for_own_engine)
         })

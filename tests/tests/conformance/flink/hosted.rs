@@ -83,7 +83,8 @@ fn results(flink: &Arc<FlinkInstallation>, folder: &Path, text: String) -> Vec<S
     let job = match LoadedJob::load(Arc::clone(flink), spec, Span::secs(60)) {
         Err(HostFailure { kind: HostFailureKind::Refused(refusal), message, .. }) => {
             println!("{message}");
-            let ScriptRefusal { phase, statement, line, .. } = refusal;
+            let ScriptRefusal { phase, statement, line, is_internal } = refusal;
+            assert!(!is_internal, "Flink is blamed");
             return vec![format!("{phase:?} of statement {statement} in line {line}")];
         }
         job => job.unwrap(),

@@ -59,14 +59,13 @@ final class Definitions {
         runtimeMode = spec.options().getString(MODE, null);
     }
 
-    /** Whether the statement only shows something, or acts on an outside system or a cluster. */
+    /** Whether the statement acts on an outside system or a cluster. */
     boolean passesOver(Statement statement) {
         if (statement.startsWith("CALL|ANALYZE|STOP\\s+JOB|REMOVE\\s+JAR|COMPILE\\s+PLAN")) {
             notes.add("The statement in line " + statement.line() + " is passed over.");
             return true;
         }
-        return statement.startsWith("SHOW|DESC|DESCRIBE|HELP|CLEAR|QUIT|EXIT")
-                || spec.sink() != null && statement.startsWith("EXPLAIN");
+        return false;
     }
 
     void execute(Operation operation) throws IOException {

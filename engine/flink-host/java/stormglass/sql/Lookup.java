@@ -59,6 +59,9 @@ public final class Lookup extends LookupFunction {
     }
 
     private static LookupCache cache(Table table) {
+        if (table.connector == Connector.JDBC) {
+            table.choice("lookup.cache", "none", "partial", "full");
+        }
         if (table.option("lookup.cache", "").equalsIgnoreCase("PARTIAL")) {
             return DefaultLookupCache.fromConfig(Configuration.fromMap(table.options));
         }

@@ -8,11 +8,12 @@ import org.apache.flink.table.api.SqlParserException;
 import org.apache.flink.table.api.ValidationException;
 import stormglass.host.Failures;
 import stormglass.sandbox.Failure;
+import stormglass.sandbox.Sandbox;
 
 /** The protocol's ScriptRefusal. */
 public record Refusal(
         int statement, int line, String phase, @JsonProperty("is_internal") boolean isInternal) {
-    /** Root causes by which no part of Flink states a rule. */
+    /** Root causes by which no part of Flink states a rule. A user's function can have them. */
     private static final Pattern INTERNAL = Pattern.compile(
             "(NullPointer|ClassCast|.*OutOfBounds|NoSuchElement|IllegalState|Runtime|Compile"
                     + "|CannotPlan)Exception|(Assertion|Match|StackOverflow)Error");
@@ -26,7 +27,8 @@ public record Refusal(
         }
         String type = root.getClass().getSimpleName();
         String phase = thrown instanceof SqlParserException ? "parse" : "plan";
-        boolean isInternal = INTERNAL.matcher(type).matches();
+        boolean isInternal = INTERNAL.matcher(type).matches()
+                && Sandbox.userFrame(root.getStackTrace()) == null;
         // Calcite adds the line and the column to its cause.
         Throwable placed = causes.stream().limit(2)
                 .filter(cause -> cause.getClass().getSimpleName().equals("CalciteContextException"))

@@ -23,21 +23,26 @@ record ScanRange(Limit start, Limit end) implements Serializable {
     }
 
     ScanRange(Table table) {
-        this(limit(table, "scan.startup."), limit(table, "scan.bounded."));
+        this(limit(table, "scan.startup.", "earliest-offset"),
+                limit(table, "scan.bounded.", "unbounded"));
     }
 
-    private static Limit limit(Table table, String prefix) {
-        String mode = table.connector.isKafka() ? table.option(prefix + "mode", "") : "";
+    private static Limit limit(Table table, String prefix, String unlimited) {
+        String mode = !table.connector.isKafka() ? unlimited : table.choice(prefix + "mode",
+                unlimited, "latest-offset", "group-offsets", "timestamp", "specific-offsets");
         Map<Integer, Long> offsets = new HashMap<>();
-        if (mode.equalsIgnoreCase("timestamp")) {
+        if (mode.equals("timestamp")) {
             String millis = table.option(prefix + "timestamp-millis", "");
             table.require(millis.matches("-?\\d+"), "it needs '" + prefix + "timestamp-millis'");
             return new Limit(Long.valueOf(millis), offsets);
         }
-        if (mode.equalsIgnoreCase("specific-offsets")) {
-            OFFSET.matcher(table.option(prefix + "specific-offsets", "")).results().forEach(pair ->
-                    offsets.put(Integer.valueOf(pair.group(1)), Long.valueOf(pair.group(2))));
-            table.require(!offsets.isEmpty(), "it needs '" + prefix + "specific-offsets'");
+        if (mode.equals("specific-offsets")) {
+            for (String text : table.option(prefix + mode, "").split(";")) {
+                var pair = OFFSET.matcher(text.strip());
+                table.require(pair.matches(), "'" + prefix + mode + "' has '" + text
+                        + "'; write 'partition:0,offset:42;partition:1,offset:300'");
+                offsets.put(Integer.valueOf(pair.group(1)), Long.valueOf(pair.group(2)));
+            }
         }
         return new Limit(null, offsets);
     }

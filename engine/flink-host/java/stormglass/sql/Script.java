@@ -4,7 +4,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import org.apache.flink.api.dag.Transformation;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.ExecutionOptions;
@@ -31,10 +30,10 @@ import org.apache.flink.table.operations.Operation;
 import org.apache.flink.table.operations.QueryOperation;
 import org.apache.flink.table.operations.SinkModifyOperation;
 import org.apache.flink.table.operations.StatementSetOperation;
+import org.apache.flink.table.operations.command.QuitOperation;
 import org.apache.flink.table.operations.materializedtable.CreateMaterializedTableOperation;
 import org.apache.flink.table.types.utils.DataTypeUtils;
 import stormglass.connectors.Connectors;
-import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
 
@@ -57,8 +56,7 @@ public final class Script {
     private Statement openSet;
     /** The statement that a failure is reported for. */
     private Statement current;
-    /** The first refusal that was skipped, or null. */
-    private Failure skipped;
+    private boolean hasQuit;
 
     /** The protocol's ScriptSpec, with the job's code and options. */
     public record Spec(String text, String sink, JobCode code, Configuration options) {}
@@ -71,7 +69,7 @@ public final class Script {
             script = new Script(spec, names);
         }
         if (script.sinks.isEmpty()) {
-            throw Objects.requireNonNullElse(script.skipped, Refusal.ofEmptyJob(spec.sink));
+            throw Refusal.ofEmptyJob(spec.sink);
         }
         return script;
     }
@@ -93,7 +91,13 @@ public final class Script {
         flink.getPlanner().getClass().getClassLoader()
                 .loadClass("org.apache.flink.table.planner.plan.nodes.exec.ExecNodeContext")
                 .getMethod("resetIdCounter").invoke(null);
-        Statement.split(spec.text).forEach(this::attempt);
+        for (Statement statement : Statement.split(spec.text)) {
+            if (hasQuit) {
+                notes.add("The statements after line " + current.line() + " are passed over.");
+                break;
+            }
+            attempt(statement);
+        }
         if (openSet != null) {
             throw Refusal.of(openSet, new ValidationException("this statement set has no END"));
         }
@@ -120,11 +124,7 @@ public final class Script {
                 execute(parse(definitions.withDeclaredTarget(statement.text())));
             }
         } catch (Exception | AssertionError | LinkageError | StackOverflowError thrown) {
-            Failure refusal = Refusal.of(current, thrown);
-            if (spec.sink == null) {
-                throw refusal;
-            }
-            skipped = Objects.requireNonNullElse(skipped, refusal);
+            throw Refusal.of(current, thrown);
         }
     }
 
@@ -133,22 +133,30 @@ public final class Script {
     }
 
     private void execute(Operation operation) throws Exception {
-        if (operation instanceof BeginStatementSetOperation) {
-            openSet = current;
+        if (operation instanceof ModifyOperation insert) {
+            add(insert);
         } else if (operation instanceof EndStatementSetOperation) {
-            current = Objects.requireNonNullElse(openSet, current);
+            if (openSet == null) {
+                throw new ValidationException("this END has no BEGIN STATEMENT SET");
+            }
+            current = openSet;
             openSet = null;
+        } else if (openSet != null) {
+            throw new ValidationException("the statement set of line " + openSet.line()
+                    + " takes only inserts; move this statement out of it");
+        } else if (operation instanceof BeginStatementSetOperation) {
+            openSet = current;
+        } else if (operation instanceof QuitOperation) {
+            hasQuit = true;
         } else if (operation instanceof StatementSetOperation set) {
             set.getOperations().forEach(this::add);
-        } else if (operation instanceof ModifyOperation insert) {
-            add(insert);
         } else if (operation instanceof QueryOperation query) {
             publish(query);
         } else if (operation instanceof CreateMaterializedTableOperation table) {
             execute(parse(definitions.materialize(table)));
         } else if (operation instanceof CompileAndExecutePlanOperation plan) {
             execute(plan.getOperation());
-        } else {
+        } else if (!current.startsWith("SHOW|DESC|DESCRIBE|HELP|CLEAR")) {
             definitions.execute(operation);
         }
         if (openSet == null && !inserts.isEmpty()) {

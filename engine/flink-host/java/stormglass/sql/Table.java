@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -70,7 +71,8 @@ final class Table {
         inKey = keyFormat == null ? new int[0]
                 : connector == Connector.UPSERT_KAFKA ? primaryKey
                 : indexes(List.of(options.get("key.fields").split(";")));
-        boolean omitsKey = option("value.fields-include", "").equalsIgnoreCase("EXCEPT_KEY");
+        boolean omitsKey = connector.isKafka()
+                && choice("value.fields-include", "all", "except_key").equals("except_key");
         require(omitsKey || keyPrefix().isEmpty(),
                 "'key.fields-prefix' needs 'value.fields-include' = 'EXCEPT_KEY'");
         inValue = allExcept(omitsKey ? inKey : new int[0]);
@@ -112,6 +114,14 @@ final class Table {
 
     String option(String key, String fallback) {
         return options.getOrDefault(key, fallback);
+    }
+
+    /** One of `values`, which are in lower case, or "" without the option. */
+    String choice(String key, String... values) {
+        String value = option(key, "").toLowerCase(Locale.ROOT);
+        require(!options.containsKey(key) || List.of(values).contains(value), "'" + key
+                + "' cannot be '" + value + "'; write one of " + String.join(", ", values));
+        return value;
     }
 
     Optional<Integer> number(String key) {

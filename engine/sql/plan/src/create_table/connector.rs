@@ -366,7 +366,7 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
             let names = Vec::from_iter(known.iter().flat_map(|list| list.split(' ')));
             let ignored = misspelling(table, key, &names);
             let refusal = version.tolerate(unknown(suggest(key, names, "options")))?;
-            notes.push(ScriptNote { ignored, ..refusal });
+            notes.push(ScriptNote { ignored, topic: NoteTopic::TableOptions, ..refusal });
         } else if !takes_effect(table, key) {
             passed_over.push(option);
         }

@@ -609,7 +609,8 @@ impl<'a> ScriptReader<'a> {
             (TableConnector::Generator | TableConnector::Cdc, TableUse::Write) => "read",
             (TableConnector::Filesystem, TableUse::Write) => {
                 if let Err(error) = FilePolicy::of(table) {
-                    self.notes.push(self.session.version.tolerate(error)?);
+                    let refusal = self.session.version.tolerate(error)?;
+                    self.notes.push(ScriptNote { topic: NoteTopic::TableOptions, ..refusal });
                 }
                 return Ok(());
             }

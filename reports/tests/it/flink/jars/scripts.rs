@@ -49,6 +49,15 @@ fn a_wrong_table_names_flink_and_its_case_needs_a_permission() {
 }
 
 #[test]
+#[ignore = "slow: runs Flink"]
+fn an_option_that_the_replaced_connector_refuses_is_named() {
+    let Some(project) = Project::new("unknown-option", &FLINK_2) else { return };
+    let copy = "CREATE TABLE o WITH ('connector' = 'print', 'colour' = 'red') AS SELECT v FROM a";
+    write_job(&project.folder, copy, &[(1, 1)]);
+    assert_names(&project.stormglass(RUN), 0, &["unknown option `colour`"]);
+}
+
+#[test]
 #[ignore = "slow: runs Flink four times"]
 fn late_rows_and_expiry_are_told_from_defects() {
     let Some(project) = Project::new("late-rows", &FLINK_2) else { return };
