@@ -57,6 +57,15 @@ fn generated_scripts_agree_with_flink_and_with_their_saved_cases() {
 }
 
 #[test]
+fn a_saved_case_has_a_limit_of_steps() {
+    let folder = Folder::new("diff-steps");
+    for far in [r#""crash_after_step": 10001"#, r#""inputs": { "kafka:t": [{ "step": 10001 }] }"#] {
+        folder.write("case.json", &format!(r#"{{ "script": "SELECT 1", {far} }}"#));
+        assert_says(&folder.run(&["diff-flink", "case.json"]), 64, "step 10001 is above the limit");
+    }
+}
+
+#[test]
 fn an_unfit_flink_or_jdk_is_named() {
     let folder = Folder::new("jars-unfit");
     folder.shell(

@@ -155,3 +155,15 @@ fn restored_keys_are_audited_or_the_upgrade_is_not_judged() {
     upgrade(folder, shorter, &["--allow", "unaudited:other"], 2, "not judged: rows of `o`");
     upgrade(folder, shorter, &["--allow", "unaudited:o"], 0, "o was not audited");
 }
+
+#[test]
+fn changed_partitions_are_named() {
+    let folder = &Folder::new("upgrades-partitions");
+    let table = JOB.split(';').next().unwrap();
+    let job = format!(
+        "{table}; CREATE TABLE o (k STRING, a BIGINT, b BIGINT) PARTITIONED BY (k)
+        WITH ('connector' = 'filesystem', 'path' = '/o', 'format' = 'json');
+        INSERT INTO o SELECT * FROM t"
+    );
+    upgrade(folder, [&job, "BY (k)", "BY (a)"], &[], 0, "options of o (PARTITIONED BY)");
+}

@@ -1,7 +1,8 @@
 use serde_json::{Value as Json, json};
+use stormglass_flink_rules::{DefectEffect, DefectKind};
 
 use super::case::run_script;
-use super::comparison::{Agreement, CaseComparison};
+use super::comparison::{Agreement, CaseComparison, predicts};
 use super::grammar::{GRAMMAR, Grammar};
 
 #[test]
@@ -41,4 +42,26 @@ fn differences_are_told_apart() {
     assert_eq!(agreement("+I[1] +U[3]", Json::Null), Agreement::OtherTable);
     assert_eq!(agreement("", json!({ "phase": "plan" })), Agreement::OnlyFlinkRefuses);
     assert_eq!(agreement("", json!({ "phase": "run", "step": 1 })), Agreement::FlinkFailsFirst);
+}
+
+#[test]
+fn a_table_that_only_flink_writes_differs_but_a_plan_does_not() {
+    let agreement = |place: &str| {
+        let line = |text| json!({ "step": 0, "value": text });
+        let mut case = json!({
+            "script": "CREATE TABLE p WITH ('connector' = 'print') AS SELECT 1 AS v;",
+            "outputs": { "print:p": [line("+U[1]")] },
+        });
+        case["outputs"][place] = json!([line("+I[2]")]);
+        CaseComparison::new(&case).agreement
+    };
+    assert_eq!(agreement("print:other"), Agreement::OtherTable);
+    assert_eq!(agreement("explain"), Agreement::EqualTable);
+}
+
+#[test]
+fn a_warning_of_wrong_rows_excuses_no_failure() {
+    let defect = DefectKind::all().find(|kind| kind.effect == DefectEffect::Rows).unwrap();
+    assert!(predicts(defect, Agreement::OtherTable, &Json::Null));
+    assert!(!predicts(defect, Agreement::FlinkFailsFirst, &Json::Null));
 }

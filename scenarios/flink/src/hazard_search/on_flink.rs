@@ -261,3 +261,62 @@ impl Subject<'_> {
         Ok(!self.reference.wrong_values(&dropped, &comparison.found).is_empty())
     }
 }
+
+/// Our engine stands in for Flink here.
+#[cfg(test)]
+mod tests {
+    use stormglass_flink_rules::PlanHazard;
+    use stormglass_flink_rules::options::FlinkOptions;
+
+    use super::*;
+
+    const SUMS: &str = "SELECT k, SUM(v) FROM t GROUP BY k";
+
+    fn parse(statements: &str) -> (Script, String) {
+        let text = format!(
+            "CREATE TABLE t (k INT, v INT NOT NULL) WITH ('connector' = 'kafka', 'format' = 'json');
+            {statements}"
+        );
+        (Script::parse(&text, &FlinkOptions::default().for_script()).unwrap(), text)
+    }
+
+    #[test]
+    fn only_a_right_result_refutes_a_finding() {
+        let (script, text) = parse(&format!("SET 'table.exec.state.ttl' = '1 s'; {SUMS}"));
+        let own = search_hazards(&script, &text, &(0..20), &[], &|_, _| ()).unwrap().remove(0);
+        let confirm = |other: &Script| {
+            let mut check = SinkCheck::of(&own.sink);
+            check.confirm(&Subject::new(other).unwrap(), own.clone());
+            (check.findings.len(), check.unconfirmed.len())
+        };
+        assert_eq!(confirm(&script), (1, 0));
+        assert_eq!(confirm(&parse(SUMS).0), (0, 1));
+        let (failing, _) = parse(&SUMS.replace("(v)", "(v / (v - v))"));
+        assert_eq!(confirm(&failing), (1, 0));
+    }
+
+    #[test]
+    fn trials_that_need_the_meaning_are_listed_as_untried() {
+        let (script, text) = parse("SELECT k, LAST_VALUE(v) FROM t GROUP BY k");
+        let basis = CheckBasis::FlinkUndisturbed;
+        let subject = Subject { basis, ..Subject::new(&script).unwrap() };
+        let mut check = SinkCheck::of(&subject.sink.name);
+        check.add_trials(&subject, &text, &[], &|trial| effort(trial, 0, 0));
+        assert!(check.untried.contains(&CheckTrial::Reordering), "{:?}", check.untried);
+    }
+
+    #[test]
+    fn disorder_explains_rows_of_flink_alone_only_in_a_race() {
+        let (script, _) = parse(SUMS);
+        let mut subject = Subject::new(&script).unwrap();
+        subject.hazards.push(PlanHazard::new(HazardKind::Disorder, "publish", &(0..0), "", ""));
+        let is_explained = |trial, deviates| {
+            let comparison = Comparison { deviates, ..Comparison::default() };
+            !subject.causes(trial, None, &comparison).is_empty()
+        };
+        assert!(is_explained(CheckTrial::Races, true));
+        for trial in [CheckTrial::Changes, CheckTrial::Bursts, CheckTrial::Restart] {
+            assert!(is_explained(trial, false) && !is_explained(trial, true), "{trial:?}");
+        }
+    }
+}

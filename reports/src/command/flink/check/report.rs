@@ -605,3 +605,26 @@ impl CheckReport {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stormglass_flink_rules::options::FlinkOptions;
+
+    use super::*;
+
+    #[test]
+    fn the_gaps_of_a_search_on_flink_are_named() {
+        let cluster = FlinkOptions::default();
+        let parsed = ScenarioScript::parse("job.sql", "SELECT 1", &cluster, Vec::new()).unwrap();
+        let mut sinks = [SinkCheck::default()];
+        sinks[0].tried.push((CheckTrial::Changes, 10));
+        sinks[0].untried.push(CheckTrial::Bursts);
+        sinks[0].obstacle = Some("no answer".into());
+        for gap in ["not tried on Flink: bursts", "no answer"] {
+            assert!(brief(&parsed, &sinks).iter().any(|(_, text)| text.ends_with(gap)), "{gap}");
+            assert!(notes(&parsed, &sinks).iter().any(|(_, text)| text.ends_with(gap)), "{gap}");
+        }
+        let (verdict, _) = judge(&parsed, &sinks, &[], Vec::new());
+        assert_eq!(verdict, CheckVerdict::Obstacle("no answer".into()));
+    }
+}
