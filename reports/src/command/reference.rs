@@ -85,6 +85,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "sql-connector-options" => sql::options_of_connectors(),
         "sql-formats" => sql::formats(),
         "flink-defects" => flink_defects(),
+        "sql-limits" => sql_limits(),
         "flink-options" => sql::flink_options(),
         "unsimulated-settings" => sql::unsimulated(SETTINGS),
         "unsimulated-table-options" => sql::unsimulated(TABLE_OPTIONS),
@@ -106,7 +107,15 @@ fn flink_defects() -> String {
         let message = escaped(kind.message) + &issue;
         [code(kind.name), kind.releases().into(), message, escaped(kind.remedy)]
     };
-    table(["name", "releases", "defect", "remedy"], DefectKind::all().map(row))
+    table(
+        ["name", "releases", "defect", "remedy"],
+        DefectKind::all().filter(|kind| !kind.is_limit()).map(row),
+    )
+}
+
+fn sql_limits() -> String {
+    let row = |kind: &DefectKind| [code(kind.name), escaped(kind.message), escaped(kind.remedy)];
+    table(["name", "limit", "remedy"], DefectKind::all().filter(|kind| kind.is_limit()).map(row))
 }
 
 fn exit_codes() -> String {

@@ -12,7 +12,7 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_flink_rules::flink_defects;
+use stormglass_flink_rules::{fine_times_of, flink_defects};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
@@ -90,10 +90,14 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
             is_known = false;
             continue;
         };
-        let mut own =
-            own.map(|(record, position)| StepRecord { table: table.clone(), position, record });
+        let mut own = own
+            .map(|(record, position)| StepRecord { table: table.clone(), position, record })
+            .peekable();
         records.extend(own.by_ref().take(SEARCHED_RECORDS));
-        is_known &= own.next().is_none();
+        is_known &= own.peek().is_none();
+        // No shape tells of microseconds in a record, so they are searched in the whole file.
+        let fine = own.filter(|placed| fine_times_of(&placed.record).next().is_some());
+        records.extend(fine.take(SEARCHED_RECORDS));
     }
     let mut defects = if is_known { Vec::new() } else { flink_defects(script) };
     let has_files = is_known || !records.is_empty();

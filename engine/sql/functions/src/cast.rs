@@ -100,14 +100,32 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
 
 /// Formats a double like Java's `Double.toString`.
 pub(crate) fn float_text(number: f64) -> String {
+    whole_float_text(number, f64::MANTISSA_DIGITS).unwrap_or_else(|| shortest_text(number))
+}
+
+/// Formats a float that exceeds its mantissa and fits a `long`. Java 17 writes more of its digits
+/// than are needed: it only rounds off those below a quarter of the distance to the next float.
+fn whole_float_text(number: f64, mantissa_bits: u32) -> Option<String> {
+    let whole = number.abs() as u64;
+    let excess = whole.checked_ilog2().filter(|bits| *bits < 63)?.checked_sub(mantissa_bits)?;
+    let unit = 10_u64.pow((1_u64 << excess.saturating_sub(1)).ilog10());
+    let rounded = i128::from((whole + unit / 2) / unit * unit) * number.signum() as i128;
+    Some(java_exponent(&format!("{rounded:e}")))
+}
+
+fn shortest_text(number: f64) -> String {
     if !number.is_finite() {
         return number.to_string().replace("inf", "Infinity");
     }
     if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
         return format!("{number:?}");
     }
-    let text = format!("{number:e}");
-    let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
+    java_exponent(&format!("{number:e}"))
+}
+
+/// Rewrites `1e7` as `1.0E7`.
+fn java_exponent(text: &str) -> String {
+    let (digits, exponent) = text.split_once('e').unwrap_or((text, "0"));
     let point = if digits.contains('.') { "" } else { ".0" };
     format!("{digits}{point}E{exponent}")
 }
@@ -142,7 +160,8 @@ pub fn to_text(value: &Value, ty: SqlType) -> String {
         (Value::Bool(flag), _) => if *flag { "TRUE" } else { "FALSE" }.to_string(),
         (Value::Float(number), SqlType::Float) => {
             let short = format!("{:?}", *number as f32);
-            short.parse().map_or(short, float_text)
+            whole_float_text(*number, f32::MANTISSA_DIGITS)
+                .unwrap_or_else(|| short.parse().map_or(short, shortest_text))
         }
         (Value::Float(number), _) => float_text(*number),
         (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),

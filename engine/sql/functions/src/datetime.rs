@@ -318,6 +318,18 @@ pub fn parse_time(text: &str) -> Option<i64> {
     is_valid.then_some(((hour * 60 + minute) * 60 + second) * 1_000 + fraction)
 }
 
+/// Finds the times in a text that are finer than milliseconds. Returns the millisecond of the
+/// minute and the further digits of each: 5123 and `4` for `03:04:05.12340`.
+pub fn fine_times(text: &str) -> impl Iterator<Item = (i64, &str)> {
+    text.split(':').skip(1).filter_map(|part| {
+        let (second, rest) = part.split_once('.')?;
+        let fraction = &rest[..rest.bytes().take_while(u8::is_ascii_digit).count()];
+        let (millis, further) = fraction.trim_end_matches('0').split_at_checked(3)?;
+        let time = parse_digits(second, 2)? * 1_000 + parse_digits(millis, 3)?;
+        (!further.is_empty()).then_some((time, further))
+    })
+}
+
 /// Parses a timestamp such as `2026-01-31 10:00:00.123`, or a date alone.
 pub fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.trim();

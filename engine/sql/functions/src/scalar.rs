@@ -456,6 +456,7 @@ fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
         let text = string_arg(args, 0);
         let as_sql = || datetime::parse_loose_timestamp(text, pattern.is_some());
         let moment = match &pattern {
+            Some(pattern) if pattern.lacks_day(text) => None,
             Some(pattern) => pattern.parse(text).or_else(as_sql),
             None => as_sql().or_else(|| default.parse(text)),
         };

@@ -8,6 +8,7 @@ use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::expression::{
     EQUAL, Expression, MAX_EXPRESSION_SIZE, Operation, UserCall,
 };
+use stormglass_sql_functions::scalar::time::{cuts_time, fine_time_arguments, has_fine_type};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::user_function::UserFunction;
 use stormglass_sql_syntax::{
@@ -370,6 +371,13 @@ fn is_time(ty: SqlType) -> bool {
 
 /// Folds constants, so that an invalid literal is rejected before the run.
 fn fold_constants(expression: Expression, location: &TextRange) -> SqlResult<Expression> {
+    let is_constant = |args: &[Expression]| args.iter().all(|arg| arg.as_literal().is_some());
+    if has_fine_type(&expression)
+        && fine_time_arguments(&expression).is_some_and(is_constant)
+        && cuts_time(&expression, &[])
+    {
+        return literals::refuse_fine_time(location);
+    }
     let help = "correct the value that is written here: it would fail the job";
     expression.fold_constants().map_err(|error| error_at(location, error.0, help))
 }

@@ -31,7 +31,7 @@ pub use stormglass_sql_formats::table::description::{
     TableOption,
 };
 pub use stormglass_sql_formats::table::files::is_hidden;
-pub use stormglass_sql_functions::datetime::{timestamp_millis, timestamp_text};
+pub use stormglass_sql_functions::datetime::{fine_times, timestamp_millis, timestamp_text};
 pub use stormglass_sql_functions::types::SqlType;
 pub use stormglass_sql_functions::user_function::UserFunction;
 pub use stormglass_sql_operators::stateless::constraints::LengthEnforcer;

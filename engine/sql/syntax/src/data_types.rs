@@ -2,8 +2,9 @@
 
 use stormglass_sql_functions::types::SqlType;
 
+use crate::expressions::plain_call;
 use crate::tokens::{Parser, Token};
-use crate::{Ident, SqlResult, error_at, fail_at, or_use_flink};
+use crate::{ExprKind, Ident, SqlResult, TextRange, error_at, fail_at, or_use_flink};
 
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, BYTES, DATE, TIME, TIMESTAMP(3), \
@@ -28,6 +29,27 @@ impl Parser<'_> {
             ty = SqlType::array(ty);
         }
         Ok(ty)
+    }
+
+    /// Parses `value AS type`. The type of bytes has no length, so a call applies it.
+    pub(super) fn cast_arguments(
+        &mut self,
+        is_try: bool,
+        location: &TextRange,
+    ) -> SqlResult<ExprKind> {
+        let operand = Box::new(self.expr()?);
+        self.expect_keyword("AS")?;
+        let is_varying = self.eat_keyword("VARBINARY") || self.eat_keyword("BINARY VARYING");
+        if !is_varying && !self.eat_keyword("BINARY") {
+            return Ok(ExprKind::Cast { operand, to: self.data_type()?, is_try });
+        }
+        let bytes = ExprKind::Cast { operand, to: SqlType::Bytes, is_try };
+        let mut args = vec![self.finish_expr(location.start, bytes)];
+        if self.eat_symbol("(") {
+            args.push(self.expr()?);
+            self.expect_symbol(")")?;
+        }
+        Ok(plain_call(if is_varying { "AS VARBINARY" } else { "AS BINARY" }, location, args))
     }
 
     /// Parses the type of an element or field. Its nullability is not enforced.

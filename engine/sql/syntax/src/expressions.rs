@@ -46,7 +46,7 @@ fn period(expr: &Expr) -> SqlResult<&[Expr]> {
 }
 
 impl Parser<'_> {
-    fn finish_expr(&self, start: usize, kind: ExprKind) -> Expr {
+    pub(super) fn finish_expr(&self, start: usize, kind: ExprKind) -> Expr {
         Expr { kind, location: self.range_from(start) }
     }
 
@@ -435,11 +435,7 @@ impl Parser<'_> {
             return Ok(call);
         }
         let kind = match upper.as_str() {
-            "CAST" | "TRY_CAST" => {
-                let operand = Box::new(self.expr()?);
-                self.expect_keyword("AS")?;
-                ExprKind::Cast { operand, to: self.data_type()?, is_try: upper == "TRY_CAST" }
-            }
+            "CAST" | "TRY_CAST" => self.cast_arguments(upper == "TRY_CAST", &location)?,
             "EXTRACT" => {
                 let unit = self.expect_ident()?;
                 self.expect_keyword("FROM")?;

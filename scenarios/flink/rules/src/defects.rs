@@ -10,6 +10,7 @@ use stormglass_sql::{FlinkVersion, Script};
 
 pub use self::input::{DefectInput, TimedChange};
 pub use self::kind::{DefectEffect, DefectKind};
+pub use self::limits::fine_times_of;
 use self::site::Site;
 
 mod aggregates;
@@ -17,24 +18,36 @@ mod functions;
 mod input;
 mod joins;
 mod kind;
+mod limits;
 mod planner;
 mod rankings;
 mod records;
 mod site;
 mod time;
+mod values;
 
 impl DefectKind {
-    /// The name by which `--allow` accepts all kinds.
+    /// The name by which `--allow` accepts all kinds but the limits of Stormglass.
     pub const ANY: &str = "flink-defects";
 
     pub fn all() -> impl Iterator<Item = &'static DefectKind> {
         let operators = [rankings::DEFECTS, joins::DEFECTS, aggregates::DEFECTS, time::DEFECTS];
-        let others = [functions::DEFECTS, records::DEFECTS, planner::DEFECTS];
+        let others = [
+            functions::DEFECTS,
+            values::DEFECTS,
+            records::DEFECTS,
+            planner::DEFECTS,
+            limits::LIMITS,
+        ];
         operators.into_iter().chain(others).flatten()
     }
 
+    pub fn is_limit(&self) -> bool {
+        self.effect == DefectEffect::OwnLimit
+    }
+
     pub fn is_allowed(&self, names: &[String]) -> bool {
-        names.iter().any(|name| name == Self::ANY || name == self.name)
+        names.iter().any(|name| name == Self::ANY && !self.is_limit() || name == self.name)
     }
 
     pub fn releases(&self) -> &'static str {
@@ -61,6 +74,9 @@ impl PartialEq for DefectKind {
 impl fmt::Display for DefectKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DefectKind { name, message, remedy, .. } = self;
+        if self.is_limit() {
+            return write!(f, "a limit of Stormglass ({name}): {message}. Remedy: {remedy}");
+        }
         let issue = self.issue.map_or(String::new(), |issue| format!(", {issue}"));
         let releases = self.releases();
         write!(f, "a defect of Flink {releases} ({name}{issue}): {message}. Remedy: {remedy}")

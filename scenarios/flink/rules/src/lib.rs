@@ -7,7 +7,8 @@
 //! * `growth` tells the limits of each operator's state.
 
 pub use crate::defects::{
-    DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, flink_defects,
+    DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, fine_times_of,
+    flink_defects,
 };
 pub use crate::growth::{StateGrowth, state_growth};
 pub use crate::hazards::{HazardKind, PlanHazard, explanations, script_hazards, sink_hazards};

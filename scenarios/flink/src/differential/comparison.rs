@@ -73,7 +73,7 @@ fn compare(case: &Json) -> CaseComparison {
     let defects = parse(case).map(|script| defects_on(&script, &steps(case, &script)));
     let kinds = Vec::from_iter(defects.iter().flatten().map(|defect| defect.kind));
     let is_predicted = kinds.iter().any(|kind| predicts(kind, agreement, case));
-    let warnings = kinds.iter().map(|kind| kind.name).collect();
+    let warnings = kinds.iter().filter(|kind| !kind.is_limit()).map(|kind| kind.name).collect();
     CaseComparison { agreement, difference, warnings, is_predicted }
 }
 
@@ -84,6 +84,7 @@ pub fn predicts(defect: &DefectKind, agreement: Agreement, case: &Json) -> bool 
         DefectEffect::Refusal => {
             agreement == Agreement::OnlyFlinkRefuses && error.contains(defect.error)
         }
+        DefectEffect::OwnLimit => false,
         DefectEffect::Failure => agreement == Agreement::FlinkFailsFirst,
         DefectEffect::Rows => agreement == Agreement::OtherTable,
     }

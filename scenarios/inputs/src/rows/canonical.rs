@@ -1,7 +1,7 @@
 //! One text for each value, so that expected rows are compared by value.
 
 use stormglass_sim::settings::{SettingsTree, TreeNode};
-use stormglass_sql::{SqlType, timestamp_millis};
+use stormglass_sql::{SqlType, fine_times, timestamp_millis};
 
 /// Returns the same text for `2` and `2.00`, or for `08:05:00` and `08:05:00.000`. `value` is a
 /// part of `json`. Outside SQL, `ty` is that of null.
@@ -76,7 +76,8 @@ pub(super) fn normalize(
 
 /// Reads a string as a value of another type.
 fn typed_text(text: &str, ty: SqlType) -> Option<String> {
-    let time = |text: &str| Some(format!("{} ms", timestamp_millis(text)?));
+    let further = fine_times(text).next().map_or(String::new(), |(_, digits)| format!(".{digits}"));
+    let time = |text: &str| Some(format!("{}{further} ms", timestamp_millis(text)?));
     match ty {
         SqlType::Timestamp(_) | SqlType::TimestampLtz(_) => time(text),
         SqlType::Time(_) => time(&format!("1970-01-01 {text}")),

@@ -171,7 +171,24 @@ impl DatePattern {
     }
 
     /// Also returns the offset from UTC in milliseconds, if the pattern has one.
-    pub(crate) fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
+    pub(crate) fn parse_with_offset(&self, text: &str) -> Option<(i64, Option<i64>)> {
+        let fields = self.read_fields(text)?;
+        let offset = fields.iter().find(|(letter, _)| *letter == 'X').map(|(_, offset)| *offset);
+        Some((self.resolve(&fields)?, offset))
+    }
+
+    /// Whether a text fits, but has no year, and a day that its month lacks in 1970.
+    pub(crate) fn lacks_day(&self, text: &str) -> bool {
+        let is_invalid = |fields: &Vec<(char, i64)>| self.resolve(fields).is_none();
+        !self.has_letter('y')
+            && !self.has_letter('u')
+            && self.read_fields(text).filter(is_invalid).is_some_and(|mut fields| {
+                fields.retain(|field| !matches!(field, ('d', 29..=31)));
+                !is_invalid(&fields)
+            })
+    }
+
+    fn read_fields(&self, mut text: &str) -> Option<Vec<(char, i64)>> {
         let (mut fields, mut optional, mut at) = (Vec::new(), Vec::new(), 0);
         while let Some(item) = self.items.get(at) {
             if let PatternItem::Optional(end) = *item {
@@ -187,8 +204,7 @@ impl DatePattern {
                 }
             };
         }
-        let offset = fields.iter().find(|(letter, _)| *letter == 'X').map(|(_, offset)| *offset);
-        Some((self.resolve(&fields).filter(|_| self.is_lenient || text.is_empty())?, offset))
+        (self.is_lenient || text.is_empty()).then_some(fields)
     }
 
     /// Reads the item with this index, and returns the rest of the text.

@@ -1,7 +1,9 @@
 //! Functions of arrays, maps and rows. In their table, `a` stands for the arguments, each a value
 //! with its type, and `t` for the types alone.
 
+use stormglass_api::grouping::java::hash_code;
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::ColdSort;
 
 use super::{
     Argument, FIRST_ARG_TYPE, MANY, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
@@ -230,8 +232,10 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             (1, 99),
             |t| entry_types(t[0]).and(FIRST_ARG_TYPE(t)),
             |a, _| {
-                let pairs = a.iter().flat_map(|(map, _)| entries(map));
-                Ok(map_of(pairs.map(|(key, value)| (key.clone(), value.clone()))))
+                // As in Flink, the entries of later maps come first.
+                let mut seen = std::collections::BTreeSet::new();
+                let all = a.chunks(1).rev().flat_map(elements);
+                Ok(list(all.filter(|entry| seen.insert(entry.items()[0].clone()))))
             },
         )
     },
@@ -260,12 +264,18 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
                 let mut pairs = between_pairs.split(string_arg(a, 0), usize::MAX)?;
                 // Java's `split` drops empty parts at the end.
                 while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
-                let mut map = Vec::new();
+                let mut map: Vec<(Value, Value)> = Vec::new();
                 for pair in pairs {
                     let parts = given.as_ref().unwrap_or(&equals).split(pair, 2)?;
                     let value = parts.get(1).map_or(Value::Null, |&part| part.into());
                     map.push((parts[0].into(), value));
                 }
+                // The order is that of a `HashMap` with just enough buckets.
+                let buckets = (map.len() * 4).div_ceil(3).next_power_of_two();
+                map.cold_sort_by_key(|(key, _)| {
+                    let hash = hash_code(key) as u32;
+                    (hash ^ hash >> 16) as usize % buckets
+                });
                 Ok(map_of(map))
             }))
         },

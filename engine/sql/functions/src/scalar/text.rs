@@ -12,7 +12,7 @@ use super::{
     Argument, ScalarFunction, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, from_utf16, int_arg, lenient,
     strict, string_arg, text_result, texts_then_ints,
 };
-use crate::types::{STRING, SqlType};
+use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, decimal};
 
 /// Java's decoder needs no padding.
@@ -235,6 +235,33 @@ fn overlay(args: &[Argument]) -> String {
 }
 
 /// Whether the first argument is a text that is not empty, and whose characters all pass a test.
+/// Converts a decimal digit of any script that fits Java's `char`. `char::is_numeric` also takes
+/// fractions and Roman numerals.
+fn ascii_digit(letter: char) -> Option<char> {
+    const ZEROS: [u32; 37] = [
+        0x30, 0x660, 0x6f0, 0x7c0, 0x966, 0x9e6, 0xa66, 0xae6, 0xb66, 0xbe6, 0xc66, 0xce6, 0xd66,
+        0xde6, 0xe50, 0xed0, 0xf20, 0x1040, 0x1090, 0x17e0, 0x1810, 0x1946, 0x19d0, 0x1a80, 0x1a90,
+        0x1b50, 0x1bb0, 0x1c40, 0x1c50, 0xa620, 0xa8d0, 0xa900, 0xa9d0, 0xa9f0, 0xaa50, 0xabf0,
+        0xff10,
+    ];
+    ZEROS.iter().find_map(|zero| char::from_digit(u32::from(letter).checked_sub(*zero)?, 10))
+}
+
+/// Cuts bytes off at the length in the second argument, and pads them with zeros if the third is
+/// true.
+pub const FIT_BYTES: ScalarFunction = strict(
+    "CAST AS BINARY",
+    (3, 3),
+    |t| t[1].is_integer().then_some(SqlType::Bytes),
+    |a, _| {
+        let (mut bytes, length) = (bytes_arg(a).to_vec(), int_arg(a, 1).max(0) as usize);
+        let length = if a[2].0 == Value::Bool(true) { length } else { length.min(bytes.len()) };
+        check_length(length)?;
+        bytes.resize(length, 0);
+        Ok(Value::Bytes(bytes.into()))
+    },
+);
+
 fn consists_of(args: &[Argument], test: fn(char) -> bool) -> Result<Value, String> {
     Ok((!string_arg(args, 0).is_empty() && string_arg(args, 0).chars().all(test)).into())
 }
@@ -363,12 +390,16 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     }),
     lenient("IS_DIGIT", (1, 1), CLASS_TEST, |a, _| match a[0] {
         (Value::Int(_), ty) => Ok(ty.is_integer().into()),
-        _ => consists_of(a, |letter| letter.is_ascii_digit()),
+        _ => consists_of(a, |letter| ascii_digit(letter).is_some()),
     }),
     lenient("IS_ALPHA", (1, 1), CLASS_TEST, |a, _| consists_of(a, char::is_alphabetic)),
     lenient("IS_DECIMAL", (1, 1), CLASS_TEST, |a, _| {
         Ok(Value::Bool(match &a[0] {
-            (Value::Str(text), _) => cast::parse_double(text.trim()).is_some(),
+            (Value::Str(text), _) => {
+                let ascii = text.chars().map(|letter| ascii_digit(letter).unwrap_or(letter));
+                cast::parse_double(text.trim()).is_some()
+                    || String::from_iter(ascii).parse::<i64>().is_ok()
+            }
             // As in Flink, a `DECIMAL` is none.
             (value, ty) => *value != Value::Null && (ty.is_integer() || ty.is_float()),
         }))

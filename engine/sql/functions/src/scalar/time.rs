@@ -12,6 +12,8 @@ use super::{
 use crate::datetime::pattern::{DatePattern, PatternUse};
 use crate::datetime::zone::Zone;
 use crate::datetime::{self, Unit};
+use crate::decimal;
+use crate::expression::{Expression, Node, Operation};
 use crate::types::SqlType;
 
 /// Compiles a function that parses a text. An offset in the text is subtracted; without one, the
@@ -27,6 +29,13 @@ fn parser(pattern: Option<&str>, usage: PatternUse) -> Result<CompiledFn, String
     let pattern = DatePattern::new(pattern, usage)?;
     Ok(Arc::new(move |args| {
         let (text, is_strict) = (string_arg(args, 0), usage == PatternUse::Parse);
+        if pattern.lacks_day(text) {
+            return Err(format!("'{text}' is no day of 1970: the pattern needs the year as yyyy"));
+        }
+        // Java's `ZoneId` lacks these names of the zone database.
+        if is_strict && matches!(string_arg(args, 2), "EST" | "HST" | "MST" | "ROC") {
+            return Ok(Value::Null);
+        }
         let as_sql = || datetime::parse_loose_timestamp(text, true).filter(|_| is_strict);
         let to_instant = if is_strict { Zone::to_instant } else { Zone::to_later_instant };
         let instant = match pattern.parse_with_offset(text).or_else(|| Some((as_sql()?, None))) {
@@ -61,7 +70,8 @@ pub const FROM_SECONDS: ScalarFunction = strict(
     (1, 1),
     |_| Some(SqlType::TimestampLtz(3)),
     |a, _| {
-        let instant = int_arg(a, 0).saturating_mul(1_000);
+        // As in Flink, the result of a failed `UNIX_TIMESTAMP` wraps around to 1970.
+        let instant = int_arg(a, 0).wrapping_mul(1_000);
         let fits = instant.saturating_abs() <= datetime::MAX_TIME_MS;
         Ok(if fits { instant.into() } else { Value::Null })
     },
@@ -133,4 +143,60 @@ fn from_epoch(args: &[Argument]) -> Result<Value, String> {
     };
     let ms = i64::try_from(thousandths.div_euclid(10_i128.pow(digits as u32))).ok();
     Ok(ms.filter(|ms| datetime::FOUR_DIGIT_YEARS.contains(ms)).map_or(Value::Null, Value::Int))
+}
+
+/// Returns the precision of `TO_TIMESTAMP_LTZ` with a pattern. Only `S` at its end counts.
+pub fn pattern_precision(pattern: &str) -> u8 {
+    (pattern.len() - pattern.trim_end_matches('S').len()).clamp(3, 9) as u8
+}
+
+/// Returns the arguments of a call whose result can be finer than milliseconds in Flink.
+pub fn fine_time_arguments(expr: &Expression) -> Option<&[Expression]> {
+    let Node::Call(operation, args) = &expr.node else { return None };
+    let is_fine = match operation {
+        Operation::Cast { .. } => has_fine_type(expr) && args[0].ty.is_text(),
+        Operation::Function(function) => {
+            matches!(function.name(), "TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ")
+                && (has_fine_type(expr)
+                    || args[0].ty.is_float()
+                    || args
+                        .get(1)
+                        .is_some_and(|second| second.ty.is_text() || second.as_literal().is_none()))
+        }
+        _ => false,
+    };
+    is_fine.then_some(&args[..])
+}
+
+pub fn has_fine_type(expr: &Expression) -> bool {
+    matches!(expr.ty, SqlType::Timestamp(4..) | SqlType::TimestampLtz(4..))
+}
+
+/// Whether a call cuts off digits of a time that Flink keeps, even beyond the result's type.
+pub fn cuts_time(expr: &Expression, row: &[Value]) -> bool {
+    let Some(args) = fine_time_arguments(expr) else { return false };
+    let value = |at: usize| args.get(at).and_then(|arg| arg.eval(row).ok());
+    let (Some(first), Ok(Value::Int(_))) = (value(0), expr.eval(row)) else { return false };
+    let is_fine = |text: &str| datetime::fine_times(text).next().is_some();
+    match (first, value(1)) {
+        (Value::Str(text), Some(Value::Str(pattern))) => {
+            // A text that does not fit the pattern is read as a SQL timestamp, with all digits.
+            let fits = DatePattern::new(&pattern, PatternUse::Parse)
+                .is_ok_and(|pattern| pattern.parse(&text).is_some());
+            let is_instant = matches!(expr.ty, SqlType::TimestampLtz(_));
+            let mut further = text.bytes().rev().take(usize::from(pattern_precision(&pattern) - 3));
+            if fits { is_instant && further.any(|digit| digit != b'0') } else { is_fine(&text) }
+        }
+        (Value::Str(text), _) => is_fine(&text),
+        (number, digits) => {
+            let nanos_per_unit =
+                10_i128.pow(9 - digits.and_then(|digits| digits.as_int()).unwrap_or(3) as u32);
+            let scale = args[0].ty.precision_scale().map_or(0, |(_, scale)| scale);
+            let nanos = match number {
+                Value::Float(number) => (number * nanos_per_unit as f64) as i128,
+                exact => decimal::unpack(&exact) / 10_i128.pow(scale.into()) * nanos_per_unit,
+            };
+            nanos % 1_000_000 != 0
+        }
+    }
 }

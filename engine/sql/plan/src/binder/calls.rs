@@ -136,7 +136,13 @@ impl Binder<'_> {
                 self.build_case(vec![is_equal, null, value.clone()], location)
             }
             ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
-                let args = self.coerce(args, location)?;
+                // As in Flink, a date among timestamps makes the result a date.
+                let has_date = args.iter().any(|arg| arg.ty == SqlType::Date);
+                let narrow = |arg: Expression| match arg.ty {
+                    SqlType::Timestamp(_) if has_date => arg.cast(SqlType::Date),
+                    _ => arg,
+                };
+                let args = self.coerce(args.into_iter().map(narrow).collect(), location)?;
                 let ty = args[0].ty;
                 Ok(Expression::call(Operation::Coalesce, args, ty))
             }

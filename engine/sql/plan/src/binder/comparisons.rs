@@ -35,7 +35,8 @@ impl Binder<'_> {
             }
             let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
             if converts && both[at].as_literal().is_none() {
-                both[at] = both[at].clone().cast(other);
+                let cast = Operation::Cast { is_try: is_equality };
+                both[at] = Expression::call(cast, vec![both[at].clone()], other);
             }
         }
         let rule = if is_equality { SqlType::equality_type } else { SqlType::comparison_type };

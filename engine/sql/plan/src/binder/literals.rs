@@ -1,12 +1,12 @@
 //! Binds literals.
 
 use stormglass_api::value::Value;
-use stormglass_sql_functions::datetime::{DAY, Unit};
+use stormglass_sql_functions::datetime::{DAY, Unit, fine_times};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::scalar::text::from_hex;
 use stormglass_sql_functions::types::{MAX_PRECISION, SqlType};
 use stormglass_sql_functions::{cast, decimal};
-use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at, or_use_flink};
 
 use super::UNITS_HELP;
 
@@ -19,6 +19,9 @@ pub(super) fn typed_literal(
     text: &str,
     location: &TextRange,
 ) -> SqlResult<Expression> {
+    if ty.is_timestamp() && fine_times(text).next().is_some() {
+        return refuse_fine_time(location);
+    }
     let (value, help) = match ty {
         SqlType::Bytes => {
             let bytes = from_hex(text).map(|bytes| Value::Bytes(bytes.into()));
@@ -28,6 +31,11 @@ pub(super) fn typed_literal(
     };
     let value = value.ok_or_else(|| error_at(location, format!("'{text}' is no {ty}"), help))?;
     Ok(Expression::literal(value, ty))
+}
+
+pub(super) fn refuse_fine_time(location: &TextRange) -> SqlResult<Expression> {
+    let message = "a time that is finer than milliseconds is not supported";
+    fail_at(location, message, or_use_flink("keep three digits of the second"))
 }
 
 /// Binds a numeric literal with the narrowest type that holds it.

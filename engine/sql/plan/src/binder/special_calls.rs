@@ -5,7 +5,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::environment::Reading;
 use stormglass_sql_functions::expression::{Expression, Operation};
-use stormglass_sql_functions::scalar::{collections, json, time};
+use stormglass_sql_functions::scalar::{collections, json, text, time};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, fail_at};
 
@@ -99,7 +99,9 @@ impl Binder<'_> {
                 self.build_case(vec![is_null, literal(Value::Null), either], location)?
             }
             ("TO_TIMESTAMP_LTZ", [text, ..]) if text.ty.is_text() => {
-                function(&time::PARSE_INSTANT, args)?
+                let pattern = args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
+                let ty = SqlType::TimestampLtz(pattern.map_or(3, time::pattern_precision));
+                Expression { ty, ..function(&time::PARSE_INSTANT, args)? }
             }
             ("FROM_UNIXTIME", [seconds, pattern @ ..]) if pattern.len() < 2 => {
                 if !seconds.ty.is_number() && seconds.ty != SqlType::Null {
@@ -128,6 +130,13 @@ impl Binder<'_> {
             }
             ("[]", [collection, index]) => {
                 self.build_item(collection.clone(), index.clone(), location)?
+            }
+            ("AS VARBINARY", [bytes]) => bytes.clone(),
+            ("AS BINARY" | "AS VARBINARY", [bytes, length @ ..]) => {
+                let length =
+                    length.first().cloned().unwrap_or(Expression::literal(1_i64, SqlType::Int));
+                let pads = Expression::literal(name == "AS BINARY", SqlType::Boolean);
+                function(&text::FIT_BYTES, &[bytes.clone(), length, pads])?
             }
             ("IS JSON", _) => function(&json::IS_JSON, args)?,
             ("RETURNING SCALAR", _) => function(&json::RETURNED, args)?,

@@ -70,7 +70,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "timestamp-before-1970",
         message: "EXTRACT, FLOOR and a cast to DATE move a TIMESTAMP before 1970 to the next day, \
-                  with negative hours",
+                  with negative hours; a cast to fewer digits rounds it up",
         remedy: "read the fields with DATE_FORMAT",
         is_at: |site| has_part(site, &|part| splits_early_time(site, part)),
         ..WRONG_ROWS
@@ -125,23 +125,33 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
 ];
 
-fn has_part(site: &Site<'_>, test: &dyn Fn(&Expression) -> bool) -> bool {
+pub(super) fn has_part(site: &Site<'_>, test: &dyn Fn(&Expression) -> bool) -> bool {
     site.expressions().iter().any(|expr| expr.any_part(test))
 }
 
 /// Whether `test` can hold for a row over which the operator evaluates its expressions.
-fn can_read(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
-    site.part.inputs.len() != 1 || site.input(0).can_emit(|change| test(&change.row))
+pub(super) fn can_read(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
+    site.part.inputs.len() > 1 || any_row(site, test).unwrap_or(true)
 }
 
 /// Like [`can_read`], but false if the rows are unknown: for a common call with a rare trigger.
-fn reads(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
-    site.part.inputs.len() == 1
-        && site.input(0).changes().is_some_and(|all| all.iter().any(|change| test(&change.row)))
+pub(super) fn reads(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
+    any_row(site, test).unwrap_or(false)
+}
+
+/// Returns `None` if the rows are unknown. A table computes columns from its own rows, and a join
+/// can test any pair.
+fn any_row(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> Option<bool> {
+    let left = if site.table().is_some() { site.changes()? } else { site.input(0).changes()? };
+    if site.part.inputs.len() < 2 {
+        return Some(left.iter().any(|change| test(&change.row)));
+    }
+    let right = site.input(1).changes()?;
+    Some(left.iter().any(|a| right.iter().any(|b| test(&[&a.row[..], &b.row[..]].concat()))))
 }
 
 /// Returns the arguments of a call of the function `name`; none for another expression.
-fn arguments<'a>(expr: &'a Expression, name: &str) -> &'a [Expression] {
+pub(super) fn arguments<'a>(expr: &'a Expression, name: &str) -> &'a [Expression] {
     match &expr.node {
         Node::Call(Operation::Function(function), args) if function.name() == name => args,
         _ => &[],
@@ -197,15 +207,17 @@ fn rounds_across_change(site: &Site<'_>, expr: &Expression) -> bool {
 
 fn splits_early_time(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(operation, args) = &expr.node else { return false };
-    let splits = match operation {
-        Operation::Cast { .. } => expr.ty == SqlType::Date,
-        Operation::RoundTime { unit, .. } => unit.length().is_none_or(|length| length > DAY),
-        Operation::Function(_) => expr.ty == SqlType::BigInt && args.len() == 1,
-        _ => false,
+    let Some(SqlType::Timestamp(given)) = args.first().map(|arg| arg.ty) else { return false };
+    let step = match (operation, expr.ty) {
+        (Operation::Cast { .. }, SqlType::Date) => DAY,
+        (Operation::Cast { .. }, SqlType::Timestamp(digits)) if digits < given.min(3) => {
+            10_i64.pow(3 - u32::from(digits))
+        }
+        (Operation::RoundTime { unit, .. }, _) if unit.length().is_none_or(|ms| ms > DAY) => DAY,
+        (Operation::Function(_), SqlType::BigInt) if args.len() == 1 => DAY,
+        _ => return false,
     };
-    splits
-        && matches!(args[0].ty, SqlType::Timestamp(_))
-        && reads(site, &|row| matches!(args[0].eval(row), Ok(Value::Int(time)) if time % DAY < 0))
+    reads(site, &|row| matches!(args[0].eval(row), Ok(Value::Int(time)) if time % step < 0))
 }
 
 fn rounds_first_day_up(site: &Site<'_>, expr: &Expression) -> bool {

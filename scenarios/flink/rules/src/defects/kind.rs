@@ -12,6 +12,8 @@ pub enum DefectEffect {
     Failure,
     /// Rows are wrong, which can also fail the job.
     Rows,
+    /// Flink is right, and Stormglass can give another value. This excuses no difference.
+    OwnLimit,
 }
 
 #[derive(Debug)]

@@ -144,6 +144,7 @@ impl<'a> Site<'a> {
                 self.needed_of(exprs).into_iter().map(|(_, expr)| expr).collect()
             }
             Operator::Step(Step::Filter(condition)) => vec![condition],
+            Operator::Step(Step::Unnest(unnest)) => vec![&unnest.collection],
             Operator::Join { on, .. } | Operator::LookupJoin { on, .. } => on.iter().collect(),
             _ => self.calls().into_iter().flat_map(|(_, call)| call.expressions()).collect(),
         }

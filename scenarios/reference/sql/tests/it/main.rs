@@ -8,3 +8,4 @@ mod meanings;
 mod plans;
 mod reach;
 mod slices;
+mod warned_calls;
