@@ -127,7 +127,12 @@ impl Report<'_> {
         let checks = self.outcome.checks.iter().filter(|_| self.outcome.verdict == Verdict::Holds);
         let ran = checks.filter(|it| it.check == CheckKind::ExpectedRows && it.skipped.is_none());
         let sinks = Vec::from_iter(ran.filter_map(|facts| facts.subject.clone()));
-        (!sinks.is_empty()).then(|| format!("expected-rows of {}", join_with_and(&sinks)))
+        let results = self.outcome.results.iter().filter(|result| sinks.contains(&result.sink));
+        let mut deviations = results.flat_map(|result| &result.deviations);
+        let has_repeats = deviations.any(|rows| rows.cause == DeviationCause::RepeatedOutputs);
+        let limit =
+            if has_repeats { ", apart from the rows that replays have changed" } else { "" };
+        (!sinks.is_empty()).then(|| format!("expected-rows of {}{limit}", join_with_and(&sinks)))
     }
 
     fn script_facts(&self, parsed: &ScenarioScript) -> String {

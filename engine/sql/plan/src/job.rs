@@ -33,6 +33,8 @@ pub enum WrittenSource {
     Table(usize),
     /// The query of a view, and the names that it gives to the columns.
     View(Arc<WrittenQuery>, Vec<Ident>),
+    /// The query of a materialized table, and the index of that table.
+    Materialized(Arc<WrittenQuery>, usize),
 }
 
 /// The syntax of an [`Insert`].

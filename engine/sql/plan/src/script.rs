@@ -134,7 +134,9 @@ impl Script {
         let is_lenient = reader.session.is_lenient;
         let is_user_function = is_lenient.then_some(built_in::is_user_function as fn(&str) -> _);
         let text = redact_secrets(text);
-        for parsed in stormglass_sql_syntax::parse(&text, is_user_function, &options.functions) {
+        let statements = stormglass_sql_syntax::parse(&text, is_user_function, &options.functions);
+        statements.iter().for_each(|parsed| reader.note_uses_of_storage(parsed));
+        for parsed in statements {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
                 let mut refused = parsed
                     .findings

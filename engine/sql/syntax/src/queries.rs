@@ -279,7 +279,9 @@ impl Parser<'_> {
             call
         } else {
             let name = self.table_name()?;
-            TableRefKind::Table(name, self.clause("FOR SYSTEM_TIME AS OF", Self::expr)?)
+            let time = self.clause("FOR SYSTEM_TIME AS OF", Self::expr)?;
+            self.findings.read_as_of.extend(time.is_some().then(|| name.clone()));
+            TableRefKind::Table(name, time)
         };
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }

@@ -93,7 +93,7 @@ fn used_views(inserts: &[&Insert]) -> BTreeSet<usize> {
     let mut readers = Vec::from_iter(inserts.iter().map(|insert| &insert.written.query));
     while let Some(reader) = readers.pop() {
         for source in reader.sources.values() {
-            if let WrittenSource::View(view, _) = source
+            if let WrittenSource::View(view, _) | WrittenSource::Materialized(view, _) = source
                 && positions.insert(view.query.location.start)
             {
                 readers.push(view);

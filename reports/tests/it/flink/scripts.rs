@@ -409,3 +409,20 @@ fn recorded_jobs_raise_no_false_alarm_under_random_faults() {
     }
     assert!(jobs >= 13, "{jobs}");
 }
+
+#[test]
+fn materialized_tables_feed_their_readers_and_hide_replays() {
+    let tables = "CREATE MATERIALIZED TABLE pages AS
+          SELECT page, COUNT(*) n FROM clicks GROUP BY page;
+        CREATE MATERIALIZED TABLE total FRESHNESS = INTERVAL '5' SECOND AS
+          SELECT SUM(n) n FROM pages;";
+    let run = |test: &str, statements: &str| {
+        let folder = job(test, statements);
+        folder.write("total.jsonl", r#"{"n": 4}"#);
+        let files = "--input clicks=clicks.jsonl --expect total=total.jsonl";
+        folder.shell(&format!("stormglass run job.sql {files}"))
+    };
+    assert_shows(&run("chained", tables), 0, &["holds: exactly-once", "1 row of total"]);
+    let printed = tables.replace("FRESHNESS", "WITH ('connector' = 'print') FRESHNESS");
+    assert_shows(&run("printed", &printed), 0, &["of total, apart from the rows that replays"]);
+}

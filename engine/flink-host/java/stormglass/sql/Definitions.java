@@ -4,6 +4,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.StringJoiner;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -14,8 +15,10 @@ import org.apache.flink.table.api.internal.TableEnvironmentImpl;
 import org.apache.flink.table.catalog.CatalogFunction;
 import org.apache.flink.table.catalog.CatalogManager;
 import org.apache.flink.table.catalog.CatalogMaterializedTable;
+import org.apache.flink.table.catalog.Column;
 import org.apache.flink.table.catalog.ObjectIdentifier;
 import org.apache.flink.table.catalog.ResolvedCatalogMaterializedTable;
+import org.apache.flink.table.catalog.ResolvedSchema;
 import org.apache.flink.table.operations.CreateTableASOperation;
 import org.apache.flink.table.operations.ModifyOperation;
 import org.apache.flink.table.operations.Operation;
@@ -31,6 +34,8 @@ import org.apache.flink.table.operations.ddl.CreateCatalogOperation;
 import org.apache.flink.table.operations.ddl.CreateTableOperation;
 import org.apache.flink.table.operations.materializedtable.CreateMaterializedTableOperation;
 import org.apache.flink.table.resource.ResourceUri;
+import org.apache.flink.table.types.logical.LogicalTypeFamily;
+import org.apache.flink.table.utils.EncodingUtils;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Reflection;
 
@@ -142,7 +147,7 @@ final class Definitions {
     }
 
     /** Creates the table, and returns the statement by which Flink's gateway refreshes it. */
-    String materialize(CreateMaterializedTableOperation operation) {
+    Operation materialize(CreateMaterializedTableOperation operation) {
         var table = (ResolvedCatalogMaterializedTable) operation.getCatalogMaterializedTable();
         if (table.getRefreshMode() == CatalogMaterializedTable.RefreshMode.FULL) {
             throw unsupported("the refresh mode FULL, which runs batches; write CONTINUOUS");
@@ -151,7 +156,41 @@ final class Definitions {
         boolean ignoreIfExists = false;
         catalogs.createTable(table.toResolvedCatalogTable(), name, ignoreIfExists);
         tables.declare(name, table.getOptions());
-        return "INSERT INTO " + name.asSerializableString() + "\n" + table.getDefinitionQuery();
+        Operation insert = flink.getParser().parse("INSERT INTO " + name.asSerializableString()
+                + "\n" + table.getDefinitionQuery()).get(0);
+        if (!table.getOptions().containsKey("connector") && !needsStorage(name)) {
+            hideBehindView(name, table.getResolvedSchema(), table.getDefinitionQuery());
+        }
+        return insert;
+    }
+
+    /** Whether the script inserts into a table, looks it up, or reads it with other options. */
+    private boolean needsStorage(ObjectIdentifier table) {
+        String name = "\\b(?-i:" + Pattern.quote(table.getObjectName()) + ")\\b";
+        Pattern use = Pattern.compile("(?i)INSERT\\s+(INTO|OVERWRITE)\\s+[\\w.`]*" + name + "|"
+                + name + "`?\\s*(FOR\\s+SYSTEM_TIME|/\\*\\+\\s*OPTIONS)");
+        return Statement.split(spec.text()).stream()
+                .anyMatch(statement -> use.matcher(statement.text()).find());
+    }
+
+    /** Lets readers compute the query of a table that adds no column and no watermark to it. */
+    private void hideBehindView(ObjectIdentifier name, ResolvedSchema table, String query) {
+        List<Column> selected = flink.sqlQuery(query).getResolvedSchema().getColumns();
+        if (!table.getWatermarkSpecs().isEmpty() || table.getColumnCount() != selected.size()) {
+            return;
+        }
+        StringJoiner values = new StringJoiner(", ");
+        for (Column column : selected) {
+            var from = column.getDataType().getLogicalType().copy(true);
+            var to = table.getColumn(column.getName()).orElseThrow()
+                    .getDataType().getLogicalType().copy(true);
+            String value = EncodingUtils.escapeIdentifier(column.getName());
+            // The cast of a timestamp makes a time attribute a plain value.
+            values.add(from.equals(to) && !from.is(LogicalTypeFamily.TIMESTAMP) ? value
+                    : "CAST(" + value + " AS " + to.asSerializableString() + ") AS " + value);
+        }
+        flink.executeSql("CREATE TEMPORARY VIEW " + name.asSerializableString()
+                + " AS SELECT " + values + " FROM (" + query + "\n)");
     }
 
     void requireStreaming() {

@@ -153,7 +153,7 @@ public final class Script {
         } else if (operation instanceof QueryOperation query) {
             publish(query);
         } else if (operation instanceof CreateMaterializedTableOperation table) {
-            execute(parse(definitions.materialize(table)));
+            execute(definitions.materialize(table));
         } else if (operation instanceof CompileAndExecutePlanOperation plan) {
             execute(plan.getOperation());
         } else if (!current.startsWith("SHOW|DESC|DESCRIBE|HELP|CLEAR")) {

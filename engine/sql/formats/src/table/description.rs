@@ -136,6 +136,8 @@ pub struct TableDescription {
     pub stand_ins: Vec<String>,
     /// Whether the planner has added the table, whose only record starts literal rows.
     pub is_internal: bool,
+    /// Whether it is a materialized table that its catalog stores. Each checkpoint refreshes it.
+    pub is_materialized: bool,
 }
 
 pub const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
@@ -167,6 +169,7 @@ impl TableDescription {
             options: Vec::new(),
             stand_ins: Vec::new(),
             is_internal: false,
+            is_materialized: false,
         }
     }
 
@@ -217,6 +220,7 @@ impl TableDescription {
         let guarantee = self.option("sink.delivery-guarantee").or(self.option("sink.semantic"));
         let is_asked = |name: &str| name.replace('_', "-").eq_ignore_ascii_case("exactly-once");
         matches!(self.connector, TableConnector::Filesystem | TableConnector::TableFormat)
+            || self.is_materialized
             || guarantee.is_some_and(is_asked)
     }
 }

@@ -53,6 +53,8 @@ pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> 
         key: table.key.clone(),
         watermark: table.watermark,
         options: definition.options.clone(),
+        is_materialized: definition.freshness.is_some()
+            && definition.options.iter().all(|option| option.key != "connector"),
         ..description
     });
     Ok(table)

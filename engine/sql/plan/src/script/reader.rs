@@ -31,6 +31,7 @@ use crate::settings::{
 };
 
 mod inserts;
+mod materialized;
 mod values;
 
 const STATE_TTL_HINT: &str = "STATE_TTL";
@@ -73,6 +74,10 @@ pub(super) struct ScriptReader<'a> {
     pub(super) session: Session,
     /// Per table of the job.
     declared: Vec<DeclaredTable>,
+    /// The names of the tables for which no query can stand in.
+    needs_storage: Vec<String>,
+    /// The views that are read in place of materialized tables, each with the index of its table.
+    table_views: Vec<(usize, SchemaObject)>,
     /// Each `SET` whose key can take effect.
     sets: Vec<TableOption>,
     pub(super) tables: Vec<Table>,
@@ -377,6 +382,7 @@ impl<'a> ScriptReader<'a> {
                 if let Some(((relation, query), names)) = relation.zip(names) {
                     self.use_table(at, location, TableUse::Write)?;
                     let relation = self.fit_to_target(relation, at, &names, &[], location)?;
+                    self.add_table_view(at, &relation, &query, names.len(), parsed);
                     let written = WrittenInsert { columns: names, ..WrittenInsert::new(query) };
                     self.add_insert(relation, written, Some(at), None, parsed)?;
                 }
@@ -569,6 +575,7 @@ impl<'a> ScriptReader<'a> {
                 // The name can still be that of a common table expression.
                 Err(error) => Err(error),
             };
+            let resolved = resolved.map(|object| self.through_table_view(object));
             let offset = name.name.location.start;
             match &resolved {
                 Ok(SchemaObject::Table(at)) => sources.insert(offset, WrittenSource::Table(*at)),

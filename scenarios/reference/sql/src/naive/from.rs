@@ -1,5 +1,6 @@
 //! `FROM`: tables, views, and the kinds of joins.
 
+use stormglass_sql::binder::Scope;
 use stormglass_sql::job::WrittenSource;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
@@ -10,6 +11,7 @@ use stormglass_sql_syntax::{
 use super::context::{Context, Evaluated, Moment, unsupported};
 use super::grid::Grid;
 use super::joins::Join;
+use super::sink::assigned;
 use super::tables::TableReader;
 use crate::cell::{Cell, OpenCause};
 use crate::line::{Lane, Line};
@@ -81,6 +83,15 @@ impl Context<'_> {
                     .query(&written.query)?
                     .renamed(None, columns))
             }
+            Some(WrittenSource::Materialized(written, at)) => {
+                let mut grid =
+                    Context { written, with: &[], view_path, ..*self }.query(&written.query)?;
+                let columns = &self.database.tables[*at].columns;
+                let stored = |at: usize| assigned(grid.scope.column(at), columns[at].ty);
+                let values = Vec::from_iter((0..columns.len()).map(stored));
+                grid.project(&self.formulas(&values, &name.location), Scope::new(columns, None));
+                Ok(grid)
+            }
             _ => Ok(self.reader(name)?.read()),
         }
     }
@@ -88,7 +99,7 @@ impl Context<'_> {
     pub(super) fn reader<'r>(&'r self, name: &'r Ident) -> Evaluated<TableReader<'r>> {
         let index = match self.written.sources.get(&name.location.start) {
             Some(WrittenSource::Table(at)) => Some(*at),
-            Some(WrittenSource::View(..)) => None,
+            Some(WrittenSource::View(..) | WrittenSource::Materialized(..)) => None,
             None => self.database.tables.iter().rposition(|table| table.name == name.name),
         };
         match index {

@@ -19,7 +19,7 @@ fn explicit_cast(value: Expression, to: SqlType) -> Expression {
     Expression::call(Operation::Cast { is_try: false }, vec![value.typed_if_null(to)], to)
 }
 
-fn assigned(value: Expression, to: SqlType) -> Expression {
+pub(super) fn assigned(value: Expression, to: SqlType) -> Expression {
     match (value.ty, to) {
         (SqlType::Char(length) | SqlType::Varchar(length), SqlType::Varchar(limit))
             if length <= limit =>
