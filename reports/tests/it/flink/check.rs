@@ -262,3 +262,12 @@ fn a_finding_names_its_view_and_its_line() {
     assert_prints(&folder, "check job.sql --seeds 40", 1, "job.sql:2, in the view sums: ");
     assert_prints(&folder, "upgrade job.sql new.sql", 1, "aggregation in sums (job.sql:2)");
 }
+
+#[test]
+fn expected_changes_are_those_of_a_right_run() {
+    let folder = Folder::new("check-changes");
+    let script = "SET 'table.exec.state.ttl' = '1 h'; CREATE TABLE t (k INT);
+        SELECT op, n FROM TO_CHANGELOG((SELECT COUNT(*) n FROM t))";
+    folder.write("job.sql", script);
+    assert_prints(&folder, "check job.sql --seeds 10", 1, "expected  UPDATE_AFTER   2");
+}

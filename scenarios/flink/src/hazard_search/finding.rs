@@ -8,10 +8,11 @@ use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth};
 use stormglass_sql::TableDescription;
 use stormglass_sql::physical::facts::{ExpiringState, StateContent};
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts};
+use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts, misses_row_outside};
 use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
 
 use super::case::{Case, CaseInput, stamped};
+use super::reference::{depends_on_order, surplus};
 use super::subject::{Comparison, Subject, is_lateness};
 use super::trial::{CheckBasis, CheckTrial};
 
@@ -265,6 +266,25 @@ impl Subject<'_> {
         }
     }
 
+    /// Returns the difference from a right run, if that lacks a missing row. The meaning bounds
+    /// each open cell on its own, so its example can be a row that no order of arrival gives.
+    fn difference_from_right_run(
+        &self,
+        case: &CheckCase,
+        comparison: &Comparison,
+    ) -> Option<RowCounts> {
+        if !comparison.has_wrong_values || !comparison.openings.iter().any(depends_on_order) {
+            return None;
+        }
+        let meaning = self.reference.meaning(&case.disturbed.truth).ok()?;
+        let right = self.run_own(&case.undisturbed.schedule).ok()?;
+        let is_right = self.reference.wrong_values(&meaning, &self.table(&right)).is_empty();
+        let right = self.table(&self.with_sorted_maps(right));
+        let rows = surplus(&comparison.found, &right, &self.inexact_columns(&meaning));
+        (is_right && misses_row_outside(&comparison.wrong, &right) && !rows.is_empty())
+            .then_some(rows)
+    }
+
     /// Describes a wrong case. Of several causes that fit, that of the `preferred` kind is named.
     pub(super) fn finding(
         &self,
@@ -275,8 +295,10 @@ impl Subject<'_> {
         let causes = self.causes(case.trial, case.struck_table, &comparison);
         let cause = causes.into_iter().min_by_key(|cause| Some(cause.kind) != preferred);
         let blame = Blame::of(cause.as_ref(), &comparison);
+        let from_right_run = self.difference_from_right_run(&case, &comparison);
         let Comparison { result, violation, failure, found, wrong, order_dependence, .. } =
             comparison;
+        let wrong = from_right_run.unwrap_or(wrong);
         let unstable = &self.reference.unstable;
         let copies = |(row, times): (&Row, &i64)| {
             let surplus = wrong.get(row).map_or(0, |surplus| *surplus.max(&0));

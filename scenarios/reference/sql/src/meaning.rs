@@ -26,6 +26,11 @@ pub type Row = Vec<Value>;
 /// The number of copies of each row. A retraction without its row counts -1.
 pub type RowCounts = BTreeMap<Row, i64>;
 
+/// Whether a `difference` misses a row that `table` does not have either.
+pub fn misses_row_outside(difference: &RowCounts, table: &RowCounts) -> bool {
+    difference.iter().any(|(row, copies)| *copies < 0 && !table.contains_key(row))
+}
+
 /// The result of a query over its whole input: a table in which cells and rows can be open.
 #[derive(Clone, Debug, Default)]
 pub struct Meaning {

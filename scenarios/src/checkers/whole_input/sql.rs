@@ -9,7 +9,7 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_format::budget::Name;
 use stormglass_reference::results::SinkResults;
-use stormglass_sql_reference::meaning::{Meaning, RowCounts};
+use stormglass_sql_reference::meaning::{Meaning, OpenCause, RowCounts, misses_row_outside};
 use stormglass_sql_reference::run_oracle::comparison::{
     InputComparison, PlanCheck, Processing, SinkRun, split_off_orphans,
 };
@@ -270,9 +270,16 @@ impl<'a> SqlCheck<'a> {
         };
         let mut found = self.whole.deviations(oracle, meaning, run, without_expiry, control);
         let has_expiry = found.iter().any(|it| it.hazard() == Some(HazardKind::Ttl));
+        let table = || second_run()?.open_table.as_ref();
         if !has_expiry && meaning.open_cell_count() > 0 {
-            let table = || second_run()?.open_table.as_ref();
             found.extend(self.whole.expiry_in_open_cells(oracle, run, table));
+        } else if let [expiry] = &mut found[..]
+            && meaning.openings().iter().any(|part| part.cause == OpenCause::ArrivalOrder)
+            && table().is_some_and(|right| misses_row_outside(&expiry.rows, right))
+            && let Some(changed) = self.whole.expiry_in_open_cells(oracle, run, table)
+        {
+            // The meaning's example of an open row can be one that no order of arrival gives.
+            *expiry = changed;
         }
         if !self.promises_right_table(sink) {
             return found;
