@@ -4,6 +4,7 @@
 //! `subject` runs it with the audited operators of a real run, and compares the sink with its
 //! `reference`. A wrong case is shrunk to a `finding`, on which `remedies` are tried, and which
 //! `replay` runs again. `state` measures operators. `verdict` judges the script by all sinks.
+//! `commits` and `other_json` search for causes of warnings.
 //!
 //! `on_flink` repeats the search with a `hosted_sink`. If the meaning of a query is unknown, it
 //! compares with the `undisturbed` run.
@@ -18,6 +19,7 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
 use self::case::Case;
 pub use self::case::CaseInput;
+pub use self::commits::CommitFinding;
 pub use self::finding::{Blame, CheckCase, CheckFinding, TriedRemedy};
 pub use self::on_flink::FlinkScript;
 pub use self::recording::{recorded_case, text_of};
@@ -29,9 +31,11 @@ pub use self::trial::{CheckBasis, CheckTrial};
 pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 
 mod case;
+mod commits;
 mod finding;
 mod hosted_sink;
 mod on_flink;
+mod other_json;
 mod recording;
 mod reference;
 mod remedies;
@@ -106,6 +110,8 @@ pub struct SinkCheck {
     pub unconfirmed: Vec<PlanHazard>,
     /// The reason why the search on Flink has ended early.
     pub obstacle: Option<String>,
+    /// Set unless the partitions of files are committed in time.
+    pub commits: Option<CommitFinding>,
     /// The case of each finding.
     shrunk: Vec<Case>,
     /// The first operator that left a result to the order of its rows.
@@ -134,6 +140,7 @@ pub fn search_hazards(
             on_trial(&insert.sink, trial);
             Effort::new(trial, seeds)
         });
+        check.commits = subject.check_commits(seeds);
         let shown: Vec<_> = check.findings.iter().filter_map(CheckFinding::kind).collect();
         let is_resolved = |hazard: &PlanHazard| {
             hazard.is_lookup
@@ -199,6 +206,8 @@ impl SinkCheck {
                 self.untried.push(trial);
             }
         }
+        self.failures
+            .extend(subject.error_by_other_json().map(|why| (CheckTrial::OtherJson, why, 1)));
     }
 
     fn add_trial(&mut self, subject: &Subject<'_>, text: &str, trial: CheckTrial, effort: &Effort) {

@@ -271,3 +271,40 @@ fn expected_changes_are_those_of_a_right_run() {
     folder.write("job.sql", script);
     assert_prints(&folder, "check job.sql --seeds 10", 1, "expected  UPDATE_AFTER   2");
 }
+
+#[test]
+fn early_commits_of_partitions_are_warned_of() {
+    let folder = Folder::new("check-commits");
+    for (day, delay, text) in [
+        ("DATE_FORMAT(ts, 'yyyy-MM-dd')", "1 h", "rows after the commit"),
+        ("DATE_FORMAT(ts, 'yyyy-MM-dd')", "1 d", "clear"),
+        ("DATE_FORMAT(ts, 'yyyyMMdd')", "1 d", "can fail at a checkpoint"),
+        ("dt", "0 s", "rows after the commit"),
+        ("dt", "1 d", "clear"),
+    ] {
+        let script = format!(
+            "CREATE TABLE t (dt STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+            CREATE TABLE o (n INT, dt STRING) PARTITIONED BY (dt) WITH ('connector' = 'filesystem',
+              'path' = '/o', 'format' = 'json', 'sink.partition-commit.delay' = '{delay}',
+              'sink.partition-commit.trigger' = 'partition-time',
+              'sink.partition-commit.policy.kind' = 'success-file');
+            INSERT INTO o SELECT 1, {day} FROM t"
+        );
+        folder.write("job.sql", &script);
+        assert_prints(&folder, "check job.sql --seeds 10", 0, text);
+    }
+}
+
+#[test]
+fn json_of_other_shapes_is_tried_on_variants() {
+    let folder = Folder::new("check-variants");
+    for (query, text) in [
+        ("TRY_PARSE_JSON(s)['a']) FROM t", "is no object"),
+        ("TRY_PARSE_JSON(s)['a'][1]) FROM t WHERE s IS JSON OBJECT", "is no array"),
+        ("PARSE_JSON(s)) FROM t", "is no JSON"),
+        ("TRY_PARSE_JSON(s)['a']) FROM t WHERE s IS JSON OBJECT", "clear"),
+    ] {
+        folder.write("job.sql", &format!("CREATE TABLE t (s STRING); SELECT JSON_STRING({query}"));
+        assert_prints(&folder, "check job.sql --seeds 10", 0, text);
+    }
+}

@@ -61,6 +61,9 @@ pub(super) struct Analysis<'a> {
     /// Longest interval of a join, a frame or a pattern.
     pub(super) interval: i64,
     pub(super) compares_with_clock: bool,
+    pub(super) has_variants: bool,
+    /// Per insert and written column: the slots that it reads.
+    pub(super) outputs: Vec<Vec<Vec<usize>>>,
     /// Per table: the lineage of each column.
     columns: Vec<Vec<Lineage>>,
     /// Per outer look-up join of the current insert: its table, and the slots of its condition.
@@ -111,6 +114,7 @@ impl<'a> Analysis<'a> {
         }
         for insert in &job.inserts {
             let row = analysis.relation(&insert.relation, Vec::new());
+            analysis.outputs.push(row.iter().map(|lineage| lineage.reads.clone()).collect());
             let lookups = std::mem::take(&mut analysis.outer_lookups);
             let Some(target) = insert.target.map(|at| &job.tables[at].description) else {
                 continue;
@@ -441,6 +445,7 @@ impl<'a> Analysis<'a> {
         let number = |at: usize| args.get(at)?.as_literal()?.as_int();
         let first = lineages.first().cloned().unwrap_or_default();
         let is_of_text = args.first().is_some_and(|arg| arg.ty.is_text());
+        self.has_variants |= ty == SqlType::Variant;
         match (name, text(1)) {
             ("TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ" | "TO_DATE" | "UNIX_TIMESTAMP", Some(pattern))
                 if is_of_text =>

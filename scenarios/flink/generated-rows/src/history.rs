@@ -62,6 +62,18 @@ impl<'a> HistorySource<'a> {
         self.timeline.period
     }
 
+    /// Whether a query makes or reads a `VARIANT`.
+    pub fn has_variants(&self) -> bool {
+        self.analysis.has_variants
+    }
+
+    /// Whether all inserts compute a written column from no other input than event time.
+    pub fn follows_event_time(&self, column: usize) -> bool {
+        let Analysis { slots, outputs, .. } = &self.analysis;
+        let mut read = outputs.iter().filter_map(|row| row.get(column)).flatten();
+        read.all(|slot| slots.any(*slot, &|part| slots[part].is_event_time))
+    }
+
     /// Whether each history has this event: the only row of a generator, which starts `VALUES`.
     pub fn requires(&self, event: &TableEvent) -> bool {
         self.limits[event.table] == Some(1)

@@ -189,7 +189,7 @@ impl Subject<'_> {
             _ if comparison.violation.is_some() || comparison.failure.is_some() => {
                 return Vec::new();
             }
-            LateRow => Vec::new(),
+            LateRow | OtherJson => Vec::new(),
             _ if let Some(part) = &comparison.order_dependence => vec![self.order_hazard(part)],
             // No tasks race here, so disorder does not explain rows that only Flink has.
             Changes | Bursts | Restart if comparison.deviates => planned(&[Ttl, NonDeterministic]),

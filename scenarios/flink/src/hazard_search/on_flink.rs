@@ -68,6 +68,7 @@ impl FlinkScript<'_> {
         let (seeds_per_sink, mut checks) = (seeds.size_hint().0 / own.len().max(1), Vec::new());
         for own in own {
             let mut check = SinkCheck { basis: self.basis(&own), ..SinkCheck::of(&own.sink) };
+            check.commits.clone_from(&own.commits);
             match self.part(&own.sink) {
                 Err(obstacle) => {
                     check.obstacle = Some(obstacle);

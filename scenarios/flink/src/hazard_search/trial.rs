@@ -36,6 +36,8 @@ pub enum CheckTrial {
     BriefDeletes,
     /// The result is searched for rows that share a key of the sink.
     SharedKeys,
+    /// One text has JSON of another shape, or none. Only a failure of the job counts.
+    OtherJson,
     /// One record has this fault.
     #[serde(serialize_with = "write_kind", deserialize_with = "read_kind")]
     FaultyRecord(HazardKind),
@@ -58,6 +60,7 @@ impl CheckTrial {
             CheckTrial::Changes
             | CheckTrial::Bursts
             | CheckTrial::LateRow
+            | CheckTrial::OtherJson
             | CheckTrial::Pauses
             | CheckTrial::Restart => return None,
             CheckTrial::Races => HazardKind::Disorder,

@@ -3,7 +3,7 @@
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::ScenarioScript;
 
-use super::{CheckTrial, SinkCheck};
+use super::{CheckTrial, CommitFinding, SinkCheck};
 
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +41,10 @@ pub enum CheckWarning {
     Unconfirmed(PlanHazard),
     /// The job's checkpoints are at least once, but those of the cases are exact.
     AtLeastOnce,
+    Commit {
+        sink: String,
+        finding: CommitFinding,
+    },
 }
 
 /// Judges a script, for which the user accepts the `allowed` hazards. `defects` are those of Flink
@@ -61,6 +65,10 @@ pub fn judge(
     if script.options.is_at_least_once() && !allowed.contains(&HazardKind::Recovery) {
         warnings.push(CheckWarning::AtLeastOnce);
     }
+    warnings.extend(sinks.iter().filter_map(|check| match check.commits.clone()? {
+        CommitFinding::UnknownLength => None,
+        finding => Some(CheckWarning::Commit { sink: check.sink.clone(), finding }),
+    }));
     let findings = || sinks.iter().flat_map(|sink| &sink.findings);
     let causes = || findings().map(|finding| finding.kind());
     let mostly_fails =

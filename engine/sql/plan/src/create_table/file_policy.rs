@@ -82,6 +82,17 @@ impl<'a> FilePolicy<'a> {
         })
     }
 
+    /// Returns the columns from which the time of a partition is read.
+    pub fn time_columns(&self) -> Vec<usize> {
+        let columns = self.table.partitioned_by.iter().copied();
+        match self.table.option("partition.time-extractor.timestamp-pattern") {
+            Some(pattern) => columns
+                .filter(|at| pattern.contains(&format!("${}", self.table.columns[*at].name)))
+                .collect(),
+            None => columns.take(1).collect(),
+        }
+    }
+
     /// Returns the instant at which a partition begins; the highest if only a Java class knows it.
     ///
     /// # Errors

@@ -7,8 +7,8 @@ use serde_json::Value as Json;
 use stormglass_api::value::Value;
 use stormglass_audit::specification::Rule;
 use stormglass_flink::hazard_search::{
-    Blame, CheckBasis, CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize,
-    SinkCheck, StepEffects, judge, recorded_case, text_of,
+    Blame, CheckBasis, CheckFinding, CheckTrial, CheckVerdict, CheckWarning, CommitFinding,
+    OperatorSize, SinkCheck, StepEffects, judge, recorded_case, text_of,
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::{Scenario, ScenarioScript};
@@ -136,6 +136,7 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::VersionDeletes => "deleted versions",
         CheckTrial::QuietTable(_) => "a quiet table",
         CheckTrial::BriefDeletes => "brief deletes",
+        CheckTrial::OtherJson => "other JSON",
         CheckTrial::SharedKeys => "shared keys",
         CheckTrial::FaultyRecord(kind) => kind.name(),
     }
@@ -379,6 +380,22 @@ impl ReportedState {
     }
 }
 
+fn commit_text(sink: &str, finding: &CommitFinding) -> String {
+    let delay = "`sink.partition-commit.delay`";
+    let early = |evidence: &str| {
+        format!(
+            "{sink} can show rows after the commit of their partition, {evidence}: a reader that \
+             starts at the commit misses them; raise {delay}"
+        )
+    };
+    match finding {
+        CommitFinding::Early(file) => early(&format!("as in {file}")),
+        CommitFinding::NoDelay => early("which has no delay"),
+        CommitFinding::Fails(error) => format!("Flink can fail at a checkpoint of {sink}: {error}"),
+        CommitFinding::UnknownLength => format!("no partition of {sink} is longer than {delay}"),
+    }
+}
+
 fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
     let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
     let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
@@ -388,6 +405,11 @@ fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
     }
     if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
         assumed.push("the cluster enables checkpoints".into());
+    }
+    for check in sinks {
+        if let Some(finding @ CommitFinding::UnknownLength) = &check.commits {
+            assumed.push(commit_text(&check.sink, finding));
+        }
     }
     (!assumed.is_empty()).then(|| assumed.join("; "))
 }
@@ -482,6 +504,7 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
                 );
                 located.push((text, parsed.line(location)));
             }
+            CheckWarning::Commit { sink, finding } => general.push(commit_text(sink, finding)),
             CheckWarning::AtLeastOnce => general.push(String::from(
                 "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
                  (recovery). The cases here have exact checkpoints.",
