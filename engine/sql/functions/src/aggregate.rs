@@ -241,6 +241,32 @@ fn update_count(counts: &mut Vec<Value>, value: &Value, ty: SqlType, delta: i64)
     count
 }
 
+/// Counts a value of `MIN` or `MAX`. See [`Accumulators::store_result`] for an odd last item.
+fn update_extreme(call: &AggregateCall, counts: &mut Vec<Value>, value: &Value, delta: i64) {
+    let stored = if counts.len() % 2 == 1 { counts.pop() } else { None };
+    let count = update_count(counts, value, call.args[0].ty, delta);
+    let Some([result, Value::Int(size)]) = stored.as_ref().map(Value::items) else { return };
+    let (mut result, mut size) = (result.clone(), *size);
+    let is_minimum = call.function == Aggregate::Minimum;
+    let order = (size > 0).then(|| cast::compare(value, &result, call.args[0].ty));
+    if delta > 0 {
+        if order.is_none_or(|order| if is_minimum { order.is_lt() } else { order.is_gt() }) {
+            result = value.clone();
+        }
+        size += i64::from(count == 1);
+    } else if count == 0 {
+        size -= 1;
+        if order.is_some_and(|order| order.is_eq()) {
+            // Flink also takes a value with a negative count.
+            match counts.get(if is_minimum { 0 } else { counts.len().saturating_sub(2) }) {
+                Some(next) => result = next.clone(),
+                None => size = 0,
+            }
+        }
+    }
+    counts.push(cast::list([if size > 0 { result } else { Value::Null }, size.into()]));
+}
+
 /// Checks the key of a new member of `JSON_OBJECTAGG`.
 fn check_new_key(members: &[Value], member: &Value) -> Outcome {
     let key = member.items().first();
@@ -300,6 +326,26 @@ impl Accumulators {
         // Only the first copy of a value is added, and only the last one is retracted.
         if count == i64::from(adds) {
             self.update_call(call, &mut distinct_state[0], value.clone(), delta)?;
+        }
+        Ok(())
+    }
+
+    /// As [`Self::update`], but the calls of `MIN` and `MAX` at `monotonic` ignore retractions.
+    pub fn update_monotonic(
+        &self,
+        monotonic: &[usize],
+        states: &mut [Value],
+        row: &[Value],
+        adds: bool,
+    ) -> Outcome {
+        for (at, (call, state)) in self.calls.iter().zip(states).enumerate() {
+            let is_monotonic = monotonic.contains(&at);
+            if adds || !is_monotonic {
+                self.update_one(call, state, row, adds)?;
+            }
+            if is_monotonic && state.items().len() > 2 {
+                *state = cast::list([self.result(call, state), 1.into()]);
+            }
         }
         Ok(())
     }
@@ -368,7 +414,7 @@ impl Accumulators {
                 *fields = vec![count.into(), mean.into(), squares.into()];
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
-                update_count(list_mut(state), &value, arg_type, delta);
+                update_extreme(call, list_mut(state), &value, delta);
             }
             Aggregate::Minimum | Aggregate::Maximum => {
                 let order = cast::compare(&value, state, arg_type);
@@ -451,19 +497,26 @@ impl Accumulators {
         Ok(())
     }
 
-    /// Forgets a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions, without
-    /// changing the result. Returns false if the value stays because it is the result.
-    pub fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) -> bool {
+    /// Appends the result and the number of values to the counts of `MIN` or `MAX`. As in Flink,
+    /// both are then updated with each row, and outlive the counts that expire.
+    pub fn store_result(&self, call: &AggregateCall, state: &mut Value) {
+        if state.items().len().is_multiple_of(2) {
+            let size = state.items().chunks(2).filter(|pair| pair[1] > Value::Int(0)).count();
+            let stored = cast::list([self.result(call, state), Value::Int(size as i64)]);
+            list_mut(state).push(stored);
+        }
+    }
+
+    /// Forgets the count of a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions.
+    pub fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) {
         let counts = match state {
-            Value::Null => return true,
+            Value::Null => return,
             _ if call.distinct => list_mut(&mut list_mut(state)[1]),
-            _ if self.result(call, state) == *value => return false,
             _ => list_mut(state),
         };
         if let Some(at) = counts.chunks_exact(2).position(|pair| pair[0] == *value) {
             counts.drain(2 * at..2 * at + 2);
         }
-        true
     }
 
     /// Returns the current result of each call.
@@ -536,6 +589,9 @@ impl Accumulators {
                 cast::from_float(if root { variance.sqrt() } else { variance }, call.ty)
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
+                if let [stored] = values.chunks_exact(2).remainder() {
+                    return stored.items()[0].clone();
+                }
                 let mut present = values.chunks_exact(2).filter(|pair| pair[1] > Value::Int(0));
                 let extreme = match call.function {
                     Aggregate::Minimum => present.next(),

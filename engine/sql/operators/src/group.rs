@@ -34,6 +34,8 @@ pub struct GroupAggregate {
     /// Whether a retraction for no group makes its count negative, as it does in Flink's two-phase
     /// aggregation. Otherwise it is ignored.
     pub is_two_phase: bool,
+    /// The calls of `MIN` and `MAX` that ignore retractions, because an update only improves them.
+    pub monotonic: Vec<usize>,
 }
 
 impl GroupAggregate {
@@ -65,9 +67,18 @@ impl GroupAggregate {
             let is_extreme = matches!(call.function, Aggregate::Minimum | Aggregate::Maximum);
             let stores_values = if is_extreme { retracts && !call.distinct } else { call.distinct };
             if !stores_values
+                || self.monotonic.contains(&index)
                 || !call.filter.as_ref().map_or(Ok(true), |filter| filter.holds(row))?
             {
                 continue;
+            }
+            let change = |cx: &mut OperatorContext<'_>, change: &dyn Fn(&mut Value)| {
+                cx.update_list(&GROUP, |state| {
+                    state.get_mut(index + 1).into_iter().for_each(change)
+                });
+            };
+            if is_extreme {
+                change(cx, &|state| self.calls.store_result(call, state));
             }
             let own = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
             // Only a retraction makes MIN or MAX look at its other values.
@@ -77,15 +88,8 @@ impl GroupAggregate {
             };
             let is_of_call = |entry: &&Value| unpack_row(entry)[0] == unpack_row(&own)[0];
             for entry in met.iter().filter(is_of_call) {
-                let forget = |state: &mut Vec<Value>| {
-                    let accumulator = state.get_mut(index + 1);
-                    accumulator.is_none_or(|accumulator| {
-                        self.calls.forget(call, accumulator, &unpack_row(entry)[1])
-                    })
-                };
-                if DEADLINES.get(cx.bolt, entry).is_some_and(|deadline| has_passed(deadline, now))
-                    && cx.update_list(&GROUP, forget)
-                {
+                if DEADLINES.get(cx.bolt, entry).is_some_and(|deadline| has_passed(deadline, now)) {
+                    change(cx, &|state| self.calls.forget(call, state, &unpack_row(entry)[1]));
                     DEADLINES.remove(cx.bolt, entry);
                     report_expiry(0, cx);
                 }
@@ -146,7 +150,12 @@ impl StreamOperator for GroupAggregate {
                 }
                 let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
                 state[0].set(rows.into());
-                self.calls.update(&mut state[1..], row, change.adds())?;
+                self.calls.update_monotonic(
+                    &self.monotonic,
+                    &mut state[1..],
+                    row,
+                    change.adds(),
+                )?;
                 push_output(&state[1..]);
                 if end.is_none() && rows == 0 {
                     state.clear();

@@ -14,9 +14,10 @@ use crate::bolt::{
 use crate::bugs;
 use crate::sort::{Order, compare_rows};
 use crate::state::SqlCell;
-use crate::state::expiry::report_expired_entries;
+use crate::state::expiry::{deadline_after, has_passed, report_expiry};
 use crate::state::paged_rows::{PagedRows, RowCursor, rows_in};
 use crate::state::row_index::{RowIndex, first_rows};
+use crate::state::ties::{TIE_SUFFIX, TiedRows};
 
 /// The stored rows of a key, as sorted [`PagedRows`]. If the key has an [`INDEX`], these are only
 /// its first rows (more than N, if it has as many), and each is followed by its arrival number.
@@ -24,7 +25,12 @@ const ROWS: ValueState = ValueState::new(0, SqlCell::Ranked.name());
 /// All rows of a key that has had many, as a [`RowIndex`]. Most changes of such a key are far from
 /// the top, and need no sorting.
 const INDEX: ValueState = ValueState::new(1, SqlCell::AllRows.name());
-const SORT_VALUES: MapState = MapState::new(2, SqlCell::SortValues.name());
+/// With retractions and a time to live: the ties of [`TiedRows`].
+const TIES: ValueState = ValueState::new(2, SqlCell::SortValues.name());
+/// Without retractions: the deadline of each entry of Flink's state. See [`TopN::entry`].
+const DEADLINES: MapState = MapState::new(2, SqlCell::Values.name());
+/// The deadline of Flink's cache of a key. Its rows expire only when they are loaded again.
+const CACHE: ValueState = ValueState::new(3, SqlCell::Cache.name());
 
 /// Number of rows above which a strategy that stores all of them uses an index.
 const MAX_UNINDEXED: usize = 32;
@@ -63,21 +69,133 @@ pub struct TopN {
     pub window_end: Option<usize>,
     /// The zone of the window bounds, unless it is UTC.
     pub zone: Option<Zone>,
-    /// Time to live of the rows of each sort value. An expired row keeps its rank, but is no longer
-    /// emitted or retracted.
+    /// Time to live of single rows or ties, besides that of the key.
     pub ttl: Option<Ttl>,
 }
 
 impl TopN {
-    /// Returns the state of the sort values that have not expired, and a row's entry in it.
-    fn ttl_entry(&self, row: &[Value]) -> Option<(MapState, Value)> {
-        let state = SORT_VALUES.ttl(self.ttl?);
-        let values: Vec<Value> = self.order.iter().map(|by| row[by.column].clone()).collect();
-        Some((state, pack_row(&values)))
+    fn is_numbered(&self) -> bool {
+        self.needs_row_number || self.from > 1
     }
 
-    fn has_expired(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> bool {
-        self.ttl_entry(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
+    /// Returns the key under which Flink stores a row of a top-N without retractions.
+    fn entry(&self, row: &[Value]) -> Value {
+        let columns = match &self.strategy {
+            _ if self.to == 1 => Vec::new(),
+            RankStrategy::UpdateFast(key) => key.clone(),
+            _ => self.order.iter().map(|by| by.column).collect(),
+        };
+        pack_row(&Vec::from_iter(columns.into_iter().map(|at| row[at].clone())))
+    }
+
+    /// Removes the expired rows, unless Flink has them in its cache.
+    fn load(&self, deadline: i64, cx: &mut OperatorContext<'_>) {
+        let now = cx.bolt.stamp();
+        if self.to > 1 {
+            if cx.bolt.get(CACHE).and_then(Value::as_int).is_some_and(|cached| now < cached) {
+                return;
+            }
+            cx.bolt.put(CACHE, deadline.into());
+        }
+        let expired = DEADLINES.entries(cx.bolt).filter(|(_, deadline)| has_passed(deadline, now));
+        let mut removed = Vec::new();
+        for entry in Vec::from_iter(expired.map(|(entry, _)| entry.clone())) {
+            DEADLINES.remove(cx.bolt, &entry);
+            cx.update_list(&ROWS, |pages| {
+                let mut rows = PagedRows { pages, width: self.width };
+                let is_expired = |row: &[Value]| self.entry(row) == entry;
+                while let Some(at) = rows.find(RowCursor::default()..rows.end(), is_expired) {
+                    rows.remove(at, &mut removed);
+                }
+            });
+        }
+        if !removed.is_empty() {
+            report_expiry(0, cx);
+        }
+    }
+
+    /// Adds a row under a time to live, without retractions. Returns the entries that it writes.
+    fn update_cached(
+        &self,
+        rows: &mut PagedRows<'_>,
+        input: &[Value],
+        tuples: &mut Vec<Value>,
+    ) -> Vec<Value> {
+        let count = rows.index_of(rows.end(), usize::MAX);
+        let last = rows.get(rows.nth(count.saturating_sub(1))).filter(|_| count >= self.limit());
+        let enters = last.is_none_or(|last| compare_rows(&self.order, input, last).is_lt());
+        let old = match &self.strategy {
+            RankStrategy::UpdateFast(key) => rows.find(RowCursor::default()..rows.end(), |other| {
+                key.iter().all(|at| other[*at] == input[*at])
+            }),
+            _ => None,
+        };
+        // A top-1 ignores a version of its row that repeats, or has started again after an expiry.
+        let is_stale =
+            |last: &[Value]| last == input || compare_rows(&self.order, input, last).is_gt();
+        if !enters && (old.is_none() || self.to == 1 && last.is_some_and(is_stale)) {
+            return Vec::new();
+        }
+        let mut written = Vec::from_iter((enters || self.to > 1).then(|| self.entry(input)));
+        if !self.is_numbered() && old.is_none() {
+            written.extend(last.map(|last| self.entry(last)));
+            self.push_change(RowKind::Delete, last, 0, tuples);
+            self.push_change(RowKind::Insert, Some(input), 0, tuples);
+            rows.insert(self.place(rows, input), input);
+            rows.truncate(count.max(self.limit()));
+            return written;
+        }
+        self.replace(rows, old, Some(input), tuples);
+        if self.to == 1 {
+            rows.truncate(1);
+        } else if let Some(spare) = rows.get(rows.nth(self.limit())) {
+            // Flink also keeps the tie at rank N + 1.
+            let is_kept = |row: &[Value]| compare_rows(&self.order, row, spare).is_le();
+            let end = rows.search(RowCursor::default(), is_kept);
+            rows.truncate(rows.index_of(end, usize::MAX));
+        }
+        written
+    }
+
+    fn update_expiring(
+        &self,
+        ttl: Ttl,
+        input: InputChange<'_>,
+        tuples: &mut Vec<Value>,
+        cx: &mut OperatorContext<'_>,
+    ) {
+        let (width, now, deadline) = (self.width, cx.bolt.stamp(), deadline_after(ttl.after, cx));
+        if self.strategy != RankStrategy::Retract {
+            self.load(deadline, cx);
+            let written = cx.update_list(&ROWS, |pages| {
+                self.update_cached(&mut PagedRows { pages, width }, input.row, tuples)
+            });
+            // Each checkpoint writes the row of a top-1 again, until it has left the cache.
+            let cached = if self.to == 1 { ttl.after.0 } else { 0 };
+            for entry in written {
+                DEADLINES.put(cx.bolt, entry, deadline.saturating_add_unsigned(cached).into());
+            }
+            return;
+        }
+        let mut ties = cx.take_list(&TIES);
+        let has_expired = cx.update_list(&ROWS, |pages| {
+            let mut state = TiedRows {
+                order: &self.order,
+                limit: self.limit(),
+                is_numbered: self.is_numbered(),
+                rows: PagedRows { pages, width },
+                ties: PagedRows { pages: &mut ties, width: width + TIE_SUFFIX },
+                now,
+                has_expired: false,
+                emit: &mut |change, row, index| self.push_change(change, Some(row), index, tuples),
+            };
+            state.update(input.change.adds(), input.row, deadline);
+            state.has_expired
+        });
+        cx.put_list(&TIES, ties);
+        if has_expired {
+            report_expiry(0, cx);
+        }
     }
 
     fn limit(&self) -> usize {
@@ -105,7 +223,7 @@ impl TopN {
         for tuple in tuples.chunks(self.width + 2) {
             let change = decode_kind(&tuple[0]);
             let is_lost = change == RowKind::Delete && cx.bolt.bug(bugs::DISPLACED_ROW_KEPT);
-            if !is_lost && !self.has_expired(&tuple[1..], cx) {
+            if !is_lost {
                 cx.emit(change, &tuple[1..])?;
             }
         }
@@ -276,7 +394,7 @@ impl TopN {
             |change, row: Option<&[Value]>, index| self.push_change(change, row, index, tuples);
         match (old_index, new_index) {
             _ if self.window_end.is_some() => {}
-            _ if self.needs_row_number || self.from > 1 => {
+            _ if self.is_numbered() => {
                 // Each rank between the old and the new position gets another row.
                 let (was, is) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
                 // A row that moves up is retracted before its new version is emitted.
@@ -366,12 +484,18 @@ impl StreamOperator for TopN {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS);
         declarer.state(INDEX);
-        if let Some(ttl) = self.ttl {
-            declarer.state(SORT_VALUES.ttl(ttl));
+        if self.ttl.is_some() && self.strategy == RankStrategy::Retract {
+            declarer.state(TIES);
+        } else if self.ttl.is_some() {
+            declarer.state(DEADLINES).state(CACHE);
         }
         if self.window_end.is_some() {
             declarer.timers().clears_by_timer();
         }
+    }
+
+    fn defers_expiry(&self, _: &OperatorContext<'_>) -> bool {
+        self.ttl.is_some() && self.to == 1 && self.strategy != RankStrategy::Retract
     }
 
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
@@ -387,32 +511,28 @@ impl StreamOperator for TopN {
         if !change.adds() && !matches!(self.strategy, RankStrategy::Retract) {
             return Ok(());
         }
-        if let Some(ttl) = self.ttl {
-            report_expired_entries(SORT_VALUES.ttl(ttl), 0, cx);
-        }
-        let is_lost = !change.adds() && self.has_expired(row, cx);
-        if let Some((state, entry)) = self.ttl_entry(row).filter(|_| !is_lost) {
-            state.put(cx.bolt, entry, true.into());
-        }
         cx.with_buffer(|cx, tuples| {
             let width = self.width;
             if self.stores_all() && !cx.list(&INDEX).is_empty() {
                 self.update_indexed(change, row, tuples, cx);
             } else {
-                cx.update_list(&ROWS, |pages| {
-                    self.update(&mut PagedRows { pages, width }, change, row, tuples)
-                });
+                match self.ttl {
+                    Some(ttl) => self.update_expiring(ttl, input, tuples, cx),
+                    None => cx.update_list(&ROWS, |pages| {
+                        self.update(&mut PagedRows { pages, width }, change, row, tuples)
+                    }),
+                }
                 let count =
                     if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };
                 if count > self.limit() && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
                     cx.update_list(&ROWS, |pages| {
                         PagedRows { pages, width }.truncate(self.limit())
                     });
-                } else if count > MAX_UNINDEXED {
+                } else if count > MAX_UNINDEXED && self.ttl.is_none() {
                     self.create_index(cx);
                 }
             }
-            if is_lost { Ok(()) } else { self.emit(tuples, cx) }
+            self.emit(tuples, cx)
         })
     }
 

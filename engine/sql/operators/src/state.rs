@@ -7,6 +7,7 @@ pub mod expiry;
 pub mod hash_order;
 pub mod paged_rows;
 pub mod row_index;
+pub mod ties;
 
 /// The cells whose layout the model of an upgrade knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
@@ -18,7 +19,7 @@ pub enum SqlCell {
     /// Rows that wait for the watermark.
     Waiting,
     Group,
-    /// Deadlines of the values of a group.
+    /// Deadlines of the values of a group, or of the rows of a top-N.
     Values,
     Slices,
     /// Open sessions.
@@ -30,7 +31,10 @@ pub enum SqlCell {
     Ranked,
     /// The index of a top-N.
     AllRows,
+    /// The ties of a top-N with a time to live.
     SortValues,
+    /// State that Flink keeps only in memory.
+    Cache,
     Left,
     Right,
     LeftBuffer,

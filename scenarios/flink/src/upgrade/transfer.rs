@@ -13,6 +13,7 @@ use stormglass_sql_operators::sort::compare_rows;
 use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::state::paged_rows::{PagedRows, rows_in};
 use stormglass_sql_operators::state::row_index::first_rows;
+use stormglass_sql_operators::state::ties::TIE_SUFFIX;
 
 use super::graph::BoltLayout;
 
@@ -32,6 +33,15 @@ pub(super) struct StateTransfer<'a> {
 
 fn int(value: &Value) -> i64 {
     value.as_int().unwrap_or(0)
+}
+
+fn paged(rows: impl Iterator<Item = Vec<Value>>) -> Value {
+    let mut pages = Vec::new();
+    for row in rows {
+        let mut rows = PagedRows { pages: &mut pages, width: row.len() };
+        rows.insert(rows.end(), &row);
+    }
+    list(pages)
 }
 
 fn nanos(ttl: Option<Span>) -> i64 {
@@ -120,11 +130,12 @@ impl<'a> StateTransfer<'a> {
                 Some(Expires) => now.saturating_add(nanos(new.ttl)).into(),
                 Some(SortValues) => {
                     let rows = self.paged_rows(&saved[0], index);
-                    let key = |row: &Value| {
-                        list(new.order.iter().map(|by| row.items()[by.column].clone()))
-                    };
-                    let keys: BTreeMap<_, _> = rows.iter().map(|row| (key(row), now)).collect();
-                    list(keys.into_iter().flat_map(|(key, at)| [key, at.into(), true.into()]))
+                    let deadline = now.saturating_add(nanos(new.ttl));
+                    let ties = rows
+                        .chunk_by(|a, b| compare_rows(&new.order, a.items(), b.items()).is_eq());
+                    paged(ties.map(|tie| {
+                        [tie[0].items(), &[Value::Int(tie.len() as i64), deadline.into()]].concat()
+                    }))
                 }
                 _ => Value::Null,
             };
@@ -156,14 +167,20 @@ impl<'a> StateTransfer<'a> {
             }
             LeftBuffer | RightBuffer => list(self.flat_rows(side, value.items(), interval::PREFIX)),
             Ranked | Pending => {
-                let mut pages = Vec::new();
-                let mut rows = PagedRows { pages: &mut pages, width: new.rows[0].0.len() };
-                self.paged_rows(value, index)
-                    .iter()
-                    .for_each(|row| rows.insert(rows.end(), row.items()));
-                list(pages)
+                paged(self.paged_rows(value, index).iter().map(|row| row.items().to_vec()))
             }
-            AllRows => Value::Null,
+            SortValues => {
+                let width = old.rows[0].0.len();
+                let convert = |tie: &[Value]| {
+                    let row = self.rows(0, &pack_row(&tie[..width]), 0);
+                    [row.items(), &[tie[width].clone(), renewed(&tie[width + 1])]].concat()
+                };
+                let mut ties =
+                    Vec::from_iter(rows_in(value.items(), width + TIE_SUFFIX).map(convert));
+                ties.sort_by(|a, b| compare_rows(&new.order, a, b));
+                paged(ties.into_iter())
+            }
+            AllRows | Cache => Value::Null,
             Left | Right if cell.kind == CellKind::Map => {
                 // An entry begins with the row. With a time to live, the time of its write follows.
                 let entry = |stored: &[Value]| {
@@ -182,7 +199,7 @@ impl<'a> StateTransfer<'a> {
                 rows.sort_by(|a, b| compare_rows(&new.order, a.items(), b.items()));
                 list(rows)
             }
-            SortValues | LeftCleanup => value.clone(),
+            LeftCleanup => value.clone(),
         }
     }
 
@@ -228,6 +245,10 @@ impl<'a> StateTransfer<'a> {
         self.new_cells.iter().zip(values).any(|(cell, value)| match cell.ttl {
             Some(ttl) => (value.items().chunks(cell.stride()))
                 .any(|entry| is_missed(int(&entry[1]).saturating_add_unsigned(ttl.after.0))),
+            None if SqlCell::of(cell) == Some(SqlCell::SortValues) => {
+                let mut ties = rows_in(value.items(), self.new.rows[0].0.len() + TIE_SUFFIX);
+                ties.any(|tie| is_missed(int(&tie[tie.len() - 1])))
+            }
             None => SqlCell::of(cell) == Some(SqlCell::Expires) && is_missed(int(value)),
         })
     }

@@ -19,11 +19,12 @@ use stormglass_sql_functions::expression::Expression;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::state::SqlCell;
 
 /// `[look-up key, row]` lists, sorted by key.
 const TABLE: ValueState = ValueState::new(0, "table");
 /// `[look-up key, rows, time of writing, time of access]` lists, least recently used first.
-pub const CACHE: ValueState = ValueState::new(1, "cache");
+pub const CACHE: ValueState = ValueState::new(1, SqlCell::Cache.name());
 /// `[left row, rows]` lists: the answers that live left rows have got.
 const ANSWERS: ValueState = ValueState::new(2, "answers");
 /// One entry: the number of changes of the table. Without it, `TABLE` lacks the initial rows.

@@ -22,6 +22,7 @@ use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::{find_slicing, merges_windows};
+use crate::relation::upsert_keys::is_constant;
 use crate::relation::{Operator, Relation};
 use crate::settings::FlinkVersion;
 
@@ -39,6 +40,43 @@ fn trend(call: &AggregateCall) -> Monotonicity {
         Aggregate::Minimum => Monotonicity::Decreasing,
         _ => Monotonicity::Unknown,
     }
+}
+
+/// Whether Flink derives no monotonicity for a relation, and so expects deletes.
+pub(super) fn hides_monotonicity(relation: &Relation) -> bool {
+    match &relation.operator {
+        Operator::Step(Step::Windows(_, windows)) if !windows.in_group_by => true,
+        Operator::Sessions { in_group_by: false, .. } | Operator::Match(..) | Operator::Sort(_) => {
+            true
+        }
+        Operator::Over { .. } => false,
+        _ => relation.inputs.iter().any(hides_monotonicity),
+    }
+}
+
+/// Returns the calls of `MIN` and `MAX` for which no update of a row is worse than its old version.
+fn monotonic_calls(
+    child: &Relation,
+    input: &ChangelogTraits,
+    keys: &[usize],
+    calls: &[AggregateCall],
+) -> Vec<usize> {
+    use Monotonicity::{Constant, Count, Decreasing, Increasing};
+    let stays = |at: usize| input.monotonicity.get(at) == Some(&Constant) || is_constant(child, at);
+    let keeps_groups = input.has_updates && !input.has_deletes && keys.iter().copied().all(stays);
+    if !keeps_groups || hides_monotonicity(child) {
+        return Vec::new();
+    }
+    let is_monotonic = |call: &AggregateCall| match trend(call) {
+        _ if call.distinct || call.filter.is_some() => false,
+        own @ (Increasing | Decreasing) => match input.trend(&call.args[0]) {
+            Constant => (0..child.width()).all(stays),
+            Count => own == Increasing,
+            other => other == own,
+        },
+        _ => false,
+    };
+    (0..calls.len()).filter(|at| is_monotonic(&calls[*at])).collect()
 }
 
 impl PhysicalPlanner<'_> {
@@ -92,7 +130,10 @@ impl PhysicalPlanner<'_> {
             None => {
                 let zone = relation.window_zone();
                 let keys = keys.clone();
-                let group = GroupAggregate { zone, keys, calls, window_end, ttl, is_two_phase };
+                let mut monotonic = monotonic_calls(child, &input.changes, &keys, &calls.calls);
+                monotonic.retain(|_| !is_final);
+                let group =
+                    GroupAggregate { zone, keys, calls, window_end, ttl, is_two_phase, monotonic };
                 let operator = expiring(group.into(), ttl, Renewal::EachRow);
                 let result = KeyResult::OneRow { repeats: ttl.is_some() };
                 if is_final || !is_batched { operator } else { self.batched(operator, result) }

@@ -23,7 +23,15 @@ fn append_end_of_input() -> Step {
 /// Returns an aggregate that emits once. `end` is the column from [`append_end_of_input`].
 fn final_aggregate(keys: &[usize], calls: Accumulators, end: usize) -> GroupAggregate {
     let (keys, window_end) = (keys.to_vec(), Some(end));
-    GroupAggregate { keys, calls, window_end, zone: None, ttl: None, is_two_phase: false }
+    GroupAggregate {
+        keys,
+        calls,
+        window_end,
+        zone: None,
+        ttl: None,
+        is_two_phase: false,
+        monotonic: Vec::new(),
+    }
 }
 
 impl PhysicalPlanner<'_> {

@@ -11,7 +11,7 @@ use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::fail_at;
 
-use super::aggregates::window_end_column;
+use super::aggregates::{hides_monotonicity, window_end_column};
 use super::bolts::BoltInput;
 use super::facts::{OverCallSite, StateContent};
 use super::retention::expiring;
@@ -20,18 +20,6 @@ use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::upsert_keys::is_constant;
 use crate::relation::{Operator, Relation};
 use crate::settings::FlinkVersion;
-
-/// Whether Flink derives no monotonicity for a relation, and so expects deletes.
-fn hides_monotonicity(relation: &Relation) -> bool {
-    match &relation.operator {
-        Operator::Step(Step::Windows(_, windows)) if !windows.in_group_by => true,
-        Operator::Sessions { in_group_by: false, .. } | Operator::Match(..) | Operator::Sort(_) => {
-            true
-        }
-        Operator::Over { .. } => false,
-        _ => relation.inputs.iter().any(hides_monotonicity),
-    }
-}
 
 /// Whether a filter follows the last aggregate or ranking. Flink then needs `-U`.
 pub(super) fn filters_results(relation: &Relation) -> bool {
@@ -178,12 +166,15 @@ impl PhysicalPlanner<'_> {
         let retracts = strategy == RankStrategy::Retract;
         let ttl =
             if is_final { None } else { self.ttl(None, Some(location), StateContent::Ranking) };
+        let newest_first = by_clock.is_some_and(|at| order[at].descending)
+            || is_final && is_by_rowtime && order[0].descending;
+        // Flink has no such variants, so their rows expire only with their key.
+        let is_own_variant = newest_first || matches!(strategy, RankStrategy::UpdateStoreAll(_));
         let top = TopN {
-            ttl: ttl.filter(|_| retracts).map(Ttl::new),
+            ttl: ttl.filter(|_| !is_own_variant && *to > 0).map(Ttl::new),
             zone: relation.window_zone(),
             order: order.to_vec(),
-            newest_first: by_clock.is_some_and(|at| order[at].descending)
-                || is_final && is_by_rowtime && order[0].descending,
+            newest_first,
             width: child.width(),
             from: *from,
             to: *to,

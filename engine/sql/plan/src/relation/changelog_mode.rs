@@ -67,7 +67,7 @@ impl ChangelogTraits {
         traits
     }
 
-    fn trend(&self, expr: &Expression) -> Monotonicity {
+    pub(crate) fn trend(&self, expr: &Expression) -> Monotonicity {
         match &expr.node {
             Node::Column(at) => {
                 self.monotonicity.get(*at).copied().unwrap_or(Monotonicity::Unknown)

@@ -146,7 +146,8 @@ impl InsertRules<'_> {
                 compare("number of phases", group.is_two_phase, has_two_phases)
             }
             SqlOperator::TopN(top) => {
-                let wanted = ttl.filter(|_| top.strategy == RankStrategy::Retract);
+                let stores_all = matches!(top.strategy, RankStrategy::UpdateStoreAll(_));
+                let wanted = ttl.filter(|_| !stores_all && !top.newest_first && top.to > 0);
                 compare("time to live of values", top.ttl.map(|ttl| ttl.after), wanted)
             }
             SqlOperator::KeepLastRow(last) => {

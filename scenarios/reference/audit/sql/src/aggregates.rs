@@ -49,22 +49,26 @@ pub(crate) struct Group {
 impl Group {
     /// Adds a row if `weight` is 1, and retracts it if that is -1.
     pub(crate) fn add(&mut self, calls: Calls<'_>, row: &[Value], weight: i64) -> Outcome {
-        self.add_expiring(calls, row, weight, None).map(drop)
+        self.add_expiring(calls, row, weight, None, &[]).map(drop)
     }
 
-    /// Like [`Group::add`]. Returns whether the row has met an expired value.
+    /// Like [`Group::add`]. Returns whether the row has met an expired value. The calls at
+    /// `monotonic` see no retractions.
     pub(crate) fn add_expiring(
         &mut self,
         calls: Calls<'_>,
         row: &[Value],
         weight: i64,
         ttl: Option<ValueTtl>,
+        monotonic: &[usize],
     ) -> Outcome<bool> {
         self.rows += weight;
         self.arguments.resize_with(calls.list.len(), Arguments::default);
         let mut has_expired = false;
-        for (call, arguments) in calls.list.iter().zip(&mut self.arguments) {
+        for (at, (call, arguments)) in calls.list.iter().zip(&mut self.arguments).enumerate() {
+            let is_monotonic = monotonic.contains(&at);
             if call.function.is_ranking()
+                || is_monotonic && weight < 0
                 || !satisfies(row, call.filter.as_ref(), &FixedEnvironment)?
             {
                 continue;
@@ -74,7 +78,8 @@ impl Group {
                 None => Typed { value: true.into(), ty: SqlType::Boolean },
             };
             let deadline = ttl.map_or(i64::MAX, |ttl| ttl.deadline);
-            let update = Update { call, retracts: calls.retracts, argument, weight, deadline };
+            let retracts = calls.retracts && !is_monotonic;
+            let update = Update { call, retracts, argument, weight, deadline };
             has_expired |= ttl.is_some_and(|ttl| arguments.expire(&update, ttl.now));
             arguments.add(update)?;
         }
@@ -158,6 +163,9 @@ struct Arguments {
     count: i64,
     /// For `DISTINCT`, `MIN` and `MAX`.
     sorted: BTreeMap<Typed, Copies>,
+    /// Under a time to live, the result of `MIN` or `MAX` is stored, and holds while `count` > 0.
+    stores_extreme: bool,
+    extreme: Option<Typed>,
     by_arrival: VecDeque<Value>,
     /// For the functions that count values.
     copies: BTreeMap<Value, i64>,
@@ -174,6 +182,10 @@ impl Arguments {
     fn add(&mut self, update: Update<'_>) -> Outcome {
         let Update { call, retracts, weight, .. } = update;
         if update.argument.value == Value::Null && call.function != Aggregate::ArrayAgg {
+            return Ok(());
+        }
+        if self.stores_extreme {
+            self.update_extreme(&update);
             return Ok(());
         }
         if (call.distinct || is_extreme(call)) && !self.count_copy(&update) {
@@ -211,6 +223,26 @@ impl Arguments {
         Ok(())
     }
 
+    /// Flink searches the stored values only when the last copy of the result is retracted.
+    fn update_extreme(&mut self, update: &Update<'_>) {
+        let (own, has_flipped) = (&update.argument, self.count_copy(update));
+        self.count += if has_flipped { update.weight } else { 0 };
+        let candidates = match self.extreme.as_ref() {
+            old if update.weight > 0 => [old, Some(own)],
+            Some(old) if has_flipped && old == own => {
+                [self.sorted.keys().next(), self.sorted.keys().next_back()]
+            }
+            old => [old, None],
+        };
+        let candidates = candidates.into_iter().flatten();
+        let is_minimum = update.call.function == Aggregate::Minimum;
+        let best = if is_minimum { candidates.min() } else { candidates.rev().max() };
+        self.extreme = best.filter(|_| self.count > 0).cloned();
+        if self.extreme.is_none() {
+            self.count = 0;
+        }
+    }
+
     /// Counts a value. Returns whether it has appeared or disappeared.
     fn count_copy(&mut self, update: &Update<'_>) -> bool {
         let new = Copies { count: 0, deadline: update.deadline };
@@ -242,18 +274,13 @@ impl Arguments {
     /// Forgets the expired values that an update reads. Returns whether there were any.
     fn expire(&mut self, update: &Update<'_>, now: i64) -> bool {
         let (call, stored) = (update.call, self.sorted.len());
-        if is_extreme(call) == call.distinct {
+        self.stores_extreme = is_extreme(call) && !call.distinct && update.retracts;
+        if !self.stores_extreme && (is_extreme(call) || !call.distinct) {
             return false;
         }
-        // Flink stores the current extreme with the group, so it lives as long.
-        let extreme = is_extreme(call).then(|| self.result(call));
-        let lives = |stored: &Typed, copies: &Copies| {
-            copies.deadline > now || extreme.as_ref() == Some(&stored.value)
-        };
         if is_extreme(call) && update.weight < 0 {
-            self.sorted.retain(|stored, copies| lives(stored, copies));
-        } else if self.sorted.get(&update.argument).is_some_and(|own| !lives(&update.argument, own))
-        {
+            self.sorted.retain(|_, copies| copies.deadline > now);
+        } else if self.sorted.get(&update.argument).is_some_and(|own| own.deadline <= now) {
             self.sorted.remove(&update.argument);
         }
         self.sorted.len() < stored
@@ -265,6 +292,7 @@ impl Arguments {
         let sum = self.sum.as_ref().filter(|sum| self.count != 0 && sum.total != Value::Null);
         let result = match call.function {
             Aggregate::Count => Some(self.count.into()),
+            _ if self.stores_extreme => self.extreme.clone().map(|extreme| extreme.value),
             Aggregate::Minimum => ascending.next(),
             Aggregate::Maximum => ascending.next_back(),
             Aggregate::Sum => sum.map(|sum| sum.total.clone()),

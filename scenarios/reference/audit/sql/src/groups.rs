@@ -99,7 +99,13 @@ impl Model for UpdatingGroup {
             return Ok(());
         }
         let ttl = aggregate.ttl.map(|ttl| ValueTtl { now: cx.clock, deadline: cx.deadline(ttl) });
-        if self.group.add_expiring(calls, input.row, weight(input.change), ttl)? {
+        if self.group.add_expiring(
+            calls,
+            input.row,
+            weight(input.change),
+            ttl,
+            &aggregate.monotonic,
+        )? {
             cx.report(Rule::Expiry, 0);
         }
         let before = self.output.take();

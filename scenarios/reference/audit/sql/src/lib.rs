@@ -32,6 +32,7 @@ mod rankings;
 mod retention;
 mod sinks;
 mod stateless;
+mod ties;
 mod windows;
 
 /// Returns the specification for the [`definition`](stormglass_api::component::Bolt::definition) of

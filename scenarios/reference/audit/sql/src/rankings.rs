@@ -17,6 +17,7 @@ use stormglass_sql_operators::sort::{EventTimeSort, Order};
 
 use crate::changes::{Row, compare, concat, identity};
 use crate::model::{Due, Expectation, Incoming, Model};
+use crate::ties::Ties;
 
 /// A row in the order of a ranking.
 #[derive(Debug)]
@@ -56,8 +57,14 @@ pub(crate) struct Ranking {
     /// All of these rows by their identity, in order. Empty if there are only inserts.
     copies: BTreeMap<Row, VecDeque<Arc<Ranked>>>,
     arrivals: i64,
-    /// With a time to live: the deadline of the rows with each sort value.
+    /// With a time to live and retractions: the rows that Flink still has.
+    ties: Ties,
+    /// With a time to live and no retractions: the deadline of each [`state_entry`].
     deadlines: BTreeMap<Row, i64>,
+    /// The deadline of the cache, before which no row of these expires.
+    cached_until: Option<i64>,
+    /// Whether the one row of a top-1 has a deadline that can be later than that of its key.
+    outlives_key: bool,
     /// The watermark that closes the window.
     closes: Option<i64>,
 }
@@ -87,6 +94,12 @@ fn with_number(top: &TopN, row: &[Value], index: usize) -> Row {
 /// Returns the number of rows before the first one that is emitted.
 fn offset(top: &TopN) -> usize {
     (top.from - 1).max(0) as usize
+}
+
+/// Returns the values that rows share if they expire together.
+fn state_entry(top: &TopN, row: &[Value]) -> Row {
+    let sorted = Vec::from_iter(top.order.iter().map(|by| by.column));
+    identity(row, Some(if top.to == 1 { &[] } else { upsert_key(top).unwrap_or(&sorted) }))
 }
 
 impl Ranking {
@@ -165,8 +178,12 @@ impl Ranking {
         let entered = self.promote(top);
         let is_update = removed.is_some() && entered.as_ref().map(|row| &row.entry) == new.as_ref();
         let left = removed.or_else(|| self.demote(top));
-        if !keeps_others(top)
-            && let Some(other) = self.others.pop_first()
+        // Flink keeps the tie after rank N if it numbers rows. That shows only after an expiry.
+        let has_spare = top.ttl.is_some() && top.to > 1 && (top.needs_row_number || top.from > 1);
+        while !keeps_others(top)
+            && let Some((best, worst)) = self.others.first().zip(self.others.last())
+            && (!has_spare || compare(&top.order, &best.row, &worst.row).is_ne())
+            && let Some(other) = self.others.pop_last()
         {
             self.take_copy(top, &other.row);
         }
@@ -221,23 +238,46 @@ impl Ranking {
         }
     }
 
-    /// Leaves out the changes of expired rows, which keep their places, and all changes that the
-    /// retraction of such a row causes.
-    fn hide_expired(&mut self, top: &TopN, input: InputChange<'_>, cx: &mut Expectation<'_>) {
-        let Some(ttl) = top.ttl else { return };
-        let sort_values =
-            |row: &[Value]| Row::from_iter(top.order.iter().map(|by| row[by.column].clone()));
+    /// Forgets the expired rows. The others move up without a change.
+    fn expire(&mut self, top: &TopN, cx: &mut Expectation<'_>) {
         self.deadlines.retain(|_, deadline| *deadline > cx.clock);
-        let (own, count) = (sort_values(input.row), cx.changes.len());
-        if input.change.adds() || self.deadlines.contains_key(&own) {
-            self.deadlines.insert(own, cx.deadline(ttl.after));
-            cx.changes.retain(|change| self.deadlines.contains_key(&sort_values(&change.row)));
-        } else {
-            cx.changes.clear();
+        for entry in Vec::from_iter(self.first.iter().chain(&self.others).cloned()) {
+            if !self.deadlines.contains_key(&state_entry(top, &entry.row)) {
+                self.remove(&entry);
+                self.take_copy(top, &entry.row);
+                cx.report(Rule::Expiry, 0);
+            }
         }
-        if cx.changes.len() < count {
-            cx.report(Rule::Expiry, 0);
+        while self.promote(top).is_some() {}
+    }
+
+    /// Applies the time to live of a top-N without retractions. Returns whether it takes the row.
+    fn admits(&mut self, top: &TopN, row: &[Value], cx: &mut Expectation<'_>) -> bool {
+        let Some(ttl) = top.ttl.filter(|_| !keeps_others(top)) else { return true };
+        let deadline = cx.deadline(ttl.after);
+        if top.to == 1 || self.cached_until.is_none_or(|until| until <= cx.clock) {
+            self.expire(top, cx);
+            self.cached_until = Some(deadline);
         }
+        let worst = self.others.last().or(self.first.get(top.to as usize - 1));
+        let order = worst.map_or(Ordering::Less, |worst| compare(&top.order, row, &worst.row));
+        let is_known = self.copies.contains_key(&identity(row, upsert_key(top)));
+        let own = state_entry(top, row);
+        if top.to == 1 {
+            self.outlives_key = true;
+            if order.is_lt() {
+                self.deadlines.insert(own, deadline.saturating_add_unsigned(ttl.after.0));
+            }
+            return order.is_lt() || order.is_eq() && is_known && *self.first[0].row != *row;
+        }
+        if order.is_ge() && !is_known {
+            return false;
+        }
+        self.deadlines.insert(own, deadline);
+        // The rest of the tie of a displaced row is written again.
+        let displaced = worst.filter(|_| !is_known && !top.needs_row_number && top.from <= 1);
+        self.deadlines.extend(displaced.map(|worst| (state_entry(top, &worst.row), deadline)));
+        true
     }
 }
 
@@ -292,6 +332,14 @@ impl Model for Ranking {
             self.closes = Some(closes);
         }
         let new = input.change.adds().then_some(input.row);
+        if new.is_some_and(|row| !self.admits(top, row, cx)) {
+            if input.change == RowKind::Insert
+                && self.copies.contains_key(&identity(input.row, upsert_key(top)))
+            {
+                cx.report(Rule::KeyConflict, 0);
+            }
+            return Ok(());
+        }
         let old = match (&top.strategy, new) {
             (RankStrategy::AppendOnly | RankStrategy::Retract, Some(_)) => None,
             (RankStrategy::Retract, None) | (_, Some(_)) => self.take_copy(top, input.row),
@@ -300,13 +348,22 @@ impl Model for Ranking {
         };
         match (&old, new) {
             (None, None) => cx.report(Rule::UnknownRetraction, 0),
-            (None, Some(row)) if self.is_out_of_reach(top, row) => {}
+            (None, Some(row)) if top.ttl.is_none() && self.is_out_of_reach(top, row) => {}
             _ => self.update(top, old.as_deref(), new, cx),
         }
         if old.is_some() && input.change == RowKind::Insert {
             cx.report(Rule::KeyConflict, 0);
         }
-        self.hide_expired(top, input, cx);
+        if let Some(ttl) = top.ttl.filter(|_| keeps_others(top))
+            && let Some(changes) = self.ties.apply(top, input, cx.deadline(ttl.after), cx)
+        {
+            cx.changes.clear();
+            for (kind, row, index) in changes {
+                if (top.from..=top.to).contains(&(index as i64 + 1)) {
+                    cx.emit(kind, with_number(top, &row, index));
+                }
+            }
+        }
         Ok(())
     }
 
@@ -324,7 +381,15 @@ impl Model for Ranking {
     }
 
     fn is_empty(&self) -> bool {
-        self.first.is_empty() && self.others.is_empty()
+        self.first.is_empty() && self.others.is_empty() && self.ties.is_empty()
+    }
+
+    fn clear_cache(&mut self) {
+        self.cached_until = None;
+    }
+
+    fn defers_expiry(&self) -> bool {
+        self.outlives_key
     }
 }
 
