@@ -119,7 +119,7 @@ impl Job {
             suspends_expiry: false,
         };
         let used = prune_inserts(&mut job.inserts, tables, Pruning::Logical(tables));
-        let relevant = prune_inserts(&mut job.inserts.clone(), tables, Pruning::Physical);
+        let relevant = prune_inserts(&mut job.inserts.clone(), tables, Pruning::Physical(tables));
         for (at, (used, relevant)) in used.into_iter().zip(relevant).enumerate() {
             job.tables[at].set_relevant_columns(relevant);
             job.fit_watermark(at);

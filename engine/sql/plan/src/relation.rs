@@ -86,6 +86,8 @@ pub enum Operator {
         ttl: Option<Span>,
         /// The keys of the groups that take all rows: one for each empty grouping set.
         total_keys: Vec<Vec<Value>>,
+        /// The columns of the calls that `pruning` has removed. Flink's input keeps them.
+        unused_args: Vec<usize>,
         location: TextRange,
     },
     Over {
@@ -299,6 +301,7 @@ impl Relation {
             calls: Vec::new(),
             ttl: None,
             total_keys: Vec::new(),
+            unused_args: Vec::new(),
             location: location.clone(),
         };
         Relation { operator, inputs: vec![self], columns }

@@ -264,7 +264,14 @@ impl Planner<'_> {
         let total_keys =
             if on.is_empty() { keys.default_rows(&no_rows[..first_call]) } else { Vec::new() };
         let location = select.group.first().map_or(&select.location, |by| &by.location).clone();
-        let operator = Operator::Group { keys: key_indices, calls, ttl, total_keys, location };
+        let operator = Operator::Group {
+            keys: key_indices,
+            calls,
+            ttl,
+            total_keys,
+            unused_args: Vec::new(),
+            location,
+        };
         let mut relation = Relation { operator, inputs: vec![input], columns };
 
         // On a stream, an aggregate over no rows yields a row only for a correlated subquery.

@@ -158,6 +158,7 @@ fn plan_multiset(
         calls,
         ttl: None,
         total_keys: Vec::new(),
+        unused_args: Vec::new(),
         location: location.clone(),
     };
     let groups = Relation { operator, inputs: vec![merged], columns: counts.clone() };

@@ -98,7 +98,9 @@ impl Relation {
         let (is_left, is_right) = (|at: usize| at < left_width, |at: usize| at >= left_width);
         // A condition that rejects null-padded rows removes that outer side of the join.
         let passes_nulls = |is_null: &dyn Fn(usize) -> bool| {
-            !conditions.iter().any(|condition| condition.cannot_be(true, is_null))
+            let mut known =
+                conditions.iter().filter(|condition| !is_search(condition, &conditions));
+            !known.any(|condition| condition.cannot_be(true, is_null))
         };
         *join_type = JoinType::keeping(
             join_type.keeps_left() && passes_nulls(&is_right),
@@ -156,6 +158,24 @@ impl Relation {
         };
         Relation { operator, ..self }.add_filter(residual)
     }
+}
+
+/// Returns the expression that a condition compares with literals.
+fn searched(condition: &Expression) -> Option<&Expression> {
+    match &condition.node {
+        Node::Call(Operation::Compare(_), args) => args[1].as_literal().map(|_| &args[0]),
+        Node::Call(Operation::Or, args) => searched(args.first()?)
+            .filter(|first| args.iter().all(|arg| searched(arg) == Some(*first))),
+        _ => None,
+    }
+}
+
+/// Whether one of `all` conditions becomes a `SEARCH` in Flink, as `BETWEEN` and `IN` do. Its
+/// planner does not know that those reject nulls.
+fn is_search(condition: &Expression, all: &[Expression]) -> bool {
+    searched(condition).is_some()
+        && (matches!(&condition.node, Node::Call(Operation::Or, args) if args.len() > 1)
+            || all.iter().any(|other| other != condition && searched(other) == searched(condition)))
 }
 
 /// Whether a condition becomes huge if the expressions of `row` replace its columns. Through a

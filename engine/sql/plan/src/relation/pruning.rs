@@ -2,12 +2,15 @@
 
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::aggregate::AggregateCall;
-use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
-use super::redundancy::{remove_trivial_group, remove_unread_calls, remove_unread_over};
-use super::upsert_keys::{columns_read, is_constant};
+use super::redundancy::{
+    remove_needless_coalesce, remove_trivial_group, remove_unread_calls, remove_unread_over,
+};
+use super::upsert_keys::{columns_read, is_constant, projection, source_column};
 use super::{Operator, Relation};
 
 /// Flink prunes twice.
@@ -16,7 +19,7 @@ pub(crate) enum Pruning<'a> {
     /// Removes aggregates, too. A ranking keeps all columns of its input.
     Logical(&'a [Table]),
     /// Finds the columns that can change the result.
-    Physical,
+    Physical(&'a [Table]),
 }
 
 /// Prunes unused columns, given the output columns that are `needed`. Decides which top-Ns must
@@ -28,9 +31,18 @@ pub(crate) fn prune_columns(
     tables: &mut [Vec<bool>],
 ) {
     if let Pruning::Logical(declared) = pass {
+        remove_needless_coalesce(relation, declared);
         remove_unread_calls(relation, needed);
         remove_trivial_group(relation, declared);
         remove_unread_over(relation, &(0..relation.width()).collect());
+    }
+    let (Pruning::Logical(declared) | Pruning::Physical(declared)) = pass;
+    // Only the normalization of upserts depends on the other columns.
+    if let Some(at) = table_below_limit(relation)
+        && declared[at].mode == ChangelogMode::Upsert
+    {
+        let pairs = tables[at].iter_mut().zip(&declared[at].computed);
+        pairs.for_each(|(read, computed)| *read |= computed.is_none());
     }
     let is_logical = matches!(pass, Pruning::Logical(_));
     let width = relation.inputs.first().map_or(0, Relation::width);
@@ -42,9 +54,9 @@ pub(crate) fn prune_columns(
         }
         Operator::Step(step) => vec![prune_step(step, width, needed)],
         Operator::Union => vec![needed.to_vec(); relation.inputs.len()],
-        Operator::Group { keys, calls, .. } => {
+        Operator::Group { keys, calls, unused_args, .. } => {
             let mut wanted = vec![false; width];
-            keys.iter().for_each(|at| wanted[*at] = true);
+            keys.iter().chain(&*unused_args).for_each(|at| wanted[*at] = true);
             mark_read(&mut wanted, calls.iter().flat_map(AggregateCall::expressions));
             remove_unread_over(
                 &mut relation.inputs[0],
@@ -91,14 +103,13 @@ pub(crate) fn prune_columns(
         _ => relation.inputs.iter().map(all_columns).collect(),
     };
     if is_logical && ranks_whole_rows(relation) {
+        let keeps_all = !drops_inner_row_number(relation);
         let (mut part, mut needed) = (&mut relation.inputs[0], vec![true; width]);
         while let Operator::Step(step) = &mut part.operator {
             needed = prune_step(step, part.inputs[0].width(), &needed);
             part = &mut part.inputs[0];
         }
-        // A `LIMIT` has no row number in Flink.
-        let is_limit = matches!(part.operator, Operator::Rank { is_limit: true, .. });
-        needed[..part.width() - usize::from(is_limit)].fill(true);
+        needed[..part.width() - usize::from(!keeps_all)].fill(true);
         return prune_columns(part, &needed, pass, tables);
     }
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
@@ -130,6 +141,40 @@ fn ranks_whole_rows(ranking: &Relation) -> bool {
     !order.is_empty()
         && order.iter().all(|by| is_copied(&by.column))
         && partition.iter().all(|at| is_constant(input, *at) || is_copied(at))
+}
+
+/// Whether a ranking of whole rows reads another one, whose row number it does not need. Flink
+/// keeps that number only as a part of an upsert key, and a `LIMIT` has none.
+fn drops_inner_row_number(ranking: &Relation) -> bool {
+    let Operator::Rank { partition: outer, .. } = &ranking.operator else { return false };
+    let (input, mut inner) = (&ranking.inputs[0], &ranking.inputs[0]);
+    while let Operator::Step(_) = inner.operator {
+        inner = &inner.inputs[0];
+    }
+    let Operator::Rank { partition, is_limit, .. } = &inner.operator else { return false };
+    let mut sources = outer.iter().flat_map(|at| input.lineage(*at));
+    *is_limit || sources.any(|(part, at)| std::ptr::eq(part, inner) && !partition.contains(&at))
+}
+
+/// Returns the table by whose columns a `LIMIT` sorts, if only projections lie between them. Flink
+/// moves these above the limit, so that they prune nothing.
+fn table_below_limit(limit: &Relation) -> Option<usize> {
+    let Operator::Rank { order, is_limit: true, .. } = &limit.operator else { return None };
+    let (mut part, mut columns) =
+        (&limit.inputs[0], Vec::from_iter(order.iter().map(|by| by.column)));
+    while let Some(row) = projection(part) {
+        let source = |at: &usize| match &row[*at].node {
+            Node::Call(Operation::Cast { .. }, args) if row[*at].ty.is_number() => {
+                args[0].as_column()
+            }
+            _ => source_column(&row[*at]),
+        };
+        (part, columns) = (&part.inputs[0], columns.iter().map(source).collect::<Option<_>>()?);
+    }
+    match part.operator {
+        Operator::Table(at) if !order.is_empty() => Some(at),
+        _ => None,
+    }
 }
 
 /// Removes the calls whose results are not `needed`. Returns the columns that the step then needs

@@ -1,13 +1,15 @@
-//! Removes the aggregates that Flink's planner removes. The final table stays the same, but the
+//! Removes the calls that Flink's planner removes. The final table stays the same, but the
 //! changes on the way and their times do not.
 
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
-use super::upsert_keys::{ColumnSet, columns_read, is_constant, join_columns, projection};
+use super::upsert_keys::{
+    ColumnSet, columns_read, is_constant, join_columns, projection, source_column,
+};
 use super::{Operator, Relation};
 
 /// Whether Flink knows that no two rows are equal in these columns (`FlinkRelMdColumnUniqueness`).
@@ -68,7 +70,7 @@ pub(super) fn remove_trivial_group(relation: &mut Relation, tables: &[Table]) {
 
 /// Replaces the calls of an aggregate whose results are not `needed` by nulls.
 pub(super) fn remove_unread_calls(relation: &mut Relation, needed: &[bool]) {
-    let Operator::Group { keys, calls, .. } = &mut relation.operator else { return };
+    let Operator::Group { keys, calls, unused_args, .. } = &mut relation.operator else { return };
     let mut is_kept = needed.to_vec();
     is_kept[..keys.len()].fill(true);
     // An aggregate without keys keeps one call.
@@ -79,7 +81,9 @@ pub(super) fn remove_unread_calls(relation: &mut Relation, needed: &[bool]) {
         return;
     }
     let mut kept_calls = is_kept[keys.len()..].iter();
-    calls.retain(|_| kept_calls.next() == Some(&true));
+    for call in calls.extract_if(.., |_| kept_calls.next() != Some(&true)) {
+        unused_args.extend(call.expressions().flat_map(columns_read));
+    }
     let (columns, mut row) = (std::mem::take(&mut relation.columns), Vec::new());
     for (column, is_kept) in columns.iter().zip(is_kept) {
         row.push(match is_kept {
@@ -101,5 +105,49 @@ pub(super) fn remove_unread_over(relation: &mut Relation, read: &ColumnSet) {
     {
         let nulls = calls.iter().map(|call| Expression::null(call.ty)).collect();
         relation.operator = Operator::Step(Step::Extend(nulls));
+    }
+}
+
+/// Whether an expression over `input` copies a column whose type is `NOT NULL` in Flink.
+fn is_not_null(expr: &Expression, input: &Relation, tables: &[Table]) -> bool {
+    let Some(column) = source_column(expr) else { return false };
+    for (part, at) in input.lineage(column) {
+        match &part.operator {
+            Operator::Table(table) => {
+                let table = &tables[*table];
+                // With a key in the record, the value is not checked for its key columns.
+                let checks_key = table.description.option("key.format").is_none();
+                return table.not_null.contains(&at) || checks_key && table.key.contains(&at);
+            }
+            Operator::Join { join_type, .. }
+                if join_type.keeps(usize::from(at < part.inputs[0].width())) =>
+            {
+                return false;
+            }
+            Operator::Union => return false,
+            Operator::Rank { .. } if at == part.inputs[0].width() => return true,
+            Operator::Group { keys, calls, .. } if at >= keys.len() => {
+                let call = &calls[at - keys.len()];
+                return call.function == Aggregate::Count
+                    || matches!(call.function, Aggregate::Minimum | Aggregate::Maximum)
+                        && call.filter.is_none()
+                        && !is_constant(&part.inputs[0], keys[0])
+                        && is_not_null(&call.args[0], &part.inputs[0], tables);
+            }
+            _ => {}
+        }
+    }
+    false
+}
+
+/// Reduces each `COALESCE` of a projection to its first argument, if that is never null.
+pub(super) fn remove_needless_coalesce(relation: &mut Relation, tables: &[Table]) {
+    let Operator::Step(Step::Project(exprs)) = &mut relation.operator else { return };
+    for expr in exprs {
+        if let Node::Call(Operation::Coalesce, args) = &mut expr.node
+            && is_not_null(&args[0], &relation.inputs[0], tables)
+        {
+            args.truncate(1);
+        }
     }
 }
