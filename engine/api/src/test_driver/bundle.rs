@@ -10,8 +10,8 @@ use crate::value::{Value, fingerprint};
 
 /// The rules by which a task flushes the buffers of all its keys.
 pub trait BundlePolicy: Debug {
-    /// Number of tuples that end a bundle.
-    fn size(&self) -> u64;
+    /// Whether a bundle ends after the tuples with these keys.
+    fn is_full(&self, keys: &[Vec<Value>]) -> bool;
     /// Sort key of one of a number of `keys`. Equal ones are flushed in the order of arrival.
     fn rank(&self, key: &[Value], keys: usize) -> usize;
 }
@@ -27,7 +27,7 @@ impl Bundle {
     /// Counts a tuple. Returns whether the bundle is full.
     pub(super) fn add(&mut self, key: &Key) -> bool {
         self.keys.push(key.clone());
-        self.keys.len() as u64 >= self.policy.size()
+        self.policy.is_full(&self.keys)
     }
 
     /// Ends the bundle, and sorts the tuples that the bolt's timers have emitted by their keys.

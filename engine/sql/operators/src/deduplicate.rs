@@ -12,6 +12,7 @@ use crate::bugs;
 use crate::state::SqlCell;
 
 const ROW: ValueState = ValueState::new(0, SqlCell::Row.name());
+const IS_UPDATED: ValueState = ValueState::new(1, "is-updated");
 
 /// Marker in the state of a key whose first row has been emitted.
 const EMITTED: Value = Value::Bool(true);
@@ -25,6 +26,9 @@ pub struct KeepLastRow {
     pub filter: Option<Expression>,
     /// Whether an equal row is emitted as an update, which renews a time to live downstream.
     pub repeats: bool,
+    /// Whether that holds from the first update of a key on. Flink's heap state then has a row of
+    /// the kind `+U`, which equals no insert.
+    pub repeats_after_update: bool,
     /// The columns in which equal rows may differ. Flink does not store them.
     pub ignored: Vec<usize>,
 }
@@ -32,6 +36,9 @@ pub struct KeepLastRow {
 impl StreamOperator for KeepLastRow {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROW);
+        if self.repeats_after_update {
+            declarer.state(IS_UPDATED);
+        }
     }
 
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
@@ -57,12 +64,18 @@ impl StreamOperator for KeepLastRow {
             Some(at) => unpack_row(before)[at] > row[at],
             None => {
                 let mut pairs = unpack_row(before).iter().zip(row).enumerate();
+                let is_updated = self.repeats_after_update
+                    && cx.bolt.get(IS_UPDATED) == Some(&Value::Bool(true));
                 !self.repeats
+                    && !is_updated
                     && pairs.all(|(at, (old, new))| old == new || self.ignored.contains(&at))
             }
         };
         if keeps_previous {
             return Ok(());
+        }
+        if self.repeats_after_update {
+            cx.bolt.put(IS_UPDATED, true.into());
         }
         cx.with_buffer(|cx, before| {
             cx.update_list(&ROW, |stored| {

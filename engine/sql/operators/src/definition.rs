@@ -91,6 +91,10 @@ pub struct SpoutDefinition {
 }
 
 impl OperatorDefinition {
+    pub fn is_two_phase(&self) -> bool {
+        matches!(&self.kind, SqlOperator::GroupAggregate(group) if group.is_two_phase)
+    }
+
     /// Returns the deadline of a row's window, if Flink's `WindowAggOperator` buffers the row.
     pub fn buffered_until(&self, row: &[Value]) -> Option<i64> {
         let (end, zone) = match &self.kind {

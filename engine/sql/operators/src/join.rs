@@ -12,6 +12,7 @@ use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::mini_batch::KeyResult;
 use crate::state::SqlCell;
 use crate::state::expiry::report_expired_entries;
 use crate::state::hash_order::{MAX_ORDERED, bucket, row_hash};
@@ -78,12 +79,14 @@ impl JoinSpec {
 /// The stored rows of one side of a regular or semi join.
 #[derive(Clone, Debug)]
 pub struct JoinSide {
-    /// A map from each row to its number of copies (upper 32 bits) and of matches (lower 32 bits).
+    /// A map from each row to its [`RowCounts`].
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
     pub row_key: Option<Vec<usize>>,
     /// The columns by which Flink finds a row. They decide only the order of matches.
     pub hashed: Vec<(usize, SqlType)>,
+    /// Whether Flink knows no unique key of the rows.
+    pub is_keyless: bool,
 }
 
 impl PartialEq for JoinSide {
@@ -97,7 +100,12 @@ impl PartialEq for JoinSide {
 impl JoinSide {
     pub fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
         let rows = MapState::new(side as u16, [SqlCell::Left, SqlCell::Right][side].name());
-        JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key, hashed: Vec::new() }
+        JoinSide {
+            rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)),
+            row_key,
+            hashed: Vec::new(),
+            is_keyless: false,
+        }
     }
 
     pub fn ttl(&self) -> Option<Ttl> {
@@ -110,6 +118,14 @@ impl JoinSide {
         if is_ordered { bucket(row_hash(row, &self.hashed), count) } else { 0 }
     }
 
+    /// Returns the place of a new row in the order of insertion, given those of the stored rows.
+    pub fn next_arrival(&self, stored: impl Iterator<Item = u8>) -> u8 {
+        let limit = if self.hashed.is_empty() { 0 } else { MAX_ORDERED };
+        let (count, last) =
+            stored.take(limit).fold((0, 0_u8), |(count, last), own| (count + 1, own.max(last)));
+        if count < limit { last.saturating_add(1) } else { 0 }
+    }
+
     /// Removes and returns the stored row with the upsert key of `row`.
     fn take_version(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> Option<Value> {
         let key = self.row_key.as_deref()?;
@@ -120,11 +136,36 @@ impl JoinSide {
     }
 }
 
+/// The numbers that a join stores with a row, in one integer.
+#[derive(Clone, Copy)]
+struct RowCounts {
+    /// Place in the order of insertion, which decides within a bucket. Has the upper 8 bits.
+    arrival: u8,
+    /// Has 24 bits.
+    copies: i64,
+    matches: i64,
+}
+
+impl RowCounts {
+    fn unpack(stored: &Value) -> RowCounts {
+        let bits = stored.as_int().unwrap_or(0);
+        RowCounts {
+            arrival: (bits >> 56) as u8,
+            copies: bits >> 32 & 0xff_ffff,
+            matches: bits & 0xffff_ffff,
+        }
+    }
+
+    fn pack(self) -> Value {
+        assert!(self.copies < 1 << 24, "a join has fewer than 2^24 copies of a row");
+        (i64::from(self.arrival) << 56 | self.copies << 32 | self.matches.max(0)).into()
+    }
+}
+
 /// A matching row from the state of the other side.
 struct MatchedRow {
     row: Value,
-    copies: i64,
-    match_count: i64,
+    counts: RowCounts,
 }
 
 /// Returns the stored rows of the other side that match `row`.
@@ -138,9 +179,9 @@ fn find_matches(
     if !spec.can_match(side, row) && !cx.bolt.bug(bugs::NULL_KEYS_JOINED) {
         return Ok(Vec::new());
     }
-    let decode = |(row, counts): (&Value, &Value)| {
-        let counts = counts.as_int().unwrap_or(0);
-        MatchedRow { row: row.clone(), copies: counts >> 32, match_count: counts & 0xffff_ffff }
+    let decode = |(row, counts): (&Value, &Value)| MatchedRow {
+        row: row.clone(),
+        counts: RowCounts::unpack(counts),
     };
     let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
     let (count, mut matches) = (candidates.len(), Vec::new());
@@ -149,7 +190,9 @@ fn find_matches(
             matches.push(candidate);
         }
     }
-    matches.sort_by_cached_key(|matched| sides[1 - side].bucket(unpack_row(&matched.row), count));
+    matches.sort_by_cached_key(|matched| {
+        (sides[1 - side].bucket(unpack_row(&matched.row), count), matched.counts.arrival)
+    });
     Ok(matches)
 }
 
@@ -162,15 +205,28 @@ fn update_state(
     cx: &mut OperatorContext<'_>,
 ) {
     let key = pack_row(input);
-    let known = side.rows.get(cx.bolt, &key).and_then(Value::as_int);
+    let known = side.rows.get(cx.bolt, &key).map(RowCounts::unpack);
     match (known, adds) {
         (None, false) => {}
-        (Some(counts), false) if counts >> 32 <= 1 => side.rows.remove(cx.bolt, &key),
-        (Some(counts), false) => side.rows.put(cx.bolt, key, (counts - (1 << 32)).into()),
+        (Some(counts), false) if counts.copies <= 1 => side.rows.remove(cx.bolt, &key),
+        (Some(counts), false) => {
+            side.rows.put(cx.bolt, key, RowCounts { copies: counts.copies - 1, ..counts }.pack())
+        }
         (Some(_), true) if cx.bolt.bug(bugs::EQUAL_ROWS_STORED_ONCE) => {}
         (known, true) => {
-            let copies = known.map_or(0, |counts| counts >> 32) + 1;
-            side.rows.put(cx.bolt, key, (copies << 32 | match_count).into());
+            let (arrival, copies) = match known {
+                Some(counts) => (counts.arrival, counts.copies + 1),
+                None => {
+                    let stored = side.rows.entries(cx.bolt);
+                    (
+                        side.next_arrival(
+                            stored.map(|(_, counts)| RowCounts::unpack(counts).arrival),
+                        ),
+                        1,
+                    )
+                }
+            };
+            side.rows.put(cx.bolt, key, RowCounts { arrival, copies, matches: match_count }.pack());
         }
     }
 }
@@ -184,12 +240,12 @@ impl MatchedRow {
         output: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let copies = if self.match_count == match_count { self.copies } else { 0 };
+        let copies = if self.counts.matches == match_count { self.counts.copies } else { 0 };
         (0..copies).try_for_each(|_| cx.emit(change, output))
     }
     fn store_count(&self, side: &JoinSide, match_count: i64, cx: &mut OperatorContext<'_>) {
-        let counts = self.copies << 32 | match_count.max(0);
-        side.rows.put(cx.bolt, self.row.clone(), counts.into());
+        let counts = RowCounts { matches: match_count, ..self.counts };
+        side.rows.put(cx.bolt, self.row.clone(), counts.pack());
     }
 }
 
@@ -201,6 +257,12 @@ pub struct RegularJoin {
     pub sides: [JoinSide; 2],
     /// Whether the inputs are upserts: there is no `-U`, and a `-D` may have only its key.
     pub takes_upserts: bool,
+}
+
+impl RegularJoin {
+    pub fn batch_result(&self) -> KeyResult {
+        KeyResult::Rows { folds: self.sides.each_ref().map(|side| side.is_keyless) }
+    }
 }
 
 impl StreamOperator for RegularJoin {
@@ -220,7 +282,7 @@ impl StreamOperator for RegularJoin {
             None => row,
         };
         let matches = find_matches(spec, &self.sides, side, row, cx)?;
-        let match_count: i64 = matches.iter().map(|partner| partner.copies).sum();
+        let match_count: i64 = matches.iter().map(|partner| partner.counts.copies).sum();
         let (keeps_own, keeps_other) = (self.join_type.keeps(side), self.join_type.keeps(other));
         let stored_count = if keeps_own { match_count } else { 0 };
         update_state(&self.sides[side], row, change.adds(), stored_count, cx);
@@ -236,16 +298,16 @@ impl StreamOperator for RegularJoin {
         let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
         for matched in &matches {
             // A new version of a row is no further match. Flink counts it (FLINK-40681).
-            let is_new_version = replaced.is_some() && matched.match_count > 0;
-            let count =
-                matched.match_count + if change.adds() { i64::from(!is_new_version) } else { -1 };
+            let is_new_version = replaced.is_some() && matched.counts.matches > 0;
+            let count = matched.counts.matches
+                + if change.adds() { i64::from(!is_new_version) } else { -1 };
             let ends_padding = keeps_other
                 && change.adds()
-                && matched.match_count == 0
+                && matched.counts.matches == 0
                 && !cx.bolt.bug(bugs::LONELY_ROW_KEPT);
             let begins_padding =
                 keeps_other && count == 0 && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED);
-            for _ in 0..matched.copies {
+            for _ in 0..matched.counts.copies {
                 if ends_padding {
                     cx.emit(RowKind::Delete, &padded(matched))?;
                 }
@@ -281,7 +343,7 @@ impl StreamOperator for SemiJoin {
         self.sides[side].take_version(row, cx);
         let matches = find_matches(&self.spec, &self.sides, side, row, cx)?;
         if side == 0 {
-            let match_count = matches.iter().map(|partner| partner.copies).sum();
+            let match_count = matches.iter().map(|partner| partner.counts.copies).sum();
             update_state(&self.sides[0], row, change.adds(), match_count, cx);
             return if matches.is_empty() == self.is_anti { cx.emit(change, row) } else { Ok(()) };
         }
@@ -296,7 +358,7 @@ impl StreamOperator for SemiJoin {
             };
             matched.emit_if_count(flip_count, kind, unpack_row(&matched.row), cx)?;
             if !cx.bolt.bug(bugs::SEMI_MATCH_NOT_COUNTED) {
-                matched.store_count(&self.sides[0], matched.match_count + delta, cx);
+                matched.store_count(&self.sides[0], matched.counts.matches + delta, cx);
             }
         }
         Ok(())

@@ -21,11 +21,10 @@ type RowChange = (RowKind, Vec<Value>);
 /// The result of an operator for one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyResult {
-    Rows,
+    /// The rows of a join. On a side that folds, opposite changes of equal rows cancel each other.
+    Rows { folds: [bool; 2] },
     /// At most one row. With a time to live, an update is emitted even if the row stays the same.
-    OneRow {
-        repeats: bool,
-    },
+    OneRow { repeats: bool },
     /// Upserts, of which only the last is emitted.
     LastChange,
 }
@@ -84,14 +83,31 @@ impl MiniBatch {
 
     fn flush(&self, cx: &mut OperatorContext<'_>) -> Outcome {
         cx.held = Some(Vec::new());
-        for [side, kind, row] in cx.take_list(&self.buffer).as_chunks().0 {
+        let (buffer, mut inputs) = (cx.take_list(&self.buffer), Vec::<InputChange<'_>>::new());
+        let mut can_cancel = false;
+        for [side, kind, row] in buffer.as_chunks().0 {
             let side = side.as_int().unwrap_or(0) as usize;
-            let input = InputChange { side, change: decode_kind(kind), row: unpack_row(row) };
+            let (change, row) = (decode_kind(kind), unpack_row(row));
+            let folds = matches!(self.limits.result, KeyResult::Rows { folds } if folds[side]);
+            can_cancel |= !change.adds();
+            let is_opposite = |other: &InputChange<'_>| {
+                other.side == side && other.change.adds() != change.adds() && other.row == row
+            };
+            if folds
+                && can_cancel
+                && let Some(at) = inputs.iter().rposition(is_opposite)
+            {
+                inputs.remove(at);
+            } else {
+                inputs.push(InputChange { side, change, row });
+            }
+        }
+        for input in inputs {
             self.operator.on_row(input, cx)?;
         }
         let changes = cx.held.take().unwrap_or_default();
         let changes = match self.limits.result {
-            KeyResult::Rows => net_changes(changes),
+            KeyResult::Rows { .. } => net_changes(changes),
             KeyResult::LastChange => Vec::from_iter(changes.into_iter().next_back()),
             KeyResult::OneRow { .. }
                 if changes.len() > 2 && cx.bolt.bug(bugs::BATCH_KEEPS_LAST_UPDATE) =>

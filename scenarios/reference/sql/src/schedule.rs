@@ -19,7 +19,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql_audit::specification;
 use stormglass_sql_operators::bolt::pack_row;
-use stormglass_sql_operators::definition::BoltDefinition;
+use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::lookup::CACHE;
 
 use self::mini_batch::MapBundle;
@@ -201,7 +201,7 @@ impl<'a> ScheduleDriver<'a> {
         match checkpoint {
             Some(checkpoint) => {
                 self.harness.restore(&checkpoint, false);
-                self.clear_lookup_caches();
+                self.rewrite_restored_state();
                 self.watermarks.fill(BEGINNING);
             }
             None => self.replayed.clear(),
@@ -212,16 +212,21 @@ impl<'a> ScheduleDriver<'a> {
         Ok(changes)
     }
 
-    /// Flink's checkpoints do not have them.
-    fn clear_lookup_caches(&mut self) {
+    /// Clears the caches of look-ups, which Flink's checkpoints lack, and rebuilds hash tables.
+    fn rewrite_restored_state(&mut self) {
         for bolt in self.topology.components() {
-            let Some(slot) = bolt.cells.iter().position(|cell| cell.name == CACHE.name) else {
-                continue;
-            };
+            let cache = bolt.cells.iter().position(|cell| cell.name == CACHE.name);
+            let definition = bolt.definition().and_then(|any| any.downcast_ref::<BoltDefinition>());
+            let rewrite: &dyn Fn(&mut [Value]) =
+                match (definition.map(|definition| &definition.operator.kind), cache) {
+                    (Some(SqlOperator::IntervalJoin(join)), _) => &move |cells| join.rehash(cells),
+                    (_, Some(slot)) => &move |cells| cells[slot] = pack_row(&[]),
+                    _ => continue,
+                };
             let (_, mut states) = self.harness.export_state(bolt.id);
             for (key, cells) in &mut states {
                 let saved = cells.clone();
-                cells[slot] = pack_row(&[]);
+                rewrite(cells);
                 self.auditor.get().equate_states(bolt.id, key, &saved, cells);
             }
             self.harness.import_state(bolt.id, i64::MIN, &states);

@@ -9,7 +9,6 @@ use stormglass_sql_operators::join::temporal::TemporalJoin;
 use stormglass_sql_operators::join::{
     JoinSide, JoinSpec, JoinType, RegularJoin, SemiJoin, WindowJoin,
 };
-use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
@@ -242,12 +241,13 @@ impl PhysicalPlanner<'_> {
         let takes_upserts = drops_update_before(&sides.steps);
         let stored = [0, 1].map(|side| self.stored_side(sides, side));
         let operator = if join_type.has_right_columns() {
-            let join = RegularJoin { spec, join_type, sides: stored, takes_upserts }.into();
+            let join = RegularJoin { spec, join_type, sides: stored, takes_upserts };
+            let (result, join) = (join.batch_result(), join.into());
             // The delete of an upsert also removes the versions before it, so they cannot cancel.
             if takes_upserts || self.feeds_deadline(sides.relation) {
                 join
             } else {
-                self.batched(join, KeyResult::Rows)
+                self.batched(join, result)
             }
         } else {
             SemiJoin { spec, is_anti: join_type == JoinType::Anti, sides: stored }.into()
@@ -284,7 +284,9 @@ impl PhysicalPlanner<'_> {
             let row: ColumnSet =
                 (0..inputs[side].width()).filter(|at| read.contains(&(start + at))).collect();
             let keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(&inputs[side]);
-            let hashed = keys.iter().find(|key| key.is_subset(&row)).unwrap_or(&row);
+            let key = keys.iter().find(|key| key.is_subset(&row));
+            stored.is_keyless = key.is_none();
+            let hashed = key.unwrap_or(&row);
             stored.hashed = hashed.iter().map(|at| (*at, inputs[side].columns[*at].ty)).collect();
         }
         stored

@@ -201,7 +201,7 @@ impl PhysicalPlanner<'_> {
         let (child, location) = (&ranking.inputs[0], ranking.operator.location());
         let time = (child.columns[by.column].role == Role::Rowtime).then_some(by.column);
         let (name, operator) = if by.descending {
-            ("latest", self.keep_last_row(time, None, Vec::new(), location))
+            ("latest", self.keep_last_row(time, None, None, location))
         } else {
             let ttl = self.ttl(None, location, StateContent::FirstRows);
             ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::FirstRow))

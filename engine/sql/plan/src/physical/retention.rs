@@ -1,6 +1,8 @@
 //! Planning of time to live and mini-batch for operators with unbounded state.
 
 use stormglass_sim::time::Span;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::deduplicate::KeepLastRow;
 use stormglass_sql_operators::definition::OperatorDefinition;
@@ -76,6 +78,8 @@ impl PhysicalPlanner<'_> {
         result: KeyResult,
     ) -> OperatorDefinition {
         let Some((latency, size)) = self.insert.settings.mini_batch() else { return operator };
+        // The second phase counts partial results, each of up to `size` rows.
+        let size = if operator.is_two_phase() { size.saturating_mul(size) } else { size };
         (self.has_mini_batch, self.is_order_sensitive) = (true, true);
         OperatorDefinition { batch: Some(BatchLimits { latency, size, result }), ..operator }
     }
@@ -85,13 +89,18 @@ impl PhysicalPlanner<'_> {
         &mut self,
         time: Option<usize>,
         filter: Option<Expression>,
-        ignored: Vec<usize>,
+        upserts: Option<&Table>,
         location: Option<&TextRange>,
     ) -> OperatorDefinition {
         let ttl = self.ttl(None, location, StateContent::LatestRows);
         let repeats = ttl.is_some();
-        let operator =
-            expiring(KeepLastRow { time, filter, repeats, ignored }.into(), ttl, Renewal::EachRow);
+        let flink_table =
+            upserts.filter(|table| table.description.connector != TableConnector::Scenario);
+        let ignored = flink_table.map_or_else(Vec::new, |table| table.irrelevant.clone());
+        let repeats_after_update =
+            upserts.is_none() && time.is_none() && !repeats && self.insert.target.is_some();
+        let keep = KeepLastRow { time, filter, repeats, repeats_after_update, ignored };
+        let operator = expiring(keep.into(), ttl, Renewal::EachRow);
         // By event time, Flink emits all changes of a mini-batch.
         match time.is_some() || self.insert.relation.any(&has_deadlines) {
             true => operator,

@@ -116,8 +116,8 @@ impl PhysicalPlanner<'_> {
             }
             _ => (None, steps),
         };
-        let ignored = if is_flink_table { table.irrelevant.clone() } else { Vec::new() };
-        let operator = self.keep_last_row(None, filter, ignored, Some(&table.description.location));
+        let operator =
+            self.keep_last_row(None, filter, Some(table), Some(&table.description.location));
         let inputs = [input.by(&table.key)];
         let name = self.add_bolt("latest", operator, &inputs, &table.columns, later_steps);
         self.add_state(&name, &Relation::scan(table, table_index), None);

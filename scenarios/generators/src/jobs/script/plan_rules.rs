@@ -127,12 +127,13 @@ impl InsertRules<'_> {
             _ if is_exempt => return None,
             SqlOperator::GroupAggregate(group) if group.window_end.is_none() => one_row,
             SqlOperator::KeepLastRow(_) => one_row,
-            SqlOperator::RegularJoin(join) if !join.takes_upserts => KeyResult::Rows,
+            SqlOperator::RegularJoin(join) if !join.takes_upserts => join.batch_result(),
             // The buffer of a sink is checked with its sink.
             _ => return operator.batch.filter(|batch| batch.result == KeyResult::LastChange),
         };
         let settings = &self.insert.settings;
         let (latency, size) = settings.mini_batch_latency.zip(settings.mini_batch_size)?;
+        let size = size.saturating_pow(1 + u32::from(operator.is_two_phase()));
         let is_enabled = settings.has_mini_batch && !settings.is_batch;
         is_enabled.then_some(BatchLimits { latency, size, result })
     }

@@ -14,12 +14,15 @@ use crate::changes::Row;
 use crate::model::{Due, Expectation, Incoming, Model};
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LastRow(Option<Row>);
+pub(crate) struct LastRow {
+    row: Option<Row>,
+    repeats: bool,
+}
 
 impl Incoming<'_, LastRow> {
     fn against_kept_time(&self) -> Option<Ordering> {
         let column = self.settings.time?;
-        Some(self.row[column].cmp(&self.kept.0.as_ref()?[column]))
+        Some(self.row[column].cmp(&self.kept.row.as_ref()?[column]))
     }
 }
 
@@ -29,7 +32,7 @@ impl Model for LastRow {
     hard_inputs! {
         "last row", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
-        "duplicate" => new.kind.adds() && new.kept.0.as_deref() == Some(new.row);
+        "duplicate" => new.kind.adds() && new.kept.row.as_deref() == Some(new.row);
         "delete" => new.kind == RowKind::Delete && !new.kept.is_empty();
         "equal times" => new.against_kept_time() == Some(Ordering::Equal);
         "older row" => new.against_kept_time() == Some(Ordering::Less);
@@ -47,22 +50,23 @@ impl Model for LastRow {
         let exists =
             input.change.adds() && satisfies(input.row, keep.filter.as_ref(), &FixedEnvironment)?;
         let new = exists.then(|| Row::from(input.row));
-        let replaces = match (&self.0, &new, keep.time) {
+        let replaces = match (&self.row, &new, keep.time) {
             (Some(old), Some(new), Some(time)) => new[time] >= old[time],
             (Some(old), Some(new), None) => {
                 let mut compared = (0..new.len()).filter(|at| !keep.ignored.contains(at));
-                keep.repeats || compared.any(|at| old[at] != new[at])
+                keep.repeats || self.repeats || compared.any(|at| old[at] != new[at])
             }
             _ => true,
         };
         if replaces {
-            cx.replace(std::mem::replace(&mut self.0, new.clone()), new);
+            self.repeats = keep.repeats_after_update && self.row.is_some();
+            cx.replace(std::mem::replace(&mut self.row, new.clone()), new);
         }
         Ok(())
     }
 
     fn is_empty(&self) -> bool {
-        self.0.is_none()
+        self.row.is_none()
     }
 }
 

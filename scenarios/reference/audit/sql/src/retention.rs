@@ -118,7 +118,7 @@ impl RetainedKey {
             return self.model.on_time(cx);
         };
         let Some(batch) = self.batch.take() else { return Ok(()) };
-        for BatchedChange { side, change } in batch.changes {
+        for BatchedChange { side, change } in folded(batch.changes, limits.result) {
             let input = InputChange { side, change: change.kind, row: &change.row };
             self.process(operator.ttl, input, cx)?;
         }
@@ -168,6 +168,22 @@ impl RetainedKey {
     }
 }
 
+/// Leaves out the pairs of opposite changes of a row, on the sides of a join that fold them.
+fn folded(batch: Vec<BatchedChange>, result: KeyResult) -> Vec<BatchedChange> {
+    let KeyResult::Rows { folds } = result else { return batch };
+    let mut by_row = [BTreeMap::<&Row, Vec<usize>>::new(), BTreeMap::new()];
+    for (at, BatchedChange { side, change }) in batch.iter().enumerate() {
+        let kept = by_row[*side].entry(&change.row).or_default();
+        let is_opposite = |last: &mut usize| batch[*last].change.kind.adds() != change.kind.adds();
+        if !folds[*side] || kept.pop_if(is_opposite).is_none() {
+            kept.push(at);
+        }
+    }
+    let mut kept = Vec::from_iter(by_row.into_iter().flat_map(BTreeMap::into_values).flatten());
+    kept.sort_unstable();
+    kept.into_iter().map(|at| batch[at].clone()).collect()
+}
+
 /// Replaces the expected changes of a mini-batch by their net effect.
 fn keep_net_effect(result: KeyResult, cx: &mut Expectation<'_>) {
     let mut changes = std::mem::take(&mut cx.changes);
@@ -181,7 +197,7 @@ fn keep_net_effect(result: KeyResult, cx: &mut Expectation<'_>) {
                 cx.replace(before, after);
             }
         }
-        KeyResult::Rows => cx.changes = without_transient_rows(&changes),
+        KeyResult::Rows { .. } => cx.changes = without_transient_rows(&changes),
     }
 }
 

@@ -11,7 +11,8 @@ use stormglass_sql_operators::state::hash_order::{bucket, row_hash};
 /// Flink's `MapBundleOperator`: a `HashMap` by key, with a count of all rows.
 #[derive(Debug)]
 pub(super) struct MapBundle {
-    size: u64,
+    size: usize,
+    is_two_phase: bool,
     /// Index and type of each field of a key.
     fields: Vec<(usize, SqlType)>,
 }
@@ -22,22 +23,27 @@ impl MapBundle {
             component.definition()?.downcast_ref::<BoltDefinition>()?;
         let limits = operator.batch.filter(|limits| limits.result != KeyResult::LastChange)?;
         let Grouping::Fields(fields) = &component.inputs[0].grouping else { return None };
-        let (size, columns) = match &operator.kind {
-            // The second phase counts partial results, which are far fewer.
-            SqlOperator::GroupAggregate(group) => {
-                let size = if group.is_two_phase { u64::MAX } else { limits.size };
-                (size, Vec::from_iter(0..fields.len()))
-            }
-            _ => (limits.size, fields.iter().map(|at| usize::from(*at) - 1).collect()),
+        let is_two_phase = operator.is_two_phase();
+        let size = if is_two_phase { limits.size.isqrt() } else { limits.size } as usize;
+        let columns = match &operator.kind {
+            SqlOperator::GroupAggregate(_) => Vec::from_iter(0..fields.len()),
+            _ => fields.iter().map(|at| usize::from(*at) - 1).collect(),
         };
         let fields = columns.iter().filter_map(|at| types.get(*at).copied()).enumerate().collect();
-        Some(MapBundle { size, fields })
+        Some(MapBundle { size, is_two_phase, fields })
     }
 }
 
 impl BundlePolicy for MapBundle {
-    fn size(&self) -> u64 {
-        self.size
+    /// The second phase counts the keys of each bundle of the first. Flink can also flush it in the
+    /// middle of such a bundle.
+    fn is_full(&self, keys: &[Vec<Value>]) -> bool {
+        let distinct = |local: &[Vec<Value>]| {
+            (0..local.len()).filter(|at| !local[..*at].contains(&local[*at])).count()
+        };
+        keys.len().is_multiple_of(self.size)
+            && (!self.is_two_phase
+                || keys.chunks(self.size).map(distinct).sum::<usize>() >= self.size)
     }
 
     fn rank(&self, key: &[Value], keys: usize) -> usize {
