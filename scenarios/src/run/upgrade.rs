@@ -168,6 +168,7 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
     }
     new.duplicates.updates += old.duplicates.updates;
     new.duplicates.outputs += old.duplicates.outputs;
+    new.recoveries.splice(..0, old.recoveries.iter().cloned());
     new.recovery_time = match (old.recovery_time, new.recovery_time) {
         (RecoveryTime::Known(one), RecoveryTime::Known(other)) => {
             RecoveryTime::Known(one.max(other))
