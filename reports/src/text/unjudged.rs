@@ -146,6 +146,9 @@ impl Names<'_> {
             Pending::EndOfInput { task } => {
                 format!("no completed checkpoint covers the last watermark of {}", self.task(task))
             }
+            Pending::Writes { task } => {
+                format!("no completed checkpoint covers the last writes of {}", self.task(task))
+            }
             Pending::InFlight { tuples } => {
                 plural(tuples, &self.terms("tuple"))
                     + " in flight in the last checkpoint were not executed"

@@ -312,7 +312,7 @@ impl Oracle {
         }
     }
 
-    fn has_removed_input(&self) -> bool {
+    pub fn has_removed_input(&self) -> bool {
         self.removed.iter().any(|records| !records.is_empty())
     }
 

@@ -112,8 +112,8 @@ impl Progress {
                 && now >= grace_end
                 && !observer.metrics.restarts.is_recovering()
                 && !observer.checkers.awaits_replicas()
-                // A later checkpoint can hold outputs of timers, which need time to be published.
-                && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }));
+                // A later checkpoint can hold outputs of timers, which are not yet published or judged.
+                && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. } | Pending::Writes { .. }));
             return has_settled || now >= self.deadline(faults);
         }
         self.is_out_of_time(cluster, faults) && now >= self.overtime_until

@@ -22,6 +22,8 @@ pub enum Pending {
     InFlight { tuples: u64 },
     /// The final watermark of a source, which no completed checkpoint covers.
     EndOfInput { task: TaskId },
+    /// Visible writes of a sink, which no completed checkpoint covers.
+    Writes { task: TaskId },
     /// Outputs of a completed checkpoint that are not visible. `outputs` is `None` if their number
     /// is unknown.
     Outputs { task: TaskId, outputs: Option<u64>, checkpoint: CheckpointId },

@@ -118,6 +118,11 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
+    run_saved("writes-after-removed-input", 537, None);
+}
+
+#[test]
 fn timers_of_different_tasks_emit_different_messages() {
     run_saved("timers-into-a-queue", 0, None);
 }

@@ -345,6 +345,8 @@ impl BarrierChecker {
         behind
             .or_else(|| self.oracle.pending_in_flight())
             .or_else(|| self.oracle.pending_final_watermark())
+            // After a queue has removed records, a final watermark is not awaited, but may come.
+            .or_else(|| self.direct.pending_writes().filter(|_| self.oracle.has_removed_input()))
     }
 }
 

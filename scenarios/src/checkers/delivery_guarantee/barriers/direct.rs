@@ -32,6 +32,7 @@ use stormglass_reference::history::History;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::finding::{Finding, SinkWrite, Witness};
+use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::sums::{Sum, SumChecker};
@@ -137,6 +138,12 @@ impl DirectSinkChecker {
     /// Returns the number of outputs of plain sinks that are visible more than once.
     pub(crate) fn duplicates(&self) -> u64 {
         self.duplicates + self.extra_messages.max(0) as u64
+    }
+
+    /// Returns a task whose writes await a checkpoint, unless timers can write forever.
+    pub(crate) fn pending_writes(&self) -> Option<Pending> {
+        let task = self.written.iter().position(|writes| !writes.is_empty())?;
+        (!self.has_timers).then_some(Pending::Writes { task: TaskId(task as u16) })
     }
 
     /// Rolls back the writes that the previous generation made since the last completed checkpoint.
