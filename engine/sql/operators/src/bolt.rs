@@ -114,7 +114,7 @@ impl SqlBolt {
         bolt: &'a mut dyn BoltContext,
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
         let SqlBolt { operator, steps, buffer, .. } = self;
-        (&**operator, OperatorContext { bolt, steps, buffer, held: None })
+        (&**operator, OperatorContext { bolt, steps, buffer, held: None, has_emitted: false })
     }
 }
 
@@ -148,6 +148,7 @@ pub struct OperatorContext<'a> {
     buffer: &'a mut Vec<Value>,
     /// The output so far, while a mini-batch is processed.
     pub held: Option<Vec<(RowKind, Vec<Value>)>>,
+    pub(crate) has_emitted: bool,
 }
 
 impl OperatorContext<'_> {
@@ -158,6 +159,7 @@ impl OperatorContext<'_> {
 
     /// Applies the chained steps to a row and emits the results.
     pub fn emit(&mut self, change: RowKind, row: &[Value]) -> Outcome {
+        self.has_emitted = true;
         if let Some(held) = &mut self.held {
             held.push((change, row.to_vec()));
             return Ok(());

@@ -193,7 +193,7 @@ impl Relation {
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
-    /// Removes each sort whose order is lost in an aggregate, a join, a union or a table function.
+    /// Removes each sort whose order is lost: only projections, filters and `OVER` keep it.
     pub(crate) fn remove_lost_sorts(&mut self, is_lost: bool) {
         if is_lost && matches!(self.operator, Operator::Sort(_)) {
             *self = self.inputs.remove(0);
@@ -202,7 +202,6 @@ impl Relation {
             self.operator,
             Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
                 | Operator::Over { .. }
-                | Operator::Rank { is_limit: false, .. }
         );
         self.inputs.iter_mut().for_each(|input| input.remove_lost_sorts(is_lost || !keeps_order));
     }

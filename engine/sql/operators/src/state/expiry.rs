@@ -20,7 +20,8 @@ use crate::state::SqlCell;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Renewal {
     EachRow,
-    FirstRow,
+    /// Only a row or a timer that changes the result.
+    Output,
     /// A row or a timer keeps the state for 1 to 1.5 times the time to live, as Flink's operators
     /// with clean-up timers do.
     CleanupTimer,
@@ -76,7 +77,7 @@ impl Expiring {
         let earliest = deadline_after(self.ttl.after, cx);
         let deadline = match (self.ttl.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int))
         {
-            (Renewal::FirstRow, Some(_)) => return,
+            (Renewal::Output, _) if !cx.has_emitted => return,
             (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return,
             (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.after.0 / 2),
             (Renewal::EachRow, Some(_)) if cx.bolt.bug(bugs::TTL_NOT_RENEWED) => return,
@@ -117,6 +118,10 @@ impl StreamOperator for Expiring {
         {
             self.renew(cx);
         }
-        self.operator.on_timer(at, key, cx)
+        self.operator.on_timer(at, key, cx)?;
+        if self.ttl.renewal == Renewal::Output {
+            self.renew(cx);
+        }
+        Ok(())
     }
 }

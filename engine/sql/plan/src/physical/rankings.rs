@@ -168,8 +168,9 @@ impl PhysicalPlanner<'_> {
             if is_final { None } else { self.ttl(None, Some(location), StateContent::Ranking) };
         let newest_first = by_clock.is_some_and(|at| order[at].descending)
             || is_final && is_by_rowtime && order[0].descending;
-        // Flink has no such variants, so their rows expire only with their key.
-        let is_own_variant = newest_first || matches!(strategy, RankStrategy::UpdateStoreAll(_));
+        // Flink has no such top-N, so their rows expire only with their key.
+        let is_own_variant =
+            keeps_first || newest_first || matches!(strategy, RankStrategy::UpdateStoreAll(_));
         let top = TopN {
             ttl: ttl.filter(|_| !is_own_variant && *to > 0).map(Ttl::new),
             zone: relation.window_zone(),
@@ -183,7 +184,8 @@ impl PhysicalPlanner<'_> {
             strategy,
             window_end,
         };
-        let mut operator = expiring(top.into(), ttl, Renewal::EachRow);
+        let renewal = if keeps_first { self.renewal_by_event_time() } else { Renewal::EachRow };
+        let mut operator = expiring(top.into(), ttl, renewal);
         operator.saves_watermark = is_final;
         let name =
             self.add_bolt("rank", operator, &[input.by(partition)], &relation.columns, steps);
@@ -204,7 +206,7 @@ impl PhysicalPlanner<'_> {
             ("latest", self.keep_last_row(time, None, None, location))
         } else {
             let ttl = self.ttl(None, location, StateContent::FirstRows);
-            ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::FirstRow))
+            ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::Output))
         };
         let row_number = Step::Extend(vec![Expression::literal(1_i64, SqlType::BigInt)]);
         self.add_bolt(name, operator, &[input], &child.columns, &prepend(&row_number, steps))

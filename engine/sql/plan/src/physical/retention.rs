@@ -84,6 +84,11 @@ impl PhysicalPlanner<'_> {
         OperatorDefinition { batch: Some(BatchLimits { latency, size, result }), ..operator }
     }
 
+    /// A deduplication by event time writes only a row that it keeps, except in a mini-batch.
+    pub(super) fn renewal_by_event_time(&self) -> Renewal {
+        self.insert.settings.mini_batch().map_or(Renewal::Output, |_| Renewal::EachRow)
+    }
+
     /// Returns the operator that keeps the latest row of each key. See [`KeepLastRow`].
     pub(super) fn keep_last_row(
         &mut self,
@@ -100,7 +105,8 @@ impl PhysicalPlanner<'_> {
         let repeats_after_update =
             upserts.is_none() && time.is_none() && !repeats && self.insert.target.is_some();
         let keep = KeepLastRow { time, filter, repeats, repeats_after_update, ignored };
-        let operator = expiring(keep.into(), ttl, Renewal::EachRow);
+        let renewal = time.map_or(Renewal::EachRow, |_| self.renewal_by_event_time());
+        let operator = expiring(keep.into(), ttl, renewal);
         // By event time, Flink emits all changes of a mini-batch.
         match time.is_some() || self.insert.relation.any(&has_deadlines) {
             true => operator,

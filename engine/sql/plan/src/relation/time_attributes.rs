@@ -179,7 +179,7 @@ impl Relation {
     }
 
     /// Whether this is a top-1 by one time attribute.
-    pub(crate) fn is_deduplication(&self) -> bool {
+    pub fn is_deduplication(&self) -> bool {
         let Operator::Rank { order, from: 1, to: 1, is_limit: false, .. } = &self.operator else {
             return false;
         };

@@ -16,7 +16,7 @@ use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::join::JoinSide;
 use stormglass_sql_operators::join::lookup::{LookupCache, LookupJoin};
 use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
-use stormglass_sql_operators::rank::RankStrategy;
+use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
 
 /// The error names the property that differs.
@@ -102,14 +102,25 @@ impl InsertRules<'_> {
         planned.filter(|_| is_hinted).or(self.insert.settings.state_ttl)
     }
 
+    /// Whether a top-1 stands for a deduplication that updates its row.
+    fn keeps_earliest(&self, top: &TopN) -> bool {
+        (top.to, top.window_end, top.ttl) == (1, None, None)
+            && top.strategy == RankStrategy::AppendOnly
+            && !top.newest_first
+            && self.insert.relation.any(&|part| part.is_deduplication())
+    }
+
     fn key_ttl(&self, operator: &OperatorDefinition) -> Option<KeyTtl> {
+        let is_direct = self.insert.settings.mini_batch().is_none();
         let renewal = match &operator.kind {
+            SqlOperator::KeepLastRow(last) if last.time.is_some() && is_direct => Renewal::Output,
+            SqlOperator::TopN(top) if self.keeps_earliest(top) && is_direct => Renewal::Output,
             SqlOperator::GroupAggregate(group) if group.window_end.is_none() => Renewal::EachRow,
             SqlOperator::TopN(top) if top.window_end.is_none() => Renewal::EachRow,
             SqlOperator::KeepLastRow(_)
             | SqlOperator::Upserts(_)
             | SqlOperator::FirstRowWins(_) => Renewal::EachRow,
-            SqlOperator::KeepFirstRow(_) => Renewal::FirstRow,
+            SqlOperator::KeepFirstRow(_) => Renewal::Output,
             SqlOperator::OverTime(over) if over.frame.by_rows || over.frame.preceding.is_none() => {
                 Renewal::CleanupTimer
             }
@@ -148,7 +159,8 @@ impl InsertRules<'_> {
             }
             SqlOperator::TopN(top) => {
                 let stores_all = matches!(top.strategy, RankStrategy::UpdateStoreAll(_));
-                let wanted = ttl.filter(|_| !stores_all && !top.newest_first && top.to > 0);
+                let is_own_variant = stores_all || top.newest_first || self.keeps_earliest(top);
+                let wanted = ttl.filter(|_| !is_own_variant && top.to > 0);
                 compare("time to live of values", top.ttl.map(|ttl| ttl.after), wanted)
             }
             SqlOperator::KeepLastRow(last) => {

@@ -115,7 +115,11 @@ impl RetainedKey {
             {
                 self.renew(ttl, cx);
             }
-            return self.model.on_time(cx);
+            self.model.on_time(cx)?;
+            if let Some(ttl @ KeyTtl { renewal: Renewal::Output, .. }) = operator.ttl {
+                self.renew(ttl, cx);
+            }
+            return Ok(());
         };
         let Some(batch) = self.batch.take() else { return Ok(()) };
         for BatchedChange { side, change } in folded(batch.changes, limits.result) {
@@ -150,7 +154,8 @@ impl RetainedKey {
         let earliest = cx.deadline(after);
         self.deadline = match renewal {
             Renewal::EachRow => (!self.model.is_empty()).then_some(earliest),
-            Renewal::FirstRow => self.deadline.or(Some(earliest)),
+            Renewal::Output if cx.changes.is_empty() => self.deadline,
+            Renewal::Output => Some(earliest),
             Renewal::CleanupTimer if self.deadline >= Some(earliest) => self.deadline,
             Renewal::CleanupTimer => Some(earliest.saturating_add_unsigned(after.0 / 2)),
         };

@@ -227,7 +227,7 @@ fn minutes_to_live(topology: &Topology) -> Vec<i64> {
 /// A specification trusts these times, and no other reference knows them.
 #[test]
 fn definitions_have_the_times_to_live_of_the_script() {
-    let ranked = "SELECT k FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY {ts|ts DESC|v}) n FROM t)";
+    let ranked = "SELECT k FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY {ts|ts DESC}) n FROM t)";
     for (template, minutes) in [
         ("SELECT COUNT(*) FROM t GROUP BY k", &[12, 12][..]),
         ("SELECT /*+ STATE_TTL('t' = '1h') */ COUNT(*) FROM t GROUP BY k", &[60, 60]),
@@ -236,7 +236,7 @@ fn definitions_have_the_times_to_live_of_the_script() {
         ("SELECT /*+ STATE_TTL('c' = '60s') */ t.v FROM t JOIN c ON t.k = c.k", &[12, 1]),
         ("SELECT v FROM t WHERE k IN (SELECT k FROM c)", &[12, 12]),
         ("SELECT u.v FROM t JOIN u FOR SYSTEM_TIME AS OF t.ts ON t.k = u.id", &[12]),
-        ("SELECT v FROM c ORDER BY v LIMIT 2", &[12, 12]),
+        ("SELECT v FROM {c|t} ORDER BY v LIMIT {1|2}", &[12, 12]),
         (&format!("{ranked} WHERE n = 1"), &[12]),
         ("SELECT SUM(v) OVER (ORDER BY ts {|ROWS 2 PRECEDING}) FROM t", &[12]),
         ("SELECT SUM(v) OVER (ORDER BY ts RANGE INTERVAL '1' HOUR PRECEDING) FROM t", &[]),
