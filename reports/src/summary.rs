@@ -374,12 +374,12 @@ impl Report<'_> {
             line("refused", format!("{total} between workers ({by})"));
         }
         if let [first, ..] = &self.outcome.reopened[..] {
-            let total = plural(self.outcome.reopened.len() as u64, "window");
+            let total = plural(self.outcome.reopened.len() as u64, "timer");
             let ReopenedWindow { component, key, time } = first;
             line(
                 "reopened",
                 format!(
-                    "{total} opened again, for event time began anew after a restart; the first: \
+                    "{total} fired behind a watermark that a restart had lost; the first: \
                      `{component}`, key {key}, at {time}"
                 ),
             );

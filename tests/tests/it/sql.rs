@@ -22,6 +22,7 @@ use stormglass_verdict::checks::Warning;
 pub(crate) mod answers;
 pub(crate) mod planted_bugs;
 pub(crate) mod sqlite;
+pub(crate) mod watermarks;
 
 /// The NEXMark tables, as used for the Flink recording.
 const TABLES: &str = "

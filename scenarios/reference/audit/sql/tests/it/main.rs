@@ -6,6 +6,8 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use stormglass_api::ids::CheckpointId;
+use stormglass_api::operators::audit::{AuditEvent, AuditEventKind};
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
@@ -247,4 +249,22 @@ fn definitions_have_the_times_to_live_of_the_script() {
             assert_eq!(minutes_to_live(&plan(&format!("{TTL}{query}"))), minutes, "{query}");
         }
     }
+}
+
+#[test]
+fn only_inputs_behind_a_lost_watermark_count_as_late() {
+    let topology = plan("SELECT COUNT(*) OVER (PARTITION BY k ORDER BY ts) FROM t");
+    let mut harness = TopologyHarness::new(&topology);
+    let auditor = SharedAuditor::attach(&mut harness, specification);
+    let bolt = harness.topology().components().iter().find(|bolt| bolt.is_keyed()).unwrap();
+    let (component, task, checkpoint) = (bolt.id, bolt.first_task, CheckpointId(1));
+    let kind = AuditEventKind::Saved { checkpoint: Some(checkpoint), keys: Vec::new() };
+    let saved = AuditEvent { component, task, is_first: true, watermark: START, clock: 0, kind };
+    auditor.get().on_event(None, &saved);
+    auditor.get().on_watermark_lost(component, checkpoint);
+    for (time, late) in [(START + 1, 0), (START, 1)] {
+        harness.record("t", &format!(r#"{{"k":1,"ms":{time}}}"#)).unwrap();
+        assert_eq!(auditor.get().late_inputs(component).unwrap().len(), late);
+    }
+    assert!(harness.late().is_empty());
 }

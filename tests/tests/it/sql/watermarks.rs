@@ -1,0 +1,58 @@
+//! A run of a script loses and batches its watermarks as Flink does.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::Scenario;
+use stormglass_inputs::file::InputFile;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
+use stormglass_tests::runs::assert_holds;
+use stormglass_topologies::Registry;
+
+const OVER: &str = "SELECT t, COUNT(*) OVER (ORDER BY t) FROM a";
+const CRASH: &str = "fault=[{ at = '50%', crash = { who = 'worker-of:a' } }]";
+
+/// Runs statements over rows with these times.
+fn run(statements: &str, seconds: &[u32], settings: &[&str]) -> RunOutcome {
+    let text = format!(
+        r#"
+        topics.a = {{ rate = "2/s", csv.file = "a.csv" }}
+        checkpoint.interval = "1s"
+        topology.script = "job"
+        scripts.job = """
+        CREATE TABLE a (t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' SECOND)
+          WITH ('connector' = 'kafka', 'format' = 'csv');
+        {statements};
+        """"#
+    );
+    let rows = String::from_iter(seconds.iter().map(|at| format!("2026-01-01 00:00:{at:02}\n")));
+    let load = |_: &str| Ok(InputFile::from_text(format!("t\n{rows}")));
+    let scenario = Arc::new(Scenario::parse_with(&text, "job.toml", settings).unwrap());
+    let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
+    assert_holds(&outcome);
+    outcome
+}
+
+#[test]
+fn only_window_functions_keep_their_watermark_after_a_crash() {
+    let seconds = Vec::from_iter([59].into_iter().chain(10..25));
+    let late = |query: &str, settings: &[&str]| run(query, &seconds, settings).flow.late;
+    let function = "SELECT COUNT(*) FROM TUMBLE(TABLE a, DESCRIPTOR(t), INTERVAL '5' SECOND)
+        GROUP BY window_start, window_end";
+    assert_eq!(late(function, &[CRASH]), 15);
+    for query in [OVER, "SELECT COUNT(*) FROM a GROUP BY TUMBLE(t, INTERVAL '5' SECOND)"] {
+        assert!(late(query, &[CRASH]) < 10, "{query}");
+        assert_eq!(late(query, &[CRASH, "checkpoint.event-time=true"]), 15, "{query}");
+    }
+}
+
+#[test]
+fn a_mini_batch_has_one_watermark() {
+    let seconds = [2, 9, 15, 4, 8, 25, 12, 35, 27, 45, 33];
+    let batched = format!(
+        "SET 'table.exec.mini-batch.enabled' = 'true'; SET 'table.exec.mini-batch.size' = '100';
+        SET 'table.exec.mini-batch.allow-latency' = '20 s'; {OVER}"
+    );
+    assert_eq!(run(OVER, &seconds, &[]).flow.late, 5);
+    assert_eq!(run(&batched, &seconds, &[]).flow.late, 2);
+}
