@@ -507,10 +507,13 @@ impl Accumulators {
         }
     }
 
-    /// Forgets the count of a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions.
+    /// Forgets all copies of a stored value.
     pub fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) {
         let counts = match state {
             Value::Null => return,
+            _ if call.lists_state(self.has_retractions) => {
+                return list_mut(state).retain(|other| other != value);
+            }
             _ if call.distinct => list_mut(&mut list_mut(state)[1]),
             _ => list_mut(state),
         };
@@ -662,6 +665,12 @@ impl AggregateCall {
     pub fn merges_slices(&self) -> bool {
         use Aggregate::{Average, Count, Maximum, Minimum, Sum};
         matches!(self.function, Count | Sum | Average | Minimum | Maximum)
+    }
+
+    /// Whether Flink builds each result from the stored values, so that it lacks the expired ones.
+    pub fn lists_state(&self, has_retractions: bool) -> bool {
+        let is_list = self.function == Aggregate::ListAgg && has_retractions;
+        !self.distinct && (is_list || self.function == Aggregate::Collect)
     }
 
     /// Whether Flink can aggregate in two phases.

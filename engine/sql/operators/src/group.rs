@@ -66,7 +66,8 @@ impl GroupAggregate {
         for (index, call) in self.calls.calls.iter().enumerate() {
             let is_extreme = matches!(call.function, Aggregate::Minimum | Aggregate::Maximum);
             let stores_values = if is_extreme { retracts && !call.distinct } else { call.distinct };
-            if !stores_values
+            let is_listed = call.lists_state(retracts);
+            if !(stores_values || is_listed)
                 || self.monotonic.contains(&index)
                 || !call.filter.as_ref().map_or(Ok(true), |filter| filter.holds(row))?
             {
@@ -82,7 +83,7 @@ impl GroupAggregate {
             }
             let own = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
             // Only a retraction makes MIN or MAX look at its other values.
-            let met: Vec<Value> = match is_extreme && !adds {
+            let met: Vec<Value> = match is_listed || is_extreme && !adds {
                 true => DEADLINES.entries(cx.bolt).map(|(entry, _)| entry.clone()).collect(),
                 false => vec![own.clone()],
             };
@@ -92,9 +93,13 @@ impl GroupAggregate {
                     change(cx, &|state| self.calls.forget(call, state, &unpack_row(entry)[1]));
                     DEADLINES.remove(cx.bolt, entry);
                     report_expiry(0, cx);
+                } else if is_listed && !adds && call.function == Aggregate::ListAgg {
+                    // A retraction writes the whole list again.
+                    let deadline = deadline_after(ttl, cx);
+                    DEADLINES.put(cx.bolt, entry.clone(), deadline.into());
                 }
             }
-            if retracts || DEADLINES.get(cx.bolt, &own).is_none() {
+            if retracts || is_listed || DEADLINES.get(cx.bolt, &own).is_none() {
                 let deadline = deadline_after(ttl, cx);
                 DEADLINES.put(cx.bolt, own, deadline.into());
             }

@@ -83,7 +83,7 @@ pub struct JoinSide {
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
     pub row_key: Option<Vec<usize>>,
-    /// The columns by which Flink finds a row. They decide only the order of matches.
+    /// The columns by which Flink finds a row. They decide the order of matches.
     pub hashed: Vec<(usize, SqlType)>,
     /// Whether Flink knows no unique key of the rows.
     pub is_keyless: bool,
@@ -126,6 +126,16 @@ impl JoinSide {
         if count < limit { last.saturating_add(1) } else { 0 }
     }
 
+    /// Whether rows expire together with their twins.
+    pub fn has_twins(&self) -> bool {
+        self.ttl().is_some() && self.is_keyless && self.row_key.is_none()
+    }
+
+    /// Whether two rows differ only in unread columns, so that Flink has one entry for both.
+    pub fn is_twin(&self, row: &[Value], other: &[Value]) -> bool {
+        self.hashed.iter().all(|(at, _)| row[*at] == other[*at])
+    }
+
     /// Removes and returns the stored row with the upsert key of `row`.
     fn take_version(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> Option<Value> {
         let key = self.row_key.as_deref()?;
@@ -152,13 +162,13 @@ impl RowCounts {
         RowCounts {
             arrival: (bits >> 56) as u8,
             copies: bits >> 32 & 0xff_ffff,
-            matches: bits & 0xffff_ffff,
+            matches: (bits as i32).into(),
         }
     }
 
     fn pack(self) -> Value {
         assert!(self.copies < 1 << 24, "a join has fewer than 2^24 copies of a row");
-        (i64::from(self.arrival) << 56 | self.copies << 32 | self.matches.max(0)).into()
+        (i64::from(self.arrival) << 56 | self.copies << 32 | self.matches & 0xffff_ffff).into()
     }
 }
 
@@ -204,7 +214,19 @@ fn update_state(
     match_count: i64,
     cx: &mut OperatorContext<'_>,
 ) {
-    let key = pack_row(input);
+    let mut key = pack_row(input);
+    if side.has_twins() {
+        let twins = side.rows.entries(cx.bolt).filter(|(row, _)| side.is_twin(row.items(), input));
+        let twins =
+            Vec::from_iter(twins.map(|(row, counts)| (row.clone(), RowCounts::unpack(counts))));
+        if !adds && twins.iter().all(|(row, _)| *row != key) {
+            key = twins.iter().map(|(row, _)| row).min().cloned().unwrap_or(key);
+        }
+        for (row, counts) in twins {
+            let matches = if adds { match_count } else { counts.matches };
+            side.rows.put(cx.bolt, row, RowCounts { matches, ..counts }.pack());
+        }
+    }
     let known = side.rows.get(cx.bolt, &key).map(RowCounts::unpack);
     match (known, adds) {
         (None, false) => {}
@@ -244,7 +266,9 @@ impl MatchedRow {
         (0..copies).try_for_each(|_| cx.emit(change, output))
     }
     fn store_count(&self, side: &JoinSide, match_count: i64, cx: &mut OperatorContext<'_>) {
-        let counts = RowCounts { matches: match_count, ..self.counts };
+        // As in Flink, the retraction of an expired row can make the count negative.
+        let matches = if side.ttl().is_some() { match_count } else { match_count.max(0) };
+        let counts = RowCounts { matches, ..self.counts };
         side.rows.put(cx.bolt, self.row.clone(), counts.pack());
     }
 }
@@ -298,15 +322,19 @@ impl StreamOperator for RegularJoin {
         let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
         for matched in &matches {
             // A new version of a row is no further match. Flink counts it (FLINK-40681).
-            let is_new_version = replaced.is_some() && matched.counts.matches > 0;
+            let is_new_version = replaced.is_some()
+                && matched.counts.matches > 0
+                && (self.takes_upserts || self.sides[side].ttl().is_none());
             let count = matched.counts.matches
                 + if change.adds() { i64::from(!is_new_version) } else { -1 };
             let ends_padding = keeps_other
                 && change.adds()
                 && matched.counts.matches == 0
                 && !cx.bolt.bug(bugs::LONELY_ROW_KEPT);
-            let begins_padding =
-                keeps_other && count == 0 && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED);
+            let begins_padding = keeps_other
+                && !change.adds()
+                && count == 0
+                && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED);
             for _ in 0..matched.counts.copies {
                 if ends_padding {
                     cx.emit(RowKind::Delete, &padded(matched))?;

@@ -247,8 +247,9 @@ impl PhysicalPlanner<'_> {
         } else {
             self.check_over_by_value(order, is_by_time, location)?;
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
+            let ttl = self.ttl(None, Some(location), StateContent::Frames);
             (
-                over.into(),
+                expiring(over.into(), ttl, Renewal::CleanupTimer),
                 ChangelogTraits::inserts(width).with_updates(true).following_watermark(false),
             )
         };

@@ -268,17 +268,17 @@ impl PhysicalPlanner<'_> {
         let ttl = self.ttl(hints[side], Some(sides.location), StateContent::JoinSide(side));
         // The search by key is slower than that by the whole row, which finds the same unless a
         // retraction is left out, is lost, or differs from its row.
-        let needs_key = || {
+        let needs_key = |is_keyless: bool| {
             let all_columns = (0..inputs[side].width()).collect();
             sides.streams[side].changes.has_updates
                 && (drops_update_before(&sides.steps)
-                    || self.insert.settings.state_ttl.is_some()
+                    || self.insert.settings.state_ttl.is_some() && !is_keyless
                     || !self
                         .unstable_values(&inputs[side], &all_columns, Repetition::Retraction)
                         .is_empty())
         };
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
-        let mut stored = JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()));
+        let mut stored = JoinSide::new(side, ttl.map(Ttl::new), None);
         if self.insert.target.is_some() {
             let start = side * inputs[0].width();
             let row: ColumnSet =
@@ -289,6 +289,7 @@ impl PhysicalPlanner<'_> {
             let hashed = key.unwrap_or(&row);
             stored.hashed = hashed.iter().map(|at| (*at, inputs[side].columns[*at].ty)).collect();
         }
+        stored.row_key = key.filter(|_| needs_key(stored.is_keyless));
         stored
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::relation::upsert_keys::{projection, source_column};
+use stormglass_sql::relation::upsert_keys::{is_constant, projection, source_column};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -46,6 +46,13 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         ..WRONG_ROWS
     },
     DefectKind {
+        name: "variance-not-null",
+        message: "VAR_SAMP and STDDEV_SAMP of one row are -1 if their argument is NOT NULL",
+        remedy: "make the argument nullable, for example with NULLIF",
+        is_at: hides_null_variance,
+        ..WRONG_ROWS
+    },
+    DefectKind {
         name: "sum-after-overflow",
         message: "a SUM of decimals is null at an overflow, and then starts again",
         remedy: "cast the values to a DECIMAL with a smaller scale",
@@ -68,11 +75,15 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "split-last-value",
         message: "if an aggregate with DISTINCT is split, LAST_VALUE ignores a value that it has \
-                  seen before",
+                  seen before; with a time to live, FIRST_VALUE gives up one that comes again",
         remedy: NO_SPLIT,
         is_at: |site| {
+            let repeats = site.insert.settings.state_ttl.is_some();
             is_split(site)
-                && site.calls().iter().any(|(_, call)| call.function == Aggregate::LastValue)
+                && site.calls().iter().any(|(_, call)| {
+                    call.function == Aggregate::LastValue
+                        || repeats && call.function == Aggregate::FirstValue
+                })
         },
         ..WRONG_ROWS
     },
@@ -279,6 +290,18 @@ fn projects_before_comparing(site: &Site<'_>) -> bool {
             let whole = &change.row[..keys.len()];
             seen.insert(projected, whole.to_vec()).is_some_and(|other| other != whole)
         })
+}
+
+/// With `GROUP BY`, the result has the nullability of the argument.
+fn hides_null_variance(site: &Site<'_>) -> bool {
+    let Operator::Group { keys, .. } = &site.part.operator else { return false };
+    site.calls().into_iter().any(|(at, call)| {
+        matches!(call.function, Aggregate::Variance { sample: true, .. })
+            && !keys.iter().all(|key| is_constant(&site.part.inputs[0], *key))
+            && call.filter.is_none()
+            && site.input(0).is_not_null(&call.args[0])
+            && site.can_emit(|change| change.row[at] == Value::Null)
+    })
 }
 
 /// `WelfordM2AggFunction` returns null if a retraction rounds its sum of squares below 0.

@@ -124,7 +124,7 @@ impl InsertRules<'_> {
             SqlOperator::OverTime(over) if over.frame.by_rows || over.frame.preceding.is_none() => {
                 Renewal::CleanupTimer
             }
-            SqlOperator::TemporalJoin(_) => Renewal::CleanupTimer,
+            SqlOperator::TemporalJoin(_) | SqlOperator::OverValue(_) => Renewal::CleanupTimer,
             _ => return None,
         };
         Some(KeyTtl { after: self.ttl(operator.ttl.map(|ttl| ttl.after))?, renewal })

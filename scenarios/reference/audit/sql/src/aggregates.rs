@@ -86,6 +86,37 @@ impl Group {
         Ok(has_expired)
     }
 
+    /// Takes expired values out of the results that list them, and renews those that a row writes.
+    /// Returns whether there were any.
+    pub(crate) fn expire_lists(
+        &mut self,
+        calls: Calls<'_>,
+        row: &[Value],
+        weight: i64,
+        ttl: ValueTtl,
+    ) -> Outcome<bool> {
+        self.arguments.resize_with(calls.list.len(), Arguments::default);
+        let mut has_expired = false;
+        for (call, Arguments { by_arrival, deadlines, .. }) in
+            calls.list.iter().zip(&mut self.arguments)
+        {
+            if !call.lists_state(calls.retracts)
+                || !satisfies(row, call.filter.as_ref(), &FixedEnvironment)?
+            {
+                continue;
+            }
+            deadlines.retain(|_, deadline| *deadline > ttl.now);
+            let count = by_arrival.len();
+            by_arrival.retain(|value| deadlines.contains_key(value));
+            has_expired |= by_arrival.len() < count;
+            if weight < 0 && call.function == Aggregate::ListAgg {
+                deadlines.values_mut().for_each(|deadline| *deadline = ttl.deadline);
+            }
+            deadlines.insert(call.args[0].eval(row)?, ttl.deadline);
+        }
+        Ok(has_expired)
+    }
+
     /// Returns the result of each call. Ranking functions need a position, and give null.
     pub(crate) fn results(&self, calls: Calls<'_>) -> Vec<Value> {
         let result = |(at, call)| match self.arguments.get(at) {
@@ -167,6 +198,8 @@ struct Arguments {
     stores_extreme: bool,
     extreme: Option<Typed>,
     by_arrival: VecDeque<Value>,
+    /// The deadlines of these values, if they expire.
+    deadlines: BTreeMap<Value, i64>,
     /// For the functions that count values.
     copies: BTreeMap<Value, i64>,
     sum: Option<Sum>,

@@ -99,6 +99,13 @@ impl Model for UpdatingGroup {
             return Ok(());
         }
         let ttl = aggregate.ttl.map(|ttl| ValueTtl { now: cx.clock, deadline: cx.deadline(ttl) });
+        if let Some(ttl) = ttl
+            && self.group.expire_lists(calls, input.row, weight(input.change), ttl)?
+        {
+            cx.report(Rule::Expiry, 0);
+            // Flink computes the row that it retracts from the state that is left.
+            self.output = Some(concat(cx.key, &self.group.results(calls)));
+        }
         if self.group.add_expiring(
             calls,
             input.row,

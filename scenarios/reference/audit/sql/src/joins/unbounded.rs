@@ -21,18 +21,18 @@ struct Stored {
     arrival: u8,
     copies: usize,
     /// Number of partners that were added and not retracted. As in Flink, expired ones still count.
-    partners: usize,
+    partners: i64,
     /// The clock at the last change of a field.
     written: i64,
 }
 
 impl Stored {
     /// Counts a change of a partner. Returns whether that is the first to come or the last to go.
-    fn count_partner(&mut self, kind: RowKind, clock: i64) -> bool {
-        let was_alone = self.partners == 0;
-        self.partners = self.partners.saturating_add_signed(weight(kind) as isize);
+    fn count_partner(&mut self, side: &JoinSide, kind: RowKind, clock: i64) -> bool {
+        let flips = self.partners == i64::from(!kind.adds());
+        self.partners = (self.partners + weight(kind)).max(side.ttl().map_or(0, |_| i64::MIN));
         self.written = clock;
-        was_alone != (self.partners == 0)
+        flips
     }
 
     fn emit_copies(&self, kind: RowKind, row: &Row, cx: &mut Expectation<'_>) {
@@ -92,6 +92,21 @@ impl Tables {
     ) {
         let (table, upsert_key) = (&mut self.0[input.side], sides[input.side].row_key.as_deref());
         let (key, written) = (identity(input.row, upsert_key), cx.clock);
+        let (side, partners) = (&sides[input.side], partners as i64);
+        if side.has_twins() {
+            let is_twin = |stored: &&mut Stored| side.is_twin(&stored.row, input.row);
+            if !input.change.adds()
+                && !table.contains_key(&key)
+                && let Some(row) = table.values_mut().find(is_twin).map(|twin| twin.row.clone())
+            {
+                cx.report(Rule::UnknownRetraction, input.side);
+                return self.store(sides, InputChange { row: &row, ..input }, 0, cx);
+            }
+            for twin in table.values_mut().filter(is_twin) {
+                twin.written = written;
+                twin.partners = if input.change.adds() { partners } else { twin.partners };
+            }
+        }
         let old = table.remove(&key);
         if input.change.adds() {
             let next = || sides[input.side].next_arrival(table.values().map(|other| other.arrival));
@@ -176,12 +191,16 @@ impl Model for Regular {
             cx.emit(kind, padded(&join.spec, input.side, input.row));
         }
         for partner in &mut partners {
-            let is_counted = adds && version.is_some() && partner.partners > 0;
+            let is_counted = adds
+                && version.is_some()
+                && partner.partners > 0
+                && (join.takes_upserts || join.sides[input.side].ttl().is_none());
             if has_outer_partners {
                 partner.written = cx.clock;
             }
-            let flips =
-                has_outer_partners && !is_counted && partner.count_partner(input.change, cx.clock);
+            let flips = has_outer_partners
+                && !is_counted
+                && partner.count_partner(other, input.change, cx.clock);
             let padding = flips.then(|| padded(&join.spec, 1 - input.side, &partner.row));
             // The retraction comes before the addition.
             for _ in 0..partner.copies {
@@ -236,7 +255,7 @@ impl Model for Semi {
             let opposite = if input.change.adds() { RowKind::Delete } else { RowKind::Insert };
             let kind = if join.is_anti { opposite } else { input.change };
             for left in partners {
-                if left.count_partner(input.change, cx.clock) {
+                if left.count_partner(&join.sides[0], input.change, cx.clock) {
                     left.emit_copies(kind, &left.row, cx);
                 }
             }
