@@ -43,5 +43,9 @@ public class Functions {
         public Unfit() {
             throw new IllegalStateException("no defect of Flink");
         }
+
+        public Integer eval(Integer value) {
+            return value;
+        }
     }
 }
