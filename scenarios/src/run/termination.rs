@@ -112,8 +112,7 @@ impl Progress {
                 && now >= grace_end
                 && !observer.metrics.restarts.is_recovering()
                 && !observer.checkers.awaits_replicas()
-                // A later checkpoint can hold outputs of timers, which are not yet published or judged.
-                && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. } | Pending::Writes { .. }));
+                && !has_new_work(cluster);
             return has_settled || now >= self.deadline(faults);
         }
         self.is_out_of_time(cluster, faults) && now >= self.overtime_until
@@ -194,6 +193,18 @@ impl Progress {
     fn deadline(&self, faults: &FaultInjector) -> Instant {
         let end_of_input = Instant::ZERO + self.input_duration;
         end_of_input.max(faults.healed_at) + self.lull
+    }
+}
+
+/// Whether a job that was complete has work again. A later checkpoint can hold outputs of timers,
+/// and a restart without event time makes the sources repeat their final watermark.
+fn has_new_work(cluster: &SimulatedCluster) -> bool {
+    match cluster.world.watcher().checkers.pending() {
+        Some(Pending::Outputs { .. } | Pending::Writes { .. }) => true,
+        Some(Pending::EndOfInput { .. } | Pending::InFlight { .. }) => {
+            !cluster.setup.scenario.checkpoint.event_time
+        }
+        _ => false,
     }
 }
 

@@ -46,6 +46,13 @@ fn only_window_functions_keep_their_watermark_after_a_crash() {
     }
 }
 
+/// The tasks move to the returned worker when the job is complete.
+#[test]
+fn a_restart_after_the_last_row_leaves_a_result_to_compare() {
+    let outcome = run(OVER, &Vec::from_iter(0..10), &[CRASH, "cluster.restart-delay=5s"]);
+    assert!(outcome.uncompared().is_none());
+}
+
 #[test]
 fn a_mini_batch_has_one_watermark() {
     let seconds = [2, 9, 15, 4, 8, 25, 12, 35, 27, 45, 33];
