@@ -329,11 +329,12 @@ fn all_idle(channels: &[i64]) -> bool {
 fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize, signal: &Value) {
     let (watermark, state) = (words[input + 1], words[channel + 1]);
     match signal {
-        Value::Int(_) if state == IDLE => return,
         Value::Int(time) => {
             words[channel] = words[channel].max(*time);
             if words[channel] >= watermark {
                 words[channel + 1] = ALIGNED;
+            } else if state == IDLE {
+                words[channel + 1] = CATCHING_UP;
             }
         }
         Value::Bool(true) if state == IDLE => {

@@ -127,7 +127,11 @@ impl Input {
         let before = self.channels[index];
         let channel = &mut self.channels[index];
         match event {
-            WatermarkEvent::Watermark(_) if before.state == ChannelState::Idle => {}
+            // An unaligned checkpoint can hold the `Idle` of a sender that a restart has reset.
+            WatermarkEvent::Watermark(_) if before.state == ChannelState::Idle => {
+                self.on_event(index, WatermarkEvent::Active);
+                self.on_event(index, event);
+            }
             WatermarkEvent::Watermark(time) => {
                 let time = if time == END { END } else { time.saturating_sub(self.delay) };
                 channel.watermark = before.watermark.max(time);
