@@ -60,6 +60,14 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         ..WRONG_ROWS
     },
     DefectKind {
+        name: "over-by-value-copies",
+        release: FlinkVersion::V2_3,
+        message: "an OVER by values leaves out all copies of a row if one of them is retracted",
+        remedy: "select a unique key of the rows, too",
+        is_at: retracts_one_copy,
+        ..WRONG_ROWS
+    },
+    DefectKind {
         name: "over-by-value-distinct",
         effect: DefectEffect::Failure,
         release: FlinkVersion::V2_3,
@@ -325,4 +333,20 @@ fn rounds_below_zero(site: &Site<'_>) -> bool {
                 *squares < 0.0
             })
     })
+}
+
+/// `NonTimeRangeUnboundedPrecedingFunction` skips each row that equals the retracted one.
+fn retracts_one_copy(site: &Site<'_>) -> bool {
+    let Operator::Over { frame, .. } = &site.part.operator else { return false };
+    let (input, mut copies) = (site.input(0), SortedMap::new());
+    !frame.by_rows
+        && !site.calls().is_empty()
+        && input.updates()
+        && !site.sound_keys().of(input.part).iter().any(|key| key.is_subset(&input.needed))
+        && input.can_emit(|change| {
+            let row = pick(&change.row, &input.needed);
+            let before: i64 = copies.get(&row).copied().unwrap_or(0);
+            copies.insert(row, before + if change.kind.adds() { 1 } else { -1 });
+            !change.kind.adds() && before > 1
+        })
 }
