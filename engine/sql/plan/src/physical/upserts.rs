@@ -175,7 +175,7 @@ impl PhysicalPlanner<'_> {
         let is_exempt = on_conflict.is_some()
             || settings.allows_missing_on_conflict
             || settings.is_batch
-            || settings.upsert_materialize == UpsertMaterialize::None
+            || settings.upsert_materialize != UpsertMaterialize::Auto
             || self.job.version == FlinkVersion::V1_20;
         if is_exempt || keys.iter().any(|key| key.is_subset(sink_key)) {
             return Ok(());

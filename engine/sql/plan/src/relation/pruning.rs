@@ -202,11 +202,8 @@ fn prune_step(step: &mut Step, width: usize, needed: &[bool]) -> Vec<bool> {
             let read = on.iter().flat_map(columns_read).filter(|at| *at < width);
             read.for_each(|at| wanted[at] = true);
         }
-        Step::Unnest(unnest) => {
-            wanted.resize(width + unnest.width, false);
-            mark_read(&mut wanted, unnest.on.iter().chain([&unnest.collection]));
-            wanted.truncate(width);
-        }
+        // Flink moves no projection through its `Correlate`.
+        Step::Unnest(_) => wanted.fill(true),
         Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
     }
     wanted
