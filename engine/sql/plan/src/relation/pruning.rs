@@ -8,7 +8,8 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
 use super::redundancy::{
-    remove_needless_coalesce, remove_trivial_group, remove_unread_calls, remove_unread_over,
+    remove_needless_coalesce, remove_needless_keys, remove_trivial_group, remove_unread_calls,
+    remove_unread_over,
 };
 use super::upsert_keys::{columns_read, is_constant, projection, source_column};
 use super::{Operator, Relation};
@@ -34,6 +35,7 @@ pub(crate) fn prune_columns(
         remove_needless_coalesce(relation, declared);
         remove_unread_calls(relation, needed);
         remove_trivial_group(relation, declared);
+        remove_needless_keys(relation);
         remove_unread_over(relation, &(0..relation.width()).collect());
     }
     let (Pruning::Logical(declared) | Pruning::Physical(declared)) = pass;
@@ -103,13 +105,13 @@ pub(crate) fn prune_columns(
         _ => relation.inputs.iter().map(all_columns).collect(),
     };
     if is_logical && ranks_whole_rows(relation) {
-        let keeps_all = !drops_inner_row_number(relation);
+        let dropped = usize::from(drops_row_number(&relation.inputs[0]));
         let (mut part, mut needed) = (&mut relation.inputs[0], vec![true; width]);
         while let Operator::Step(step) = &mut part.operator {
             needed = prune_step(step, part.inputs[0].width(), &needed);
             part = &mut part.inputs[0];
         }
-        needed[..part.width() - usize::from(!keeps_all)].fill(true);
+        needed[..part.width() - dropped].fill(true);
         return prune_columns(part, &needed, pass, tables);
     }
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
@@ -143,17 +145,18 @@ fn ranks_whole_rows(ranking: &Relation) -> bool {
         && partition.iter().all(|at| is_constant(input, *at) || is_copied(at))
 }
 
-/// Whether a ranking of whole rows reads another one, whose row number it does not need. Flink
-/// keeps that number only as a part of an upsert key, and a `LIMIT` has none.
-fn drops_inner_row_number(ranking: &Relation) -> bool {
-    let Operator::Rank { partition: outer, .. } = &ranking.operator else { return false };
-    let (input, mut inner) = (&ranking.inputs[0], &ranking.inputs[0]);
-    while let Operator::Step(_) = inner.operator {
+/// Whether the input of a ranking is another one, whose row number Flink drops unless it is read.
+/// A `LIMIT` has none. Without a computed column between them, it stays as part of an upsert key.
+fn drops_row_number(input: &Relation) -> bool {
+    let (mut inner, mut computes) = (input, false);
+    while let Operator::Step(step) = &inner.operator {
         inner = &inner.inputs[0];
+        let is_copy = |expr: &Expression| {
+            source_column(expr).is_some_and(|at| inner.columns[at].ty == expr.ty)
+        };
+        computes |= matches!(step, Step::Project(exprs) if !exprs.iter().all(is_copy));
     }
-    let Operator::Rank { partition, is_limit, .. } = &inner.operator else { return false };
-    let mut sources = outer.iter().flat_map(|at| input.lineage(*at));
-    *is_limit || sources.any(|(part, at)| std::ptr::eq(part, inner) && !partition.contains(&at))
+    matches!(inner.operator, Operator::Rank { is_limit, .. } if is_limit || computes)
 }
 
 /// Returns the table by whose columns a `LIMIT` sorts, if only projections lie between them. Flink

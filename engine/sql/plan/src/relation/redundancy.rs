@@ -1,9 +1,10 @@
-//! Removes the calls that Flink's planner removes. The final table stays the same, but the
+//! Removes the work that Flink's planner removes. The final table stays the same, but the
 //! changes on the way and their times do not.
 
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 
@@ -65,6 +66,36 @@ pub(super) fn remove_trivial_group(relation: &mut Relation, tables: &[Table]) {
         let keys = keys.iter().map(|at| Expression::column(*at, input.columns[*at].ty));
         let results = calls.iter().map(|call| call.args[0].clone().cast(call.ty));
         relation.operator = Operator::Step(Step::Project(keys.chain(results).collect()));
+    }
+}
+
+/// Removes the constant and the repeated keys of a `DISTINCT`, and adds them to its result.
+pub(super) fn remove_needless_keys(relation: &mut Relation) {
+    let Operator::Group { keys, calls, total_keys, .. } = &mut relation.operator else { return };
+    let Operator::Step(Step::Project(exprs)) = &relation.inputs[0].operator else { return };
+    let (mut kept, mut columns, mut row) = (Vec::<usize>::new(), Vec::new(), Vec::new());
+    for (key, column) in keys.iter().zip(&relation.columns) {
+        let expr = &exprs[*key];
+        if expr.as_literal().is_some() {
+            row.push(expr.clone());
+            continue;
+        }
+        let equal = kept.iter().position(|at| exprs[*at] == *expr && expr.is_deterministic());
+        row.push(Expression::column(equal.unwrap_or(kept.len()), column.ty));
+        if equal.is_none() {
+            kept.push(*key);
+            columns.push(column.clone());
+        }
+    }
+    let is_plain = relation.columns.iter().all(|column| column.role == Role::Plain);
+    if calls.is_empty()
+        && total_keys.is_empty()
+        && is_plain
+        && (1..keys.len()).contains(&kept.len())
+    {
+        *keys = kept;
+        let all = std::mem::replace(&mut relation.columns, columns);
+        *relation = std::mem::replace(relation, Relation::one_row()).step(Step::Project(row), all);
     }
 }
 
