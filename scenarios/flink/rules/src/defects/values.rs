@@ -61,7 +61,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         effect: DefectEffect::Failure,
         message: "reading a key from the result of MAP_UNION or MAP_FROM_ARRAYS fails the job \
                   with a ClassCastException",
-        remedy: "write MAP_VALUES(m)[ARRAY_POSITION(MAP_KEYS(m), key)]",
+        remedy: "read from the arguments, as in COALESCE(b[key], a[key])",
         is_at: |site| has_part(site, &reads_built_map),
         ..WRONG_ROWS
     },
