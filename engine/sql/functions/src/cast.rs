@@ -100,7 +100,8 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
 
 /// Formats a double like Java's `Double.toString`.
 pub(crate) fn float_text(number: f64) -> String {
-    whole_float_text(number, f64::MANTISSA_DIGITS).unwrap_or_else(|| shortest_text(number))
+    whole_float_text(number, f64::MANTISSA_DIGITS)
+        .unwrap_or_else(|| tie_to_even(shortest_text(number), number))
 }
 
 /// Formats a float that exceeds its mantissa and fits a `long`. Java 17 writes more of its digits
@@ -121,6 +122,22 @@ fn shortest_text(number: f64) -> String {
         return format!("{number:?}");
     }
     java_exponent(&format!("{number:e}"))
+}
+
+/// Corrects the shortest text of a number that lies halfway between two: of 0.625, Rust keeps 0.63
+/// and Java 0.62. Below a power of two, floats are denser, so the lower text would be another one.
+fn tie_to_even(mut text: String, number: f64) -> String {
+    let (digits, exponent) = text.split_once('E').unwrap_or((&text, "0"));
+    let (end, point) = (digits.len(), digits.find('.').unwrap_or(0));
+    // A fraction has as many binary as decimal places. A tie has one more than its text.
+    let places = (end - point) as i32 - exponent.parse::<i32>().unwrap_or(0);
+    if digits.ends_with('3') && places > 1 {
+        let units = libm::ldexp(number.abs(), places);
+        if units > 1.0 && units % 2.0 == 1.0 {
+            text.replace_range(end - 1..end, "2");
+        }
+    }
+    text
 }
 
 /// Rewrites `1e7` as `1.0E7`.
@@ -161,7 +178,7 @@ pub fn to_text(value: &Value, ty: SqlType) -> String {
         (Value::Float(number), SqlType::Float) => {
             let short = format!("{:?}", *number as f32);
             whole_float_text(*number, f32::MANTISSA_DIGITS)
-                .unwrap_or_else(|| short.parse().map_or(short, shortest_text))
+                .unwrap_or_else(|| tie_to_even(short.parse().map_or(short, shortest_text), *number))
         }
         (Value::Float(number), _) => float_text(*number),
         (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),
