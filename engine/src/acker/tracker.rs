@@ -24,6 +24,8 @@ pub(crate) struct SourceTracker {
     is_replaying: bool,
     /// Index of the partition that is read first if there is no room for all.
     first_partition: usize,
+    /// Number of ranges of the current fetch that may be read, if there is no room for all.
+    pub(crate) max_ranges: Option<usize>,
 }
 
 impl SourceTracker {
@@ -38,6 +40,7 @@ impl SourceTracker {
             committed,
             is_replaying: false,
             first_partition: 0,
+            max_ranges: None,
         }
     }
 
@@ -83,7 +86,7 @@ impl SourceTracker {
         if positions.is_empty() {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
-        self.is_replaying = waiting > 0;
+        (self.is_replaying, self.max_ranges) = (waiting > 0, None);
         if self.is_replaying && in_flight + waiting >= cap && env.cx.bug(bugs::CAP_BLOCKS_RETRIES) {
             return None;
         }
@@ -94,10 +97,11 @@ impl SourceTracker {
         if room >= positions.len() {
             return Some((positions.to_vec(), (room / positions.len()) as u32));
         }
-        // No room for one record per partition: rotate among them.
+        // No room for one record per partition: rotate among them. All are fetched, or an empty one
+        // would hold up the others.
+        self.max_ranges = Some(room);
         self.first_partition = (self.first_partition + 1) % positions.len();
         let rotated = positions.iter().cycle().skip(self.first_partition);
-        let from: Vec<Root> = rotated.take(room).copied().collect();
-        (!from.is_empty()).then_some((from, 1))
+        (room > 0).then(|| (rotated.take(positions.len()).copied().collect(), 1))
     }
 }

@@ -361,7 +361,9 @@ impl Source {
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
-        let count: u64 = records.ranges.iter().map(|(_, from, to)| to - from).sum();
+        let max_ranges = self.tracker.as_ref().and_then(|tracker| tracker.max_ranges);
+        let ranges = records.ranges.iter().take(max_ranges.unwrap_or(usize::MAX));
+        let count: u64 = ranges.clone().map(|(_, from, to)| to - from).sum();
         env.spend_cpu(self.task, component.cpu, count);
         let (mut is_full_fetch, limit) = (false, u64::from(self.fetch_limit(env)));
         let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
@@ -370,7 +372,7 @@ impl Source {
         {
             time.tick(next, &mut cx);
         }
-        for &(partition, from, to) in &records.ranges {
+        for &(partition, from, to) in ranges {
             let log = &records.log.partitions[usize::from(partition.0)];
             if self.shares_queue() {
                 for offset in from..to {

@@ -123,6 +123,11 @@ fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
 }
 
 #[test]
+fn an_empty_partition_holds_up_no_other_when_few_records_may_be_pending() {
+    run_saved("timers-into-a-queue", 22, None);
+}
+
+#[test]
 fn timers_of_different_tasks_emit_different_messages() {
     run_saved("timers-into-a-queue", 0, None);
 }
