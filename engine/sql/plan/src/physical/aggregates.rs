@@ -249,7 +249,7 @@ impl PhysicalPlanner<'_> {
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
             let ttl = self.ttl(None, Some(location), StateContent::Frames);
             (
-                expiring(over.into(), ttl, Renewal::CleanupTimer),
+                expiring(over.into(), ttl, Renewal::EachRow),
                 ChangelogTraits::inserts(width).with_updates(true).following_watermark(false),
             )
         };

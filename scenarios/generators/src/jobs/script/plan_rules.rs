@@ -119,12 +119,13 @@ impl InsertRules<'_> {
             SqlOperator::TopN(top) if top.window_end.is_none() => Renewal::EachRow,
             SqlOperator::KeepLastRow(_)
             | SqlOperator::Upserts(_)
+            | SqlOperator::OverValue(_)
             | SqlOperator::FirstRowWins(_) => Renewal::EachRow,
             SqlOperator::KeepFirstRow(_) => Renewal::Output,
             SqlOperator::OverTime(over) if over.frame.by_rows || over.frame.preceding.is_none() => {
                 Renewal::CleanupTimer
             }
-            SqlOperator::TemporalJoin(_) | SqlOperator::OverValue(_) => Renewal::CleanupTimer,
+            SqlOperator::TemporalJoin(_) => Renewal::CleanupTimer,
             _ => return None,
         };
         Some(KeyTtl { after: self.ttl(operator.ttl.map(|ttl| ttl.after))?, renewal })
