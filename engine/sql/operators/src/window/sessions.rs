@@ -60,8 +60,10 @@ impl StreamOperator for SessionWindows {
         rows.extend([encode_kind(change), pack_row(row)]);
         open.extend([start.into(), end.into(), pack_row(&rows)]);
         cx.put_list(&OPEN_SESSIONS, open);
-        stale_timers.into_iter().for_each(|timer| cx.delete_timer(timer));
+        // Flink sets the new timer first, which decides the order of sessions with the same end.
         cx.set_timer(end - 1);
+        stale_timers.retain(|timer| *timer != end - 1);
+        stale_timers.into_iter().for_each(|timer| cx.delete_timer(timer));
         cx.feeds_timers(|| [end - 1, i64::MAX]);
         Ok(())
     }
