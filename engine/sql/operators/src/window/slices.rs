@@ -29,6 +29,9 @@ const MERGED: ValueState = ValueState::new(2, "merged");
 const ROW_COUNT: usize = 1;
 const ACCUMULATORS: usize = 2;
 
+/// Maximum number of timers that a new slice sets. They affect only the order of keys.
+const MAX_TIMERS_AHEAD: i64 = 16;
+
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SliceAggregate {
@@ -155,6 +158,18 @@ impl SliceAggregate {
         }
     }
 
+    /// For `GROUP BY HOP`, Flink sets the timers of all open windows of a slice, the last first.
+    fn set_timers_ahead(&self, slice: i64, first_end: i64, cx: &mut OperatorContext<'_>) {
+        if time_of(self.last(self.until(cx.list(&SLICES), slice))) == Some(slice) {
+            return;
+        }
+        let step = self.slicing.windows.step;
+        let count = (self.slicing.last_end(slice) - first_end) / step + 1;
+        for index in (0..count.min(MAX_TIMERS_AHEAD)).rev() {
+            cx.set_timer(self.slicing.deadline(first_end + index * step));
+        }
+    }
+
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
         cx.bolt.update(&NEXT_END, &mut |next| *next = end.map_or(Value::Null, Value::Int));
         if let Some(end) = end {
@@ -183,6 +198,9 @@ impl StreamOperator for SliceAggregate {
         cx.feeds_timers(|| {
             [first_end, self.slicing.last_end(slice)].map(|end| self.slicing.deadline(end))
         });
+        if self.slicing.windows.in_group_by && self.slicing.is_shared() {
+            self.set_timers_ahead(slice, first_end, cx);
+        }
         if next_end(cx).is_none_or(|next| first_end < next) {
             self.drop_finished_slices(cx);
             self.schedule(Some(first_end), cx);
@@ -244,7 +262,10 @@ impl StreamOperator for SliceAggregate {
                 next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
                 cx.take_list(&MERGED);
-                if slicing.is_shared() && !slicing.windows.is_cumulative {
+                if slicing.is_shared()
+                    && !slicing.windows.is_cumulative
+                    && !slicing.windows.in_group_by
+                {
                     // Flink fires one empty window, too.
                     cx.set_timer(slicing.deadline(end + slicing.windows.step));
                 }
