@@ -218,7 +218,7 @@ impl<'a> Site<'a> {
     }
 
     fn is_column_not_null(&self, at: usize) -> bool {
-        use Aggregate::{Count, RowNumber};
+        use Aggregate::{Count, Lag, RowNumber};
         if let Some(table) = self.table() {
             let computed = table.computed[at].as_ref();
             let is_declared = table.key.contains(&at) || table.not_null.contains(&at);
@@ -226,9 +226,11 @@ impl<'a> Site<'a> {
         }
         let Some(width) = self.part.inputs.first().map(Relation::width) else { return false };
         let input = self.input(0);
-        let of_call = |call: &AggregateCall| {
-            matches!(call.function, Count | RowNumber)
-                || call.filter.is_none() && call.args.iter().all(|arg| input.is_not_null(arg))
+        let of_call = |call: &AggregateCall| match call.function {
+            Count | RowNumber => true,
+            // Calcite looks only at the default.
+            Lag(_) => call.args.get(1).is_some_and(|default| input.is_not_null(default)),
+            _ => call.filter.is_none() && call.args.iter().all(|arg| input.is_not_null(arg)),
         };
         match (&self.part.operator, projection(self.part)) {
             (_, Some(row)) => input.is_not_null(&row[at]),

@@ -165,9 +165,11 @@ fn navigates_to_no_row(site: &Site<'_>) -> bool {
                 && reads_no_row(expr, part)
         })
     };
-    (pattern.stages.iter().flat_map(|stage| &stage.condition).any(tests_for_null)
-        || pattern.measures.iter().any(|expr| reads_no_row(expr, &expr.expression)))
-        && site.can_emit(|_| true)
+    // With another condition, Flink can find a match where there is none.
+    pattern.stages.iter().flat_map(|stage| &stage.condition).any(tests_for_null)
+        && input.can_emit(|_| true)
+        || pattern.measures.iter().any(|expr| reads_no_row(expr, &expr.expression))
+            && site.can_emit(|_| true)
 }
 
 fn is_bounded(table: &Table) -> bool {
