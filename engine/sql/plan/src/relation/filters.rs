@@ -45,7 +45,7 @@ impl Relation {
             Operator::Join { join_type, as_of: None, .. } if join_type.has_right_columns() => {
                 self.push_into_join(conditions)
             }
-            Operator::Join { as_of: None, .. } => {
+            Operator::Join { as_of: None, .. } | Operator::Step(Step::Repeat(_)) => {
                 let left = self.inputs.remove(0).filter(conditions);
                 self.inputs.insert(0, left);
                 self
