@@ -87,6 +87,8 @@ pub struct JoinSide {
     pub hashed: Vec<(usize, SqlType)>,
     /// Whether Flink knows no unique key of the rows.
     pub is_keyless: bool,
+    /// Whether a retraction can differ from its row.
+    pub is_unstable: bool,
 }
 
 impl PartialEq for JoinSide {
@@ -105,6 +107,7 @@ impl JoinSide {
             row_key,
             hashed: Vec::new(),
             is_keyless: false,
+            is_unstable: false,
         }
     }
 
@@ -126,9 +129,9 @@ impl JoinSide {
         if count < limit { last.saturating_add(1) } else { 0 }
     }
 
-    /// Whether rows expire together with their twins.
+    /// Whether rows expire together with their twins, and a retraction can remove a twin.
     pub fn has_twins(&self) -> bool {
-        self.ttl().is_some() && self.is_keyless && self.row_key.is_none()
+        (self.ttl().is_some() || self.is_unstable) && self.is_keyless && self.row_key.is_none()
     }
 
     /// Whether two rows differ only in unread columns, so that Flink has one entry for both.

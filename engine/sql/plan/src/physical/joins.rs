@@ -266,19 +266,25 @@ impl PhysicalPlanner<'_> {
             unreachable!("the relation is a join");
         };
         let ttl = self.ttl(hints[side], Some(sides.location), StateContent::JoinSide(side));
+        let has_updates = sides.streams[side].changes.has_updates;
+        let all_columns = (0..inputs[side].width()).collect();
+        // The search plans probes, which must not search again.
+        let is_unstable = has_updates
+            && !self.is_probe
+            && !self
+                .unstable_values(&inputs[side], &all_columns, Repetition::Retraction)
+                .is_empty();
         // The search by key is slower than that by the whole row, which finds the same unless a
         // retraction is left out, is lost, or differs from its row.
         let needs_key = |is_keyless: bool| {
-            let all_columns = (0..inputs[side].width()).collect();
-            sides.streams[side].changes.has_updates
+            has_updates
                 && (drops_update_before(&sides.steps)
                     || self.insert.settings.state_ttl.is_some() && !is_keyless
-                    || !self
-                        .unstable_values(&inputs[side], &all_columns, Repetition::Retraction)
-                        .is_empty())
+                    || is_unstable)
         };
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
         let mut stored = JoinSide::new(side, ttl.map(Ttl::new), None);
+        stored.is_unstable = is_unstable;
         if self.insert.target.is_some() {
             let start = side * inputs[0].width();
             let row: ColumnSet =
