@@ -7,10 +7,13 @@ use stormglass_sql::FlinkVersion;
 use stormglass_sql::physical::rank_strategy;
 use stormglass_sql::relation::Operator;
 use stormglass_sql::relation::changelog_mode::Monotonicity;
-use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, is_constant};
+use stormglass_sql::relation::upsert_keys::{
+    ColumnSet, UpsertKeys, is_constant, projection, source_column,
+};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::rank::RankStrategy;
 use stormglass_sql_operators::sort::{Order, compare_rows};
+use stormglass_sql_operators::stateless::Step;
 
 use super::aggregates::has_unnoticed_changes;
 use super::kind::{DefectKind, WRONG_ROWS};
@@ -82,16 +85,55 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: |site| {
             let Operator::Rank { partition, .. } = &site.part.operator else { return false };
             let input = site.input(0);
-            let has_partition = |key: &ColumnSet| {
-                partition.iter().all(|at| key.contains(at) || is_constant(input.part, *at))
-            };
-            site.flink_keys().of(input.part).iter().any(has_partition)
-                && has_unnoticed_changes(&input)
-                && input.can_retract()
+            has_key_with(&input, partition) && has_unnoticed_changes(&input) && input.can_retract()
         },
         ..WRONG_ROWS
     },
+    DefectKind {
+        name: "top-n-by-primary-key",
+        message: "a top-N that sorts upserts by their primary key keeps deleted rows, and such a \
+                  top-1 also misses updates",
+        remedy: "add another column as the last sort key",
+        is_at: sorts_by_key_of_upserts,
+        ..WRONG_ROWS
+    },
 ];
+
+/// Whether a column is a part of the key of a `ChangelogNormalize` below.
+fn is_normalized_key(site: &Site<'_>, column: usize) -> bool {
+    if let Some(table) = site.table() {
+        return site.insert.settings.normalizes(table) && table.key.contains(&column);
+    }
+    let source = match &site.part.operator {
+        // Flink 2.3 runs a filter inside the normalization.
+        Operator::Step(Step::Filter(test)) => {
+            let reads_value = test.reads_column(&|at| !is_normalized_key(&site.input(0), at));
+            (site.script.job.version != FlinkVersion::V1_20 || !reads_value).then_some(column)
+        }
+        _ => projection(site.part).and_then(|row| source_column(&row[column])),
+    };
+    source.is_some_and(|at| is_normalized_key(&site.input(0), at))
+}
+
+/// Flink takes such a key for constant, and chooses `UpdateFastStrategy`, which knows no deletes.
+fn sorts_by_key_of_upserts(site: &Site<'_>) -> bool {
+    let Operator::Rank { partition, order, to, .. } = &site.part.operator else { return false };
+    let input = site.input(0);
+    !order.is_empty()
+        && order.iter().all(|by| is_normalized_key(&input, by.column))
+        && has_key_with(&input, partition)
+        && site.can_retract()
+        && input
+            .can_emit(|change| change.kind == RowKind::Delete || *to == 1 && !change.kind.adds())
+}
+
+/// Whether Flink knows an upsert key that contains the columns of a partition.
+fn has_key_with(site: &Site<'_>, partition: &[usize]) -> bool {
+    let has_partition = |key: &ColumnSet| {
+        partition.iter().all(|at| key.contains(at) || is_constant(site.part, *at))
+    };
+    site.flink_keys().of(site.part).iter().any(has_partition)
+}
 
 /// Whether `RankUtil.isDeduplication` takes a top-1 by values for one that keeps the first row.
 pub(super) fn is_taken_for_first_row(site: &Site<'_>) -> bool {
