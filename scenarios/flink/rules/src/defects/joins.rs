@@ -5,7 +5,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql::FlinkVersion;
 use stormglass_sql::relation::{Operator, Relation, as_equi_join};
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
 
@@ -113,7 +113,47 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: stores_by_key_without_window,
         ..WRONG_ROWS
     },
+    DefectKind {
+        name: "subquery-null-match",
+        message: "if EXISTS reads an outer column in OR or IS NOT DISTINCT FROM, a row with a null \
+                  in that column has no match",
+        remedy: "replace the nulls first, with COALESCE",
+        is_at: misses_match_of_null,
+        ..WRONG_ROWS
+    },
 ];
+
+/// With `OR`, Flink computes a subquery for the distinct outer values, and joins these back by `=`.
+fn misses_match_of_null(site: &Site<'_>) -> bool {
+    let Operator::Join {
+        join_type: JoinType::Semi | JoinType::Anti, on, is_correlated: true, ..
+    } = &site.part.operator
+    else {
+        return false;
+    };
+    let outer = site.input(0);
+    let can_match_null = |column: &usize| {
+        let is_column = |at: usize| at == *column;
+        let reads_in_or = |part: &Expression| {
+            matches!(part.node, Node::Call(Operation::Or | Operation::IsDistinct, _))
+                && part.reads_column(&is_column)
+        };
+        on.iter().any(|condition| condition.any_part(&reads_in_or))
+            && !on.iter().any(|condition| condition.cannot_be(true, &is_column))
+            && !outer.is_not_null(&Expression::column(*column, outer.part.columns[*column].ty))
+            && !rejects_null(&outer, *column)
+    };
+    (0..outer.part.width()).filter(can_match_null).any(|column| {
+        let Some(others) = site.input(1).changes() else { return true };
+        outer.can_emit(|change| {
+            change.row[column] == Value::Null
+                && others.iter().any(|other| {
+                    let joined = [&change.row[..], &other.row[..]].concat();
+                    on.iter().all(|condition| condition.holds(&joined).unwrap_or(false))
+                })
+        })
+    })
+}
 
 /// Returns the sides of a join for which nulls can stand.
 fn padded_sides(site: &Site<'_>) -> impl Iterator<Item = usize> {
