@@ -83,7 +83,7 @@ const SYSTEMS: &[System] = &[
         name: "flink-jobs",
         handles_case: |folder, _| folder.starts_with("flink-jobs"),
         run: flink::jobs::run,
-        expected: [172, 27, 0],
+        expected: [183, 27, 0],
     },
     System {
         name: "flink-upgrades",

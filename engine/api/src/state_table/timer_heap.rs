@@ -4,6 +4,8 @@
 
 use alloc::vec::Vec;
 
+use stormglass_sim::sorted::ColdSort;
+
 /// Time and key hash of each timer. Only the times are compared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimerHeap {
@@ -28,6 +30,14 @@ impl TimerHeap {
             self.is_buffering = false;
             core::mem::take(&mut self.buffered).into_iter().for_each(|timer| self.insert(timer));
         }
+    }
+
+    /// Inserts all timers again, in the order of the key groups of their key hashes.
+    pub(crate) fn rebuild(&mut self, key_group: &dyn Fn(i32) -> Option<i32>) {
+        let mut timers = core::mem::take(&mut self.heap);
+        timers.cold_sort_by_key(|(_, hash)| key_group(*hash));
+        self.is_buffering = false;
+        timers.into_iter().for_each(|timer| self.insert(timer));
     }
 
     pub(super) fn first(&self) -> Option<(i64, i32)> {

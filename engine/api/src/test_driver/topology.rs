@@ -1,7 +1,7 @@
 //! All bolts of a topology, each as one task, without a cluster.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::rc::Rc;
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -176,6 +176,19 @@ impl TopologyHarness {
             if let (Some(bolt), Some(state)) = (&mut self.bolts[at], &snapshot.bolts[at]) {
                 bolt.restore(state, event_time);
             }
+        }
+    }
+
+    /// Reorders the timers of equal time as Flink's restore does, which reads them by key group.
+    pub fn regroup_timers(&mut self, bolt: ComponentId, key_group: &dyn Fn(&[Value]) -> i32) {
+        let bolt = self.bolts[usize::from(bolt.0)].as_mut();
+        let Some(state) = bolt.and_then(|bolt| bolt.keyed.as_mut()) else { return };
+        let mut groups = BTreeMap::new();
+        for key in state.values().step_by(2) {
+            groups.insert(java::deep_hash_code(key.iter()), key_group(key));
+        }
+        if let Some(heap) = state.timer_heap(TimeDomain::Event) {
+            heap.rebuild(&|hash| groups.get(&hash).copied());
         }
     }
 

@@ -22,9 +22,11 @@ use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::lookup::CACHE;
 
+use self::flink_key::{key_fields, key_group};
 use self::mini_batch::MapBundle;
 use crate::meaning::RowCounts;
 
+mod flink_key;
 mod mini_batch;
 
 /// Everything that happens to a job from outside.
@@ -212,9 +214,12 @@ impl<'a> ScheduleDriver<'a> {
         Ok(changes)
     }
 
-    /// Clears the caches of look-ups, which Flink's checkpoints lack, and rebuilds hash tables.
+    /// Clears the caches of look-ups, which Flink's checkpoints lack, and rebuilds maps and heaps.
     fn rewrite_restored_state(&mut self) {
         for bolt in self.topology.components() {
+            if let Some(fields) = bolt.timing.timer_slot.and_then(|_| key_fields(bolt)) {
+                self.harness.regroup_timers(bolt.id, &|key| key_group(key, &fields));
+            }
             let cache = bolt.cells.iter().position(|cell| cell.name == CACHE.name);
             let definition = bolt.definition().and_then(|any| any.downcast_ref::<BoltDefinition>());
             let rewrite: &dyn Fn(&mut [Value]) =

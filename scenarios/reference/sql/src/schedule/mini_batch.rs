@@ -1,12 +1,14 @@
 //! The parts of Flink's mini-batches that belong to a task, and not to one of its keys.
 
 use stormglass_api::test_driver::BundlePolicy;
-use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
+use stormglass_sql_operators::definition::BoltDefinition;
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::state::hash_order::{bucket, row_hash};
+
+use super::flink_key::key_fields;
 
 /// Flink's `MapBundleOperator`: a `HashMap` by key, with a count of all rows.
 #[derive(Debug)]
@@ -19,18 +21,12 @@ pub(super) struct MapBundle {
 
 impl MapBundle {
     pub(super) fn of(component: &Component) -> Option<MapBundle> {
-        let BoltDefinition { operator, types, .. } =
+        let BoltDefinition { operator, .. } =
             component.definition()?.downcast_ref::<BoltDefinition>()?;
         let limits = operator.batch.filter(|limits| limits.result != KeyResult::LastChange)?;
-        let Grouping::Fields(fields) = &component.inputs[0].grouping else { return None };
         let is_two_phase = operator.is_two_phase();
         let size = if is_two_phase { limits.size.isqrt() } else { limits.size } as usize;
-        let columns = match &operator.kind {
-            SqlOperator::GroupAggregate(_) => Vec::from_iter(0..fields.len()),
-            _ => fields.iter().map(|at| usize::from(*at) - 1).collect(),
-        };
-        let fields = columns.iter().filter_map(|at| types.get(*at).copied()).enumerate().collect();
-        Some(MapBundle { size, is_two_phase, fields })
+        Some(MapBundle { size, is_two_phase, fields: key_fields(component)? })
     }
 }
 
