@@ -123,6 +123,14 @@ fn sender(message: &Message) -> Option<(TaskId, Generation)> {
     }
 }
 
+fn upload_of(message: &Message) -> Option<WriteId> {
+    match message {
+        Message::Put(put) => Some((put.id, put.pipeline)),
+        Message::CompleteUpload { id, pipeline, .. } => Some((*id, *pipeline)),
+        _ => None,
+    }
+}
+
 impl Store {
     /// Handles a message. An object store first applies its rate limit and latency to requests from
     /// tasks.
@@ -137,6 +145,10 @@ impl Store {
             objects.delayed.push_back((conn, message));
             cx.set_timer(MAIN, objects.settings.latency, LATENCY_TIMER);
         } else {
+            // A writer that is refused has not abandoned its upload.
+            if let Some(upload) = upload_of(&message).and_then(|id| objects.uploads.get_mut(&id)) {
+                upload.last_request = cx.elapsed();
+            }
             cx.observe(Observation::Files(FileEvent::SlowedDown { task, generation }));
             self.replies.write(conn, Message::SlowDown(Arc::new(message)), cx);
         }

@@ -128,6 +128,11 @@ fn an_empty_partition_holds_up_no_other_when_few_records_may_be_pending() {
 }
 
 #[test]
+fn a_store_keeps_the_uploads_whose_requests_it_refuses() {
+    run_saved("refused-uploads", 0, None);
+}
+
+#[test]
 fn timers_of_different_tasks_emit_different_messages() {
     run_saved("timers-into-a-queue", 0, None);
 }
