@@ -88,6 +88,8 @@ pub struct JoinSide {
     /// Whether Flink knows no unique key of the rows.
     pub is_keyless: bool,
     /// Whether a retraction can differ from its row.
+    ///
+    /// Not drawn: such a join has no determined result. A recording of Flink tests it.
     pub is_unstable: bool,
 }
 
