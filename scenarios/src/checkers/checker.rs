@@ -195,7 +195,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) uploads: Vec<UploadStatus>,
     pub(crate) ackers: Vec<AckerStatus>,
     pub(crate) executed: u64,
-    /// Number of tasks that wait for credit.
+    /// Number of tasks of the newest generation that wait for credit.
     pub(crate) stalled_tasks: u64,
     /// Tasks of the newest generation that have input, room for their output, and an idle thread.
     pub(crate) runnable: Vec<RunnableTask>,

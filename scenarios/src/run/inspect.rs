@@ -294,14 +294,16 @@ fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
     all
 }
 
-/// Returns the number of tasks that wait for credit from downstream. Returns 0 while any worker
-/// machine is working, because some tasks need seconds of CPU time.
+/// Returns the number of tasks of the newest generation that wait for credit. Returns 0 while any
+/// worker machine is working, because some tasks need seconds of CPU time.
 fn stalled_tasks(cluster: &SimulatedCluster) -> u64 {
     if cluster.layout.iter_nodes(Role::Worker).any(|node| cluster.world.is_working(node.machine)) {
         return 0;
     }
     let mut count = 0;
-    cluster.workers().for_each(|(_, worker)| worker.visit_backpressure(|_| count += 1, |_, _| {}));
+    for (_, worker) in cluster.current_workers() {
+        worker.visit_backpressure(|_| count += 1, |_, _| {});
+    }
     count
 }
 

@@ -138,6 +138,11 @@ fn timers_of_different_tasks_emit_different_messages() {
 }
 
 #[test]
+fn a_replaced_task_that_waits_for_credit_is_no_stall() {
+    run_saved("replaced-task-waits", 0, None);
+}
+
+#[test]
 fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
     run_saved("replaced-task-wakes", 8_300_151, None);
 }
