@@ -133,6 +133,11 @@ fn a_store_keeps_the_uploads_whose_requests_it_refuses() {
 }
 
 #[test]
+fn a_percentile_of_open_rows_without_weight_is_null() {
+    run_saved("percentile-without-weight", 0, None);
+}
+
+#[test]
 fn timers_of_different_tasks_emit_different_messages() {
     run_saved("timers-into-a-queue", 0, None);
 }

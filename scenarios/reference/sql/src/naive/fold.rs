@@ -121,6 +121,15 @@ struct FoldState {
     first_rank: Option<usize>,
 }
 
+/// Whether `PERCENTILE` counts a row of a number and its frequency.
+fn has_weight(pair: &Cell) -> Truth {
+    let counts = |row: &[Value]| matches!(row, [number, Value::Int(1..)] if *number != Value::Null);
+    match pair.map(&|value| Ok(Value::Bool(counts(value.items())))) {
+        Some(cell) => Truth::of_cell(&cell),
+        None => Truth::Maybe(pair.origin().expect("an exact cell can be mapped").clone()),
+    }
+}
+
 impl Fold<'_> {
     /// Adds a line. Ranks never fall, and lines of the same rank can be in any order.
     pub(super) fn add(&mut self, line: &Line, exists: Truth, rank: usize) {
@@ -129,6 +138,9 @@ impl Fold<'_> {
         if call.function != Aggregate::ArrayAgg && value.is_nullable() {
             counts = counts.and(Truth::is_not_null(&value));
             value = value.without_null();
+        }
+        if call.function == Aggregate::Percentile && !argument.ty().is_number() {
+            counts = counts.and(has_weight(&value));
         }
         self.state.has_gaps |= counts != Truth::Yes;
         let mut exists = exists.and(counts);
