@@ -118,6 +118,11 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn a_new_leader_may_list_a_write_that_the_old_one_never_reported() {
+    run_saved("unreported-write", 9_731_957, None);
+}
+
+#[test]
 fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
     run_saved("writes-after-removed-input", 537, None);
 }

@@ -444,13 +444,16 @@ impl RecoveryChecker for BarrierChecker {
                     event.report(self.dataflow.subject_of(component), finding, []);
                 }
             }
+            Observation::RowKept { .. } => {
+                self.direct.on_recovering(event.node);
+                self.direct.on_observation(&self.dataflow, &self.history, event);
+            }
             Observation::Queue(_)
             | Observation::Appended { .. }
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }
             | Observation::Table(_)
             | Observation::ServiceReturned { .. }
-            | Observation::RowKept { .. }
             | Observation::RowsKept { .. } => {
                 self.direct.on_observation(&self.dataflow, &self.history, event);
             }

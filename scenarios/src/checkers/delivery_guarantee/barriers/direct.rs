@@ -83,8 +83,8 @@ pub(crate) struct DirectSinkChecker {
     deletions: BTreeMap<(u16, Key), Row>,
     /// Fingerprints of the outputs that are deletions. A service need not keep them as rows.
     tombstones: BTreeSet<u64>,
-    /// Services that have restarted, and not yet listed their rows.
-    restarted: SortedSet<NodeId>,
+    /// Nodes that have restarted or become the leader, and not yet listed all their rows.
+    recovering: SortedSet<NodeId>,
     /// For each service that has restarted: the rows that it has written since the last time.
     since_restart: SortedMap<NodeId, BTreeMap<(u16, Key), Row>>,
     /// Rows that a restarted receiver has reported so far.
@@ -182,6 +182,12 @@ impl DirectSinkChecker {
         }
     }
 
+    /// Notes that a node lists rows during the run, which it does only after a restart or as a new
+    /// leader. Unlike the list at the end, this one can have writes whose reports were cut off.
+    pub(crate) fn on_recovering(&mut self, node: NodeId) {
+        self.recovering.insert(node);
+    }
+
     /// Handles a write that became visible, or a row that a restarted receiver reported.
     pub(crate) fn on_observation(
         &mut self,
@@ -236,7 +242,7 @@ impl DirectSinkChecker {
                 if resource == Resource::Receiver {
                     self.sums.on_receiver_restarted();
                 }
-                self.restarted.insert(event.node);
+                self.recovering.insert(event.node);
                 self.since_restart.insert(event.node, BTreeMap::new());
             }
             Observation::RowKept { task, generation, sequence, key, print } => {
@@ -244,8 +250,8 @@ impl DirectSinkChecker {
                 let row = Row { generation, sequence, fingerprint: print };
                 let known = self.rows.insert((component, key), row);
                 self.recovered.insert((component, key));
-                // A write can become durable just before a crash, without a report.
-                if self.restarted.contains(&event.node)
+                // A write can become durable just before a crash or an election, without a report.
+                if self.recovering.contains(&event.node)
                     && known.is_none_or(|known| row.is_after(&known))
                 {
                     self.rolled_back.entry((component, key, print)).or_insert(None);
@@ -295,7 +301,7 @@ impl DirectSinkChecker {
 
     /// Checks that a service has listed all its visible rows.
     fn on_rows_listed(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) {
-        self.restarted.remove(&event.node);
+        self.recovering.remove(&event.node);
         let recovered = std::mem::take(&mut self.recovered);
         let service = self.services.service_of(event.node);
         for (&(sink, key), row) in &mut self.rows {
