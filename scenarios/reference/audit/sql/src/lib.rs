@@ -1,12 +1,13 @@
 //! The specifications of the operators of SQL.
 //!
-//! They read the settings of an operator, and share only scalar expressions with its code.
+//! They read the settings of an operator, and share scalar expressions with its code, and the
+//! rules by which a join orders and identifies its stored rows.
 //! Where a model follows a mechanism of Flink, the recordings in `tests/golden` judge it: the
 //! conformance tests run audited.
 //!
 //! * Each operator has a `model` of one key, which says which `changes` a step must emit.
 //! * The models are in `stateless`, `groups`, `windows`, `over`, `joins`, `rankings`,
-//!   `deduplications` and `sinks`. Several use the `aggregates`.
+//!   `deduplications` and `sinks`. Several use the `aggregates`. A top-N can expire by `ties`.
 //! * `retention` adds a time to live or mini-batches to a model.
 //! * `bolt` compares the changes with those of the operator, and then the results of its `chain` of
 //!   stateless steps.
