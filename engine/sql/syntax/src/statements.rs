@@ -99,7 +99,7 @@ pub struct ParserFindings {
     pub created: Option<ObjectName>,
     /// The tables and views that queries read.
     pub read: Vec<ObjectName>,
-    /// Those that are read with `FOR SYSTEM_TIME AS OF`.
+    /// The tables and views that are read with `FOR SYSTEM_TIME AS OF`.
     pub read_as_of: Vec<Ident>,
     /// The user-defined functions that are called without a declaration, in lower case.
     pub undeclared: Vec<String>,
