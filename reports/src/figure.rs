@@ -5,7 +5,7 @@
 //! plot. The [`Plot`] is computed only from the rows of a sweep.
 //!
 //! In reading order: the types here; `lines` (medians against a number, one line per series);
-//! `shape` (classifies the shape of a line); `phases` (recovery time in its five phases); `work`
+//! `shape` (classifies the shape of a line); `phases` (recovery time in its six phases); `work`
 //! (useful work, compared with the formulas); `titles` (titles of line figures); `table` (rows and
 //! points as CSV); `page` (HTML).
 

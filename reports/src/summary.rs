@@ -31,7 +31,7 @@ pub mod sparklines;
 mod tests;
 pub mod timeline;
 
-pub use recovery::{PHASES, RESTART_COLUMNS};
+pub use recovery::{PHASE_IDS, PHASES, RESTART_COLUMNS};
 pub use report::Report;
 
 pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [

@@ -108,15 +108,16 @@ listen("time layout", () => {
 slowMotion.push(...D.checkpoints.map(c => [c.triggered, c.triggered + Math.max(0, ...c.parts.map(part => part.cut))]));
 
 // Rows of the timeline.
-const PHASES = ["detection", "decision", "restore", "replay", "catch-up"];
+const PHASES = ["detection", "decision", "restore", "replay", "catch-up", "commit wait"];
 function drawRecovery() {
   const { y, h } = rows.recovery;
   for (const recovery of D.recoveries) {
     let from = recovery.began;
     recovery.phases.forEach((length, phase) => {
-      if (length > 0) box(PHASES[phase], x(from), y + 4, x(from + length), y + h - 4);
+      const colour = PHASES[phase].replace(" ", "-");
+      if (length > 0) box(colour, x(from), y + 4, x(from + length), y + h - 4);
       const left = Math.max(x(from), LEFT);
-      if (Math.min(x(from + length), width - RIGHT) - left > 62) say(PHASES[phase], left + 5, y + h / 2, on(PHASES[phase]), "left", 11, "600");
+      if (Math.min(x(from + length), width - RIGHT) - left > 76) say(PHASES[phase], left + 5, y + h / 2, on(colour), "left", 11, "600");
       from += length;
     });
   }

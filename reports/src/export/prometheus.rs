@@ -12,7 +12,7 @@ use stormglass_scenarios::outcome::{
 };
 use stormglass_sim::time::Span;
 
-use crate::summary::PHASES;
+use crate::summary::PHASE_IDS;
 
 #[cfg(test)]
 mod tests;
@@ -171,7 +171,7 @@ fn write_recoveries(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     writer.counter("recoveries_total", "Recoveries from faults.", recoveries.len() as u64);
     let name = "recovery_seconds_total";
     writer.family(name, "counter", "Time of all recoveries, by phase.");
-    for (index, (phase, _)) in PHASES.iter().enumerate() {
+    for (index, phase) in PHASE_IDS.iter().enumerate() {
         let time: u64 = recoveries.iter().map(|recovery| recovery.phases()[index].as_nanos()).sum();
         writer.sample(name, &[("phase", phase)], &seconds(Span(time)));
     }

@@ -1,4 +1,4 @@
-//! Figure of the recovery time, split into its five phases, against a numeric setting.
+//! Figure of the recovery time, split into its six phases, against a numeric setting.
 
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::GridAxis;
@@ -13,12 +13,13 @@ use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesSty
 mod tests;
 
 /// Measure and bar style of each phase, in chronological order.
-const PHASES: [(Measure, Colour, Hatch); 5] = [
+const PHASES: [(Measure, Colour, Hatch); 6] = [
     (Measure::Detection, Colour::Vermillion, Hatch::Plain),
     (Measure::Decision, Colour::Purple, Hatch::Crossed),
     (Measure::Restore, Colour::Orange, Hatch::Rising),
     (Measure::Replay, Colour::Blue, Hatch::Plain),
     (Measure::CatchUp, Colour::Sky, Hatch::Falling),
+    (Measure::CommitWait, Colour::Green, Hatch::Horizontal),
 ];
 
 /// Recovery times at one x value, in seconds.
@@ -26,14 +27,14 @@ const PHASES: [(Measure, Colour, Hatch); 5] = [
 pub struct RecoveryBreakdown {
     pub x: f64,
     /// Median duration of each phase.
-    pub phases: [f64; 5],
+    pub phases: [f64; 6],
     pub total: Summary,
 }
 
 impl RecoveryBreakdown {
     /// Returns the share of replay and catch-up in the sum of the phase medians.
     fn reprocessing_share(&self) -> f64 {
-        let [.., replay, catch_up] = self.phases;
+        let [.., replay, catch_up, _] = self.phases;
         (replay + catch_up) / self.phases.iter().sum::<f64>().max(1e-12)
     }
 }

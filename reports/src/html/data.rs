@@ -47,7 +47,7 @@ pub(super) struct ChartData {
 struct RecoveryJson {
     title: String,
     began: u64,
-    phases: [u64; 5],
+    phases: [u64; 6],
 }
 
 #[derive(Debug, Serialize)]
@@ -258,7 +258,7 @@ fn recovery_stages(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> V
     let title = format!("recovery time {time}; {}", text::recovery::restarts_note(recovery));
     let beginnings =
         recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
-    let stage = |(began, phases): (Instant, &[Span; 5])| RecoveryJson {
+    let stage = |(began, phases): (Instant, &[Span; 6])| RecoveryJson {
         title: title.clone(),
         began: micros(began),
         phases: phases.map(|span| span.as_nanos() / 1_000),

@@ -15,7 +15,7 @@ use super::document::{Document, Section, TableCell, TableRow, class};
 use super::job::{JobData, RowTables};
 use super::player;
 use crate::page::Align::{Left, Right};
-use crate::summary::{COMPONENT_COLUMNS, PHASES, RESTART_COLUMNS, Report};
+use crate::summary::{COMPONENT_COLUMNS, PHASE_IDS, PHASES, RESTART_COLUMNS, Report};
 use crate::text::lives::LifeWriter;
 use crate::text::recovery as text;
 use crate::text::words::{self, count, plural};
@@ -125,7 +125,7 @@ fn legend(report: &Report<'_>, history: &RunHistory) -> Vec<(&'static str, &'sta
     }
     legend.extend(report.outcome.faults.first().map(|_| ("fault", "fault or failure")));
     if !report.outcome.recoveries.is_empty() {
-        legend.extend(PHASES.map(|(name, _)| (name, name)));
+        legend.extend(PHASE_IDS.into_iter().zip(PHASES.map(|(name, _)| name)));
     }
     legend
 }
@@ -211,11 +211,12 @@ fn recoveries(report: &Report<'_>) -> Section {
     };
     let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
     let recovery_row = |recovery: &RecoveryFacts| {
-        let blocks = recovery.phases().into_iter().zip(PHASES).map(|(length, (name, _))| {
+        let phases = recovery.phases().into_iter().zip(PHASES).zip(PHASE_IDS);
+        let blocks = phases.map(|((length, (name, _)), id)| {
             let share = length.as_nanos() as f64 * 100.0 / longest.as_nanos().max(1) as f64;
             (
                 format!("{name} {}", words::span(length)),
-                format!("width:{share:.2}%;background:var(--{name})"),
+                format!("width:{share:.2}%;background:var(--{id})"),
             )
         });
         let mut cells = vec![text::fault_number(recovery.fault), text::restarts_note(recovery)];

@@ -13,6 +13,9 @@ use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason};
 #[cfg(test)]
 mod tests;
 
+/// Time without a late record before a further restart that shows that the tasks had caught up.
+const MIN_TIME_CAUGHT_UP: Span = Span::secs(1);
+
 /// A fault that took effect.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ActiveFault {
@@ -65,13 +68,14 @@ impl Evidence<'_> {
 impl FaultHistory<'_> {
     pub(crate) fn recoveries(&self, timeliness: &Timeliness) -> Vec<RecoveryFacts> {
         let late = timeliness.late_executions.iter().chain(&timeliness.late_outputs);
-        self.recoveries_from(late.copied(), &timeliness.long_gaps)
+        self.recoveries_from(late.copied(), &timeliness.long_gaps, timeliness.late_work())
     }
 
     fn recoveries_from(
         &self,
         delays: impl Iterator<Item = Overdue>,
         output_gaps: &[(Instant, Span)],
+        late_work: Option<&[Overdue]>,
     ) -> Vec<RecoveryFacts> {
         let restarts = self.restarts.iter().map(Evidence::Restart);
         let mut timeline = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
@@ -94,7 +98,7 @@ impl FaultHistory<'_> {
             periods.extend(last.or_else(|| Some(self.last_fault(self.ended)?.period(self.ended))));
             merge(&mut periods);
         }
-        periods.iter().map(|period| self.facts(*period)).collect()
+        periods.iter().map(|period| self.facts(*period, late_work)).collect()
     }
 
     /// A gap in the output that is too short to count as late has still delayed outputs. The
@@ -161,39 +165,72 @@ impl FaultHistory<'_> {
         self.restarts_stop && earlier.any(|restart| restart.fault == Some(fault.number))
     }
 
-    fn facts(&self, period: Period) -> RecoveryFacts {
+    fn facts(&self, period: Period, late_work: Option<&[Overdue]>) -> RecoveryFacts {
         let Period { fault, began, end } = period;
         let restarts = Vec::from_iter(
             self.restarts.iter().filter(|restart| (began..=end).contains(&restart.began)),
         );
+        let unknown = self.unfinished.filter(|_| end == self.ended);
+        // Tasks that never execute a record again show no late work, but have not caught up.
+        let caught_up = |from, limit| match late_work.filter(|_| unknown.is_none()) {
+            Some(late_work) => self.catch_up_end(late_work, from, limit),
+            None => limit,
+        };
         RecoveryFacts {
             fault,
             began,
             generations: restarts.iter().map(|restart| restart.generation).collect(),
-            stages: period.stages(&restarts),
+            stages: period.stages(&restarts, caught_up),
             outlasts_input: (began..end).contains(&self.input_ended),
-            unknown: self.unfinished.filter(|_| end == self.ended),
+            unknown,
         }
+    }
+
+    /// Returns the time between `from` and `limit` at which the tasks have caught up. A later delay
+    /// that has no fault as its cause, and is over before the limit, is noise.
+    fn catch_up_end(&self, late_work: &[Overdue], from: Instant, limit: Instant) -> Instant {
+        let mut end = from;
+        for late in late_work.iter().filter(|late| late.done > from && late.due < limit) {
+            let is_cause = |fault: &ActiveFault| {
+                fault.at <= late.done
+                    && fault.until >= late.waiting_since
+                    && !self.has_stopped_job(fault, late.due)
+            };
+            if late.waiting_since <= end || late.done >= limit || self.faults.iter().any(is_cause) {
+                end = end.max(late.done);
+            }
+        }
+        end.min(limit)
     }
 }
 
 impl Period {
-    /// Divides the period among its restarts, and the time of each among the five phases of
+    /// Divides the period among its restarts, and the time of each among the six phases of
     /// [`RecoveryFacts::stages`]. A restart cuts the phases of the previous one short.
-    fn stages(&self, restarts: &[&RestartFacts]) -> Vec<[Span; 5]> {
+    /// `caught_up` returns the end of the catch-up between two times.
+    fn stages(
+        &self,
+        restarts: &[&RestartFacts],
+        caught_up: impl Fn(Instant, Instant) -> Instant,
+    ) -> Vec<[Span; 6]> {
         let mut stages = Vec::new();
         let mut now = self.began;
         let first = restarts.first();
         if !first.is_some_and(|first| first.began == self.began || first.fault == self.fault) {
             // The fault caused no restart, so the time until another fault does is all catch-up.
             now = first.map_or(self.end, |first| first.began);
-            stages.push([Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, now.since(self.began)]);
+            let on_time = if first.is_some() { now } else { caught_up(self.began, now) };
+            let (catch_up, commit_wait) = (on_time.since(self.began), now.since(on_time));
+            stages.push([Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, catch_up, commit_wait]);
         }
         for (index, restart) in restarts.iter().enumerate() {
             let limit = restarts.get(index + 1).map_or(self.end, |next| next.began);
             let detected = restart.began + restart.detection;
             let restored = restart.began + restart.downtime();
-            let phase_ends = [detected, restart.decided(), restored, restart.end(), limit];
+            let on_time = Some(caught_up(restart.end(), limit))
+                .filter(|at| limit == self.end || limit.since(*at) > MIN_TIME_CAUGHT_UP)
+                .unwrap_or(limit);
+            let phase_ends = [detected, restart.decided(), restored, restart.end(), on_time, limit];
             stages.push(phase_ends.map(|end| {
                 let length = end.min(limit).since(now);
                 now += length;

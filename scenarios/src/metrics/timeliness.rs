@@ -111,6 +111,9 @@ pub(crate) struct Timeliness {
     last_output: Option<Instant>,
     pub(super) late_executions: Vec<Overdue>,
     pub(super) late_outputs: Vec<Overdue>,
+    /// Delays that no commit causes: all late executions, and late outputs outside of transactions.
+    late_work: Vec<Overdue>,
+    has_transactions: bool,
     /// Each output gap that exceeded the baseline's longest: its end time and the excess.
     pub(super) long_gaps: Vec<(Instant, Span)>,
 }
@@ -130,12 +133,19 @@ impl Timeliness {
             last_output: None,
             late_executions: Vec::new(),
             late_outputs: Vec::new(),
+            late_work: Vec::new(),
+            has_transactions: false,
             long_gaps: Vec::new(),
         }
     }
 
     pub(crate) fn into_baseline(self) -> Baseline {
         self.recorded
+    }
+
+    /// Returns the delays that no commit causes, or `None` if no output waits for a commit.
+    pub(super) fn late_work(&self) -> Option<&[Overdue]> {
+        self.has_transactions.then_some(&self.late_work)
     }
 
     fn bucket(&self, arrival: Instant) -> usize {
@@ -193,13 +203,14 @@ impl Timeliness {
             self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
             return true;
         };
-        // With active replication, a lagging copy delays nothing while another copy keeps up.
-        let is_relevant =
-            last_failure.is_some() && self.mechanism != RecoveryMechanism::ActiveReplication;
-        let usual = is_relevant.then(|| baseline.executions[component].max_near(bucket)).flatten();
+        let usual = baseline.executions[component].max_near(bucket);
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
-            late.add_to(&mut self.late_executions);
+            late.add_to(&mut self.late_work);
+            // With active replication, a lagging copy delays nothing while another copy keeps up.
+            if last_failure.is_some() && self.mechanism != RecoveryMechanism::ActiveReplication {
+                late.add_to(&mut self.late_executions);
+            }
             return false;
         }
         true
@@ -217,6 +228,7 @@ impl Timeliness {
     ) {
         let (sink, wait) = (usize::from(sink), self.allowed_wait(is_transaction));
         let bucket = arrival.map_or(0, |arrival| self.bucket(arrival));
+        self.has_transactions |= is_transaction;
         let previous_output = self.last_output.replace(now).unwrap_or(now);
         let Some(baseline) = &self.baseline else {
             self.recorded.max_gap = self.recorded.max_gap.max(Some(now.since(previous_output)));
@@ -237,8 +249,11 @@ impl Timeliness {
             usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))
         {
             // Outside of transactions, a restart repeats outputs that were on time before.
-            late.not_before(last_failure.filter(|_| !is_transaction))
-                .add_to(&mut self.late_outputs);
+            let late = late.not_before(last_failure.filter(|_| !is_transaction));
+            late.add_to(&mut self.late_outputs);
+            if !is_transaction {
+                late.add_to(&mut self.late_work);
+            }
         }
     }
 }

@@ -123,10 +123,10 @@ pub struct RecoveryFacts {
     pub began: Instant,
     /// The generations that were started during it.
     pub generations: Vec<u32>,
-    /// Durations of detection, decision, restore, replay and catch-up for each restart, in
-    /// chronological order and without gaps. A delay without a restart is an entry that has only
-    /// catch-up.
-    pub stages: Vec<[Span; 5]>,
+    /// Durations of detection, decision, restore, replay, catch-up and commit wait for each
+    /// restart, in chronological order and without gaps. A delay without a restart is an entry that
+    /// has only the last two.
+    pub stages: Vec<[Span; 6]>,
     /// Whether the input ended during the recovery. With more input it might have lasted longer.
     pub outlasts_input: bool,
     /// The reason, if the end of the recovery is unknown. Its phases then end with the run.
@@ -134,13 +134,13 @@ pub struct RecoveryFacts {
 }
 
 impl RecoveryFacts {
-    /// Returns the total time in each phase: detection, decision, restore, replay, catch-up.
-    pub fn phases(&self) -> [Span; 5] {
+    /// Returns the total time in each phase of the stages.
+    pub fn phases(&self) -> [Span; 6] {
         std::array::from_fn(|phase| {
             self.stages.iter().fold(Span::ZERO, |sum, stage| sum + stage[phase])
         })
     }
-    /// Returns each phase of each stage in order: its index (0 to 4), start and length.
+    /// Returns each phase of each stage in order: its index (0 to 5), start and length.
     pub fn intervals(&self) -> impl Iterator<Item = (usize, Instant, Span)> {
         let phases = self.stages.iter().flat_map(|stage| stage.iter().enumerate());
         phases.scan(self.began, |from, (phase, length)| {
@@ -163,7 +163,14 @@ impl Serialize for RecoveryFacts {
         map.serialize_entry("fault", &self.fault)?;
         map.serialize_entry("began_ns", &self.began.nanos())?;
         map.serialize_entry("generations", &self.generations)?;
-        let names = ["detection_ns", "decision_ns", "restore_ns", "replay_ns", "catch_up_ns"];
+        let names = [
+            "detection_ns",
+            "decision_ns",
+            "restore_ns",
+            "replay_ns",
+            "catch_up_ns",
+            "commit_wait_ns",
+        ];
         for (name, phase) in names.into_iter().zip(self.phases()) {
             map.serialize_entry(name, &phase.as_nanos())?;
         }

@@ -1,7 +1,8 @@
 use super::*;
 
-fn recoveries(x: f64, phases: [f64; 5]) -> RecoveryBreakdown {
+fn recoveries<const N: usize>(x: f64, phases: [f64; N]) -> RecoveryBreakdown {
     let total = phases.iter().sum();
+    let phases = std::array::from_fn(|phase| phases.get(phase).copied().unwrap_or(0.0));
     let whole = Summary { samples: 9, mean: total, p50: total, ..Summary::default() };
     RecoveryBreakdown { x, phases, total: whole }
 }

@@ -40,8 +40,8 @@ fn history<'a>(faults: &'a [ActiveFault], restarts: &'a [RestartFacts]) -> Fault
 }
 
 /// Returns the fault and the seconds per phase of every recovery.
-fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i64; 5])> {
-    let all = history.recoveries_from(late.iter().copied(), &[]);
+fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i64; 6])> {
+    let all = history.recoveries_from(late.iter().copied(), &[], None);
     all.iter()
         .map(|recovery| (recovery.fault, recovery.phases().map(|phase| phase.as_millis() / 1_000)))
         .collect()
@@ -51,11 +51,11 @@ fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i
 fn a_recovery_lasts_until_the_last_late_output_or_the_end_of_the_replay() {
     let (faults, restarts) = ([fault(1, 10, 10)], [restart(1, 10)]);
     let crash = history(&faults, &restarts);
-    assert_eq!(phases(crash, &[]), [(Some(1), [1, 1, 1, 1, 0])]);
+    assert_eq!(phases(crash, &[]), [(Some(1), [1, 1, 1, 1, 0, 0])]);
     let outputs = [late([5, 15, 25], OverdueKind::Output), late([24, 34, 35], OverdueKind::Output)];
-    assert_eq!(phases(crash, &outputs), [(Some(1), [1, 1, 1, 1, 21])]);
+    assert_eq!(phases(crash, &outputs), [(Some(1), [1, 1, 1, 1, 21, 0])]);
     let copies = FaultHistory { restarts_stop: false, ..crash };
-    assert_eq!(phases(copies, &[]), [(Some(1), [0; 5])]);
+    assert_eq!(phases(copies, &[]), [(Some(1), [0; 6])]);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_fault_during_a_recovery_prolongs_it_and_a_later_one_has_its_own() {
     let faults = [fault(1, 10, 10), fault(2, 20, 20), fault(3, 50, 55)];
     let restarts = [restart(1, 10), restart(2, 20)];
     let outputs = [late([5, 15, 30], OverdueKind::Output), late([29, 52, 56], OverdueKind::Output)];
-    let expected = [(Some(1), [2, 2, 2, 2, 12]), (Some(3), [0, 0, 0, 0, 6])];
+    let expected = [(Some(1), [2, 2, 2, 2, 12, 0]), (Some(3), [0, 0, 0, 0, 6, 0])];
     assert_eq!(phases(history(&faults, &restarts), &outputs), expected);
 }
 
@@ -74,7 +74,7 @@ fn a_delay_long_after_all_faults_counts_only_if_chance_does_not_explain_it() {
     assert_eq!(phases(pause, &[late([50, 51, 52], OverdueKind::Output)]), []);
     assert_eq!(phases(pause, &[late([10, 11, 13], OverdueKind::Execution)]), []);
     let very = [late([50, 51, 60], OverdueKind::VeryLateOutput)];
-    assert_eq!(phases(pause, &very), [(Some(1), [0, 0, 0, 0, 50])]);
+    assert_eq!(phases(pause, &very), [(Some(1), [0, 0, 0, 0, 50, 0])]);
 }
 
 #[test]
@@ -82,14 +82,14 @@ fn a_machine_that_stays_away_or_returns_after_all_work_prolongs_nothing() {
     let spread = RestartFacts { reason: RestartReason::Spread, fault: None, ..restart(2, 96) };
     let (faults, restarts) = ([fault(1, 10, 96)], [restart(1, 10), spread]);
     let slight = [late([50, 51, 52], OverdueKind::Output)];
-    assert_eq!(phases(history(&faults, &restarts), &slight), [(Some(1), [1, 1, 1, 1, 0])]);
+    assert_eq!(phases(history(&faults, &restarts), &slight), [(Some(1), [1, 1, 1, 1, 0, 0])]);
 }
 
 #[test]
 fn a_slightly_longer_silence_belongs_to_the_last_fault_before_it() {
     let (faults, restarts) = ([fault(1, 10, 10), fault(2, 60, 61)], [restart(1, 10)]);
     let silences = [(at(70), Span::secs(6))];
-    let all = history(&faults, &restarts).recoveries_from([].into_iter(), &silences);
+    let all = history(&faults, &restarts).recoveries_from([].into_iter(), &silences, None);
     let lengths: Vec<_> = all.iter().map(|recovery| (recovery.fault, recovery.length())).collect();
     assert_eq!(lengths, [(Some(1), Span::secs(4)), (Some(2), Span::secs(6))]);
 }
@@ -101,7 +101,24 @@ fn the_last_recovery_of_a_job_that_does_not_finish_is_unknown() {
     let unfinished = Some(UnknownRecovery::NotRecovered);
     for (restarts, expected) in [(&restarts[..], &[None, unfinished][..]), (&[], &[unfinished])] {
         let history = FaultHistory { unfinished, ..history(&faults, restarts) };
-        let all = history.recoveries_from([].into_iter(), &[]);
+        let all = history.recoveries_from([].into_iter(), &[], None);
         assert_eq!(all.iter().map(|recovery| recovery.unknown).collect::<Vec<_>>(), expected);
     }
+}
+
+#[test]
+fn the_commit_wait_begins_when_the_tasks_have_caught_up() {
+    let last_two = |faults: &[ActiveFault], restarts: &[RestartFacts], work: &[[u64; 3]]| {
+        let work = Vec::from_iter(work.iter().map(|times| late(*times, OverdueKind::Execution)));
+        let commit = [late([5, 15, 60], OverdueKind::VeryLateOutput)].into_iter();
+        let all = history(faults, restarts).recoveries_from(commit, &[], Some(&work));
+        [4, 5].map(|phase| all[0].phases()[phase].as_millis() / 1_000)
+    };
+    let (crash, restarts) = (fault(1, 10, 10), [restart(1, 10), restart(2, 40)]);
+    let work = [[10, 10, 20], [40, 41, 45]];
+    assert_eq!(last_two(&[crash], &restarts[..1], &[]), [0, 46]);
+    assert_eq!(last_two(&[crash], &restarts[..1], &work), [6, 40], "the second delay is noise");
+    assert_eq!(last_two(&[crash, fault(2, 40, 43)], &restarts[..1], &work), [31, 15]);
+    assert_eq!(last_two(&[crash, fault(2, 40, 40)], &restarts, &work), [7, 35]);
+    assert_eq!(last_two(&[fault(1, 10, 15)], &[], &[[11, 12, 20]]), [10, 40]);
 }

@@ -53,10 +53,10 @@ pub struct SweepFacts {
     /// The number of restarts after a failure, and the sum of their downtimes.
     pub downtime: (u64, u64),
     /// Durations of the phases of the longest recovery: detection, decision, restore, replay,
-    /// catch-up. Their sum is the recovery time. `None` if there were no faults, or the recovery
-    /// time is unknown or was not measured.
+    /// catch-up, commit wait. Their sum is the recovery time. `None` if there were no faults, or
+    /// the recovery time is unknown or was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recovery: Option<[u64; 5]>,
+    pub recovery: Option<[u64; 6]>,
     /// Reason why the recovery time is unknown, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_unknown: Option<UnknownRecovery>,
@@ -159,8 +159,10 @@ measures! {
     Restore = "restore", "restore" in Seconds,
     /// Phase of the longest recovery: until the records since the checkpoint were processed again.
     Replay = "replay", "replay" in Seconds,
-    /// Phase of the longest recovery: until outputs were on time again.
+    /// Phase of the longest recovery: until the tasks were on time again.
     CatchUp = "catch-up", "catch-up" in Seconds,
+    /// Phase of the longest recovery: until the last late output was committed.
+    CommitWait = "commit-wait", "commit wait" in Seconds,
     /// Detection, decision and restore of the longest recovery together.
     Down = "down", "downtime" in Seconds,
     /// Replay and catch-up of the longest recovery together.
@@ -221,7 +223,7 @@ impl SweepFacts {
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
         let phases =
-            outcome.longest_recovery().map_or([0; 5], |recovery| recovery.phases().map(nanos));
+            outcome.longest_recovery().map_or([0; 6], |recovery| recovery.phases().map(nanos));
         SweepFacts {
             verdict: match outcome.verdict {
                 Verdict::Holds => SweepVerdict::Holds,
@@ -282,12 +284,13 @@ impl Measure {
     /// time or a part of it.
     pub const fn phases(self) -> Option<Range<usize>> {
         Some(match self {
-            Measure::RecoveryTime => 0..5,
+            Measure::RecoveryTime => 0..6,
             Measure::Detection => 0..1,
             Measure::Decision => 1..2,
             Measure::Restore => 2..3,
             Measure::Replay => 3..4,
             Measure::CatchUp => 4..5,
+            Measure::CommitWait => 5..6,
             Measure::Down => 0..3,
             Measure::Arrears => 3..5,
             _ => return None,
@@ -334,6 +337,7 @@ impl Measure {
             | Measure::Restore
             | Measure::Replay
             | Measure::CatchUp
+            | Measure::CommitWait
             | Measure::Down
             | Measure::Arrears => {
                 let both = facts.recovery.zip(self.phases());

@@ -108,6 +108,7 @@ pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
             Measure::Restore,
             Measure::Replay,
             Measure::CatchUp,
+            Measure::CommitWait,
         ],
         Drawing::Lines { measures, .. } => measures.clone(),
     }

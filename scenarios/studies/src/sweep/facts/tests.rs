@@ -6,14 +6,15 @@ fn a_run_gives_one_sample_of_what_it_measured() {
     let facts = SweepFacts {
         ended_ns: 1_800 * second,
         useful_ppm: 700_000,
-        recovery: Some([second, 0, second, 2 * second, second]),
+        recovery: Some([second, 0, second, 2 * second, second, 4 * second]),
         wrong_suspicions: 3,
         triggered: 8,
         expired: 2,
         latency: [10, second, 2 * second, 3 * second, 4 * second],
         ..SweepFacts::default()
     };
-    assert_eq!(Measure::RecoveryTime.samples(&facts), [5.0]);
+    assert_eq!(Measure::RecoveryTime.samples(&facts), [9.0]);
+    assert_eq!(Measure::CommitWait.samples(&facts), [4.0]);
     assert_eq!(Measure::Replay.samples(&facts), [2.0]);
     assert_eq!(Measure::Down.samples(&facts), [2.0]);
     assert_eq!(Measure::Arrears.samples(&facts), [3.0]);
