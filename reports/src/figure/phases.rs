@@ -32,6 +32,12 @@ pub struct RecoveryBreakdown {
 }
 
 impl RecoveryBreakdown {
+    fn longest_phase(&self) -> &'static str {
+        let phases = self.phases.into_iter().zip(PHASES);
+        let longest = phases.max_by(|(a, _), (b, _)| a.total_cmp(b));
+        longest.map_or("", |(_, (measure, ..))| measure.label())
+    }
+
     /// Returns the share of replay and catch-up in the sum of the phase medians.
     fn reprocessing_share(&self) -> f64 {
         let [.., replay, catch_up, _] = self.phases;
@@ -101,9 +107,9 @@ fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
 
 /// Describes how the recovery time changes along the axis, and which phases dominate.
 pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
-    if breakdowns.is_empty() {
+    let Some(last) = breakdowns.last() else {
         return "No run has a known recovery time".to_string();
-    }
+    };
     let measure = Measure::RecoveryTime;
     let line: Vec<_> = breakdowns
         .iter()
@@ -119,9 +125,12 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
             format!("{trend}; from {x} on most of it is replay and catch-up")
         }
         None => {
-            let sum = |phase: &usize| breakdowns.iter().map(|bar| bar.phases[*phase]).sum::<f64>();
-            let longest = (0..PHASES.len()).max_by(|a, b| sum(a).total_cmp(&sum(b))).unwrap_or(0);
-            format!("{trend}; the longest phase is {}", PHASES[longest].0.label())
+            let longest = last.longest_phase();
+            let place = match breakdowns.iter().all(|bar| bar.longest_phase() == longest) {
+                true => String::new(),
+                false => format!("at {} ", quantity(last.x, axis.unit)),
+            };
+            format!("{trend}; {place}the longest phase is {longest}")
         }
     }
 }

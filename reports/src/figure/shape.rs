@@ -110,21 +110,28 @@ pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]
         )
     };
     match LineShape::classify(line) {
-        LineShape::Flat => format!("{name} is {} at any {axis_name}", format_y(end)),
+        // A difference that is not significant may still be real, so no part is called constant.
+        LineShape::Flat => {
+            let [low, high] = [f64::min, f64::max].map(|pick| {
+                quantity(line.iter().map(|point| point.y).fold(line[end].y, pick), unit)
+            });
+            let range = if low == high { low } else { format!("{low} to {high}") };
+            format!("{name} is {range} at each {axis_name} tried")
+        }
         LineShape::Slope { from, to } => {
-            let direction = if line[from].y < line[to].y { "rises" } else { "falls" };
-            let steady = match (from > 0, to < end) {
-                (false, false) => "",
-                (true, false) => "; below that it stays the same",
-                (false, true) => "; above that it stays the same",
-                (true, true) => "; outside of that it stays the same",
+            let direction = if line[0].y < line[end].y { "rises" } else { "falls" };
+            let steepest = match (from > 0, to < end) {
+                (false, false) => String::new(),
+                (true, false) => format!(", mostly above {}", format_x(from)),
+                (false, true) => format!(", mostly below {}", format_x(to)),
+                (true, true) => format!(", mostly between {} and {}", format_x(from), format_x(to)),
             };
             format!(
-                "{name} {direction} from {} to {} as the {axis_name} grows from {} to {}{steady}",
-                format_y(from),
-                format_y(to),
-                format_x(from),
-                format_x(to)
+                "{name} {direction} from {} to {} as the {axis_name} grows from {} to {}{steepest}",
+                format_y(0),
+                format_y(end),
+                format_x(0),
+                format_x(end)
             )
         }
         LineShape::Peak(at) => extreme("highest", at),

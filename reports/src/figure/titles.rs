@@ -299,7 +299,7 @@ fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
             let wait = quantity(wait, axis.unit);
             format!("{prefix}windows must wait {wait} to count {completeness} of the records")
         }
-        false => format!("{prefix}windows never count {completeness} of the records"),
+        false => format!("{prefix}no wait that was tried counts {completeness} of the records"),
     }))
 }
 
@@ -345,7 +345,7 @@ fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
     let lines = first.series.iter().filter(|series| !series.points.is_empty());
     let lines: Vec<(&str, Vec<DataPoint>)> =
         lines.map(|series| (series.label.as_str(), series_points(series, first.measure))).collect();
-    let Some((_, longest)) = lines.iter().max_by_key(|(_, line)| line.len()) else {
+    let Some((label, longest)) = lines.iter().max_by_key(|(_, line)| line.len()) else {
         return format!("No run measured the {name}");
     };
     // Lowest and highest series at an x value.
@@ -369,8 +369,11 @@ fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
             quantity(high.y, unit)
         ),
         None => {
-            let alike = if lines.len() > 1 { ", for all lines alike" } else { "" };
-            describe_line(name, unit, axis, longest) + alike
+            let trend = describe_line(name, unit, axis, longest);
+            match lines.len() {
+                1 => trend,
+                _ => format!("{trend}, for {label}; no other line differs clearly"),
+            }
         }
     })
 }

@@ -31,7 +31,7 @@ fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
     );
     assert_eq!(
         title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.2, 1.0])]),
-        "Recovery time is 7.8 s at any interval; the longest phase is detection"
+        "Recovery time is 7.6 s to 7.8 s at each interval tried; the longest phase is detection"
     );
     assert_eq!(
         title(
@@ -44,5 +44,7 @@ fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
         "Recovery time falls from 11.2 s to 5.2 s as the interval grows from 1 s to 10 s; the \
          longest phase is restore"
     );
+    let waiting = title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.0, 1.0, 9.0])]);
+    assert!(waiting.ends_with("; at 10 s the longest phase is commit wait"), "{waiting}");
     assert_eq!(title(&axis(), &[]), "No run has a known recovery time");
 }

@@ -44,12 +44,12 @@ fn each_shape_has_its_sentence() {
     );
     assert_eq!(
         describe(&[1.0, 1.0, 3.0, 3.0]),
-        "lag rises from 1 s to 3 s as the interval grows from 2 s to 3 s; outside of that it stays \
-         the same"
+        "lag rises from 1 s to 3 s as the interval grows from 1 s to 4 s, mostly between 2 s and \
+         3 s"
     );
     assert_eq!(
         describe(&[3.0, 1.0, 5.0, 3.0]),
         "lag is lowest, 1 s, where the interval is 2 s, and highest, 5 s, where it is 3 s"
     );
-    assert_eq!(describe(&[3.0, 3.0, 3.0, 3.0]), "lag is 3 s at any interval");
+    assert_eq!(describe(&[3.0, 3.0, 3.0, 3.0]), "lag is 3 s at each interval tried");
 }

@@ -30,7 +30,7 @@ fn one_line_is_described_by_its_ends() {
         title_for(9.5, 2.0),
         "Recovery time falls from 9.5 s to 2 s as the interval grows from 1 s to 10 s"
     );
-    assert_eq!(title_for(2.0, 2.1), "Recovery time is 2.1 s at any interval");
+    assert_eq!(title_for(2.0, 2.1), "Recovery time is 2 s to 2.1 s at each interval tried");
 }
 
 #[test]
@@ -44,8 +44,8 @@ fn several_lines_are_compared_where_they_differ_most() {
     assert_eq!(title_for(8.0, 4.0), "Recovery time at 10 s: 4 s for log, 8 s for file");
     assert_eq!(
         title_for(8.0, 8.1),
-        "Recovery time rises from 1 s to 8.1 s as the interval grows from 1 s to 10 s, for all \
-         lines alike"
+        "Recovery time rises from 1 s to 8.1 s as the interval grows from 1 s to 10 s, for log; no \
+         other line differs clearly"
     );
     let inside = [("file", [1.0, 9.0, 1.0]), ("log", [1.0, 2.0, 1.0])];
     let inside = inside.map(|(label, y)| series(label, &[(1.0, y[0]), (5.0, y[1]), (10.0, y[2])]));
@@ -73,7 +73,7 @@ fn windows_wait_for_as_long_as_the_slowest_line_needs() {
     assert_eq!(title_for(0.0, 0.02), waits("5 s", "10 s"));
     assert_eq!(
         title_for(0.02, 0.0),
-        "With watermarks 1 s behind, windows never count 99 % of the records"
+        "With watermarks 1 s behind, no wait that was tried counts 99 % of the records"
     );
 }
 
