@@ -3,7 +3,8 @@
 //! A suspicion is correct if the suspect's incarnation in the newest generation has ended, if the
 //! suspect is paused, or if the link between it and the suspecting coordinator is cut in at least
 //! one direction. Slow links and packet loss do not justify a suspicion. A restart or a failed task
-//! that the worker reports itself is never a false suspicion.
+//! that the worker reports itself is never a false suspicion. A restart onto the slots of a worker
+//! that is already known to be lost is no new suspicion.
 
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_sim::fault::{Fault, Impairment, Links};
@@ -22,6 +23,7 @@ pub(crate) struct DetectionMetrics {
     pauses: Vec<Pause>,
     link_cuts: Vec<LinkCut>,
     unclassified: Vec<NewSuspicion>,
+    last_grant: Option<Instant>,
     suspicions: u64,
     false_suspicions: u64,
     delay: Histogram,
@@ -42,6 +44,8 @@ struct NewSuspicion {
 #[derive(Clone, Copy, Debug, Default)]
 struct WorkerLiveness {
     is_up: bool,
+    /// Whether the worker was suspected since the job last ran.
+    is_suspected: bool,
     started: Instant,
     /// End of the incarnation that was up when the newest generation was granted.
     ended: Option<Instant>,
@@ -76,6 +80,10 @@ impl DetectionMetrics {
             Observation::Granted { .. } => {
                 let up = self.workers.values_mut().filter(|worker| worker.is_up);
                 up.for_each(|worker| worker.ended = None);
+                self.last_grant = Some(at.time);
+            }
+            Observation::Running { .. } => {
+                self.workers.values_mut().for_each(|worker| worker.is_suspected = false)
             }
             Observation::ZombieExit { node, .. } => self.mark_ended(at.time, |other| other == node),
             Observation::TaskFailed { .. } => self.mark_ended(at.time, |other| other == at.node),
@@ -114,7 +122,11 @@ impl DetectionMetrics {
     }
 
     fn on_suspicion(&mut self, at: Stamp, node: NodeId, reason: Suspicion) {
-        let started = self.workers.get(&node).map_or(Instant::ZERO, |worker| worker.started);
+        let worker = self.workers.entry(node).or_default();
+        if std::mem::replace(&mut worker.is_suspected, true) && self.last_grant == Some(at.time) {
+            return;
+        }
+        let started = worker.started;
         let unreachable_since = self.unreachable_since(at, node);
         let suspicion = NewSuspicion { at: at.time, node, reason, started, unreachable_since };
         self.unclassified.push(suspicion);
