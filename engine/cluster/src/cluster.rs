@@ -16,6 +16,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::cluster::control::Adaptive;
+use crate::cluster::control::CheckpointTimer;
 use crate::cluster::control::Detector;
 use crate::cluster::control::RebalanceSettings;
 use crate::cluster::control::RestartStrategy;
@@ -376,6 +377,11 @@ pub struct CheckpointSettings {
     #[setting(default = Span::ZERO)]
     #[setting(draw = "'50ms'|'400ms'", when = "recovery=checkpoints|micro-batches")]
     pub min_pause: Span,
+    /// Rule for the times of checkpoints after a start, a failover or a slow checkpoint. With
+    /// `cluster.profile = "flink"`, the default is "flink".
+    #[setting(default = CheckpointTimer::FullInterval)]
+    #[setting(draw = "'flink'|'flink-adaptive'|'flink-random'", when = "recovery=checkpoints")]
+    pub timer: CheckpointTimer,
     /// Number of complete checkpoints that are kept, at least 1.
     #[setting(default = 1)]
     #[setting(draw = "2|3", when = "recovery=checkpoints|micro-batches")]

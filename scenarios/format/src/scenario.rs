@@ -43,7 +43,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 use stormglass_api::operators::audit::KeySample;
-use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::{CheckpointTimer, RestartStrategy};
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
@@ -447,6 +447,12 @@ impl TreeForm for Scenario {
         }
         scenario.restart_strategy =
             scenario.restart_strategy.or_else(|| profile?.restart_strategy());
+        if profile == Some(Profile::Flink)
+            && scenario.recovery == RecoveryMechanism::Checkpoints
+            && from.find("checkpoint.timer").is_none()
+        {
+            scenario.checkpoint.timer = CheckpointTimer::Flink;
+        }
         if from.find("sink.transaction-timeout").is_none() {
             // Raise the default timeout so that a long checkpoint interval needs no other key. A
             // new leader waits a full interval before its first checkpoint.

@@ -277,6 +277,7 @@ impl FailoverStudy<'_> {
     /// Runs the job without faults.
     fn steady_state(&self, scenario: &Scenario) -> Result<Measurement<SteadyState>, Diagnostic> {
         let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
+        let shortest = scenario.checkpoint.adaptive.map_or(interval, |rule| rule.min).as_secs_f64();
         let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
         for _ in 0..ATTEMPTS {
             let scenario = with_fault(scenario, seconds, None)?;
@@ -293,6 +294,15 @@ impl FailoverStudy<'_> {
             }
             let Some(first) = completed.first().cloned() else { break };
             completed.retain(|checkpoint| checkpoint.start < seconds);
+            // Triggers that have queued up behind the first checkpoint are not the steady state.
+            let is_burst = |index: &usize| {
+                completed[*index].start - completed[index - 1].start < 0.9 * shortest
+            };
+            let end_of_burst =
+                |from| (from..completed.len()).take_while(is_burst).last().unwrap_or(from);
+            if let Some(regular) = (1..completed.len()).find(is_burst).map(end_of_burst) {
+                completed.drain(1..regular);
+            }
             if completed.len() < MIN_CHECKPOINTS {
                 seconds = (2.0 * seconds).max(seconds + 5.0 * (first.end - first.start));
                 continue;

@@ -21,6 +21,20 @@ pub enum Scheduler {
     SlotSharing,
 }
 
+/// Rule for the times of periodic checkpoints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a checkpoint timer", plural = "timers")]
+pub enum CheckpointTimer {
+    /// One interval after each start, restart and trigger.
+    FullInterval,
+    /// Flink 2.3 with its default scheduler.
+    Flink,
+    /// Flink 2.3 with its adaptive scheduler, for which each restart is a start.
+    FlinkAdaptive,
+    /// Flink 1.20, which draws the delay after each start and restart.
+    FlinkRandom,
+}
+
 /// Kind and parameters of a failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detector {

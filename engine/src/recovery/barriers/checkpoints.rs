@@ -29,8 +29,10 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 pub mod failures;
+pub(super) mod flink_timer;
 
 use failures::CheckpointFailureManager;
+use flink_timer::FlinkTimer;
 
 /// Maximum number of queued requests, as in Flink.
 const MAX_QUEUED_REQUESTS: usize = 1_000;
@@ -45,6 +47,7 @@ pub struct CheckpointRegistry {
     /// Request for which a checkpoint id is being reserved.
     reserving: Option<CheckpointRequest>,
     last_trigger: Instant,
+    pub(super) flink_timer: FlinkTimer,
     last_completion: Option<Instant>,
     failures: CheckpointFailureManager,
     /// Planted bug only: the first acknowledged increment for each predecessor file.
@@ -126,8 +129,9 @@ impl CheckpointRegistry {
     /// Resets the registry for a new generation, or for a new coordinator of the current one.
     /// Returns the checkpoints that this aborts. Queued requests are dropped; operators retry them.
     pub fn restart(&mut self, now: Instant) -> Vec<AbortedCheckpoint> {
-        let CheckpointRegistry { pending, failures, reused_files, .. } = core::mem::take(self);
-        *self = Self { last_trigger: now, failures, reused_files, ..Self::default() };
+        let CheckpointRegistry { pending, failures, reused_files, flink_timer, .. } =
+            core::mem::take(self);
+        *self = Self { last_trigger: now, failures, reused_files, flink_timer, ..Self::default() };
         pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded)).collect()
     }
 
@@ -151,7 +155,8 @@ impl CheckpointRegistry {
             _ if full => None,
             Some(_) => Some(self.last_trigger),
             None => {
-                let by_interval = self.last_trigger + settings.interval;
+                let by_interval =
+                    self.flink_timer.next_tick().unwrap_or(self.last_trigger + settings.interval);
                 let by_pause = self.last_completion.map(|at| at + settings.min_pause);
                 Some(by_pause.map_or(by_interval, |pause| pause.max(by_interval)))
             }
@@ -212,6 +217,9 @@ impl CheckpointRegistry {
         self.next_trigger_time(settings).filter(|due| *due <= now)?;
         let queued = !self.queue.is_empty();
         let request = if queued { self.queue.remove(0) } else { CheckpointRequest::Periodic };
+        if !queued {
+            self.flink_timer.on_trigger(settings, self.last_completion, now);
+        }
         self.reserving = Some(request);
         self.reserving
     }

@@ -16,6 +16,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
+use super::checkpoints::flink_timer::TaskStart;
 use super::checkpoints::{
     AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, failures,
 };
@@ -36,6 +37,8 @@ pub(crate) struct CheckpointCoordinator {
     checkpoints: CheckpointRegistry,
     /// Sink tasks that have committed everything up to the job's final savepoint.
     finished_sinks: SortedSet<TaskId>,
+    /// Time at which the last generation was replaced.
+    replaced_at: Instant,
 }
 
 impl CoordinatorRecovery for CheckpointCoordinator {
@@ -53,6 +56,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             }
         }
         self.finished_sinks = SortedSet::new();
+        self.replaced_at = env.cx.now();
     }
 
     fn on_generation_started(&mut self, env: &mut Env) {
@@ -61,6 +65,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         let cost = env.metadata().experience().cost;
         let now = env.cx.now().nanos();
         self.checkpoints.restart(Instant(now.saturating_sub(cost.as_nanos())));
+        let (settings, start) = (env.checkpoint_settings(), self.task_start(env));
+        self.checkpoints.flink_timer.on_start(&settings, start, || env.cx.random());
         self.on_monitor_tick(env);
         self.schedule(env);
     }
@@ -167,6 +173,27 @@ impl CoordinatorRecovery for CheckpointCoordinator {
 }
 
 impl CheckpointCoordinator {
+    /// Describes the start that has just ended. Of several tasks, the first runs as soon as it is
+    /// deployed, because a source has next to no state. Flink runs a chain as one task.
+    fn task_start(&self, env: &Env) -> TaskStart {
+        let components = env.cluster().topology.components();
+        let is_restarted = |task: &TaskId| env.job.survivors.spared.get(*task).is_none();
+        let (mut sources, mut is_chain) = (0, true);
+        for component in components {
+            let tasks = component.tasks().filter(is_restarted).count();
+            let is_keyed = component.inputs.iter().any(|input| !input.key.is_empty());
+            sources += if component.inputs.is_empty() { tasks } else { 0 };
+            is_chain &= tasks <= usize::from(!is_keyed);
+        }
+        let (all, costs) = (env.cx.now(), env.cluster().control.replacement);
+        let deployed = self.replaced_at + costs.deploy_cpu + costs.init_time;
+        TaskStart {
+            first: if is_chain && sources == 1 { all } else { deployed.min(all) },
+            all,
+            goal_version: env.metadata().assignment().map_or(0, |current| current.goal_version),
+        }
+    }
+
     /// Sets the timer for the next checkpoint, if it may begin.
     fn schedule(&mut self, env: &mut Env) {
         let due = self.checkpoints.next_trigger_time(&env.checkpoint_settings());

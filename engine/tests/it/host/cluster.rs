@@ -14,6 +14,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
 use stormglass_api::tuple::Tuple;
 use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_cluster::cluster::control::Detector;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::cluster::control::Scheduler;
@@ -242,6 +243,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             adaptive: None,
             timeout: Span::secs(3),
             min_pause: Span::ZERO,
+            timer: CheckpointTimer::FullInterval,
             retained: 1,
             max_concurrent: variant.max_concurrent,
             tolerated_failures: variant.tolerated_failures,

@@ -28,6 +28,8 @@ pub struct FlinkOptions {
     given: Vec<GivenOption>,
     /// Whether [`LEGACY_RULES`] is set.
     is_legacy: bool,
+    /// Whether the options describe a whole cluster, with Flink's defaults.
+    has_defaults: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +107,7 @@ impl FlinkOptions {
         let unset = table::OPTIONS.iter().filter(|option| self.get(option.key).is_none());
         let defaults: Vec<_> = unset.filter_map(GivenOption::default_of).collect();
         self.given.extend(defaults);
+        self.has_defaults = true;
         self
     }
 

@@ -1,7 +1,8 @@
 //! Verifies, for each leader and generation of a job with barriers:
 //!
 //! * A checkpoint begins neither before nor long after the interval and the pause are over, and
-//!   only below `max-concurrent`. It ends within its timeout (`checkpoint-schedule`).
+//!   only below `max-concurrent`. It ends within its timeout (`checkpoint-schedule`). Flink's
+//!   timers make up for delayed triggers, so there the interval bounds the number of checkpoints.
 //! * The generation ends when more checkpoints fail in a row than it tolerates (`tolerance`).
 //!
 //! Does not verify: that an adaptive interval is the best within its bounds (the engine's tests of
@@ -10,6 +11,7 @@
 
 use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation};
@@ -47,6 +49,10 @@ struct Schedule {
     /// Last trigger that was not for a savepoint.
     last_trigger: Option<Witness>,
     last_completion: Option<Witness>,
+    /// Earliest time at which the leader can have started its timer.
+    timer_started: Option<Witness>,
+    /// Number of triggers since then that were on schedule.
+    periodic_triggers: u64,
     /// Number of checkpoints that may still begin early, each for a rebalance.
     requested: u32,
     failures_in_a_row: u32,
@@ -97,9 +103,12 @@ impl Checker for ScheduleChecker {
             // The leader can apply a grant, and an earlier trigger, after another coordinator.
             Observation::Leads { .. }
             | Observation::CheckpointAborted { reason: AbortReason::Superseded, .. } => {
-                self.current = Schedule::default()
+                self.current = Schedule { timer_started: Some(**event), ..Schedule::default() }
             }
-            Observation::Running { .. } => self.current.running = Some(**event),
+            Observation::Running { .. } => {
+                self.current.running = Some(**event);
+                self.current.timer_started = Some(**event);
+            }
             Observation::CheckpointTriggered { checkpoint, kind, .. } => {
                 self.on_triggered(checkpoint, kind, event)
             }
@@ -128,8 +137,9 @@ impl Checker for ScheduleChecker {
         }
         let interval = adaptive.map_or(interval, |adaptive| adaptive.max);
         let last = self.current.last_trigger.unwrap_or(running);
+        let pause_start = self.current.last_completion.or(self.has_fixed_rate().then_some(running));
         let is_due = has_passed(interval, last.at)
-            && self.current.last_completion.is_none_or(|end| has_passed(min_pause, end.at));
+            && pause_start.is_none_or(|start| has_passed(min_pause, start.at));
         let awaits_savepoint =
             self.current.pending.values().any(|pending| pending.kind.is_savepoint());
         if is_due && !self.is_full() && !awaits_savepoint {
@@ -141,6 +151,10 @@ impl Checker for ScheduleChecker {
 }
 
 impl ScheduleChecker {
+    fn has_fixed_rate(&self) -> bool {
+        self.settings.timer != CheckpointTimer::FullInterval
+    }
+
     fn is_full(&self) -> bool {
         self.current.pending.len() >= usize::from(self.settings.max_concurrent)
     }
@@ -179,17 +193,23 @@ impl ScheduleChecker {
                 least,
             })
         };
-        let last_trigger = self.current.last_trigger;
+        let (intervals, since) = match self.has_fixed_rate() {
+            true => (self.current.periodic_triggers, self.current.timer_started),
+            false => (1, self.current.last_trigger),
+        };
         let by_interval = match adaptive {
-            Some(adaptive) => check_wait("checkpoint.adaptive.min", adaptive.min, last_trigger),
-            None => check_wait("checkpoint.interval", interval, last_trigger),
+            Some(adaptive) => {
+                check_wait("checkpoint.adaptive.min", adaptive.min * intervals, since)
+            }
+            None => check_wait("checkpoint.interval", interval * intervals, since),
         };
         // A concurrent checkpoint can complete while the id of this one is being reserved.
         let completion = self.current.last_completion.filter(|_| max_concurrent == 1);
         let early =
-            by_interval.or_else(|| check_wait("checkpoint.min-pause", min_pause, completion))?;
-        if self.current.requested == 0 {
-            return Some(early);
+            by_interval.or_else(|| check_wait("checkpoint.min-pause", min_pause, completion));
+        self.current.periodic_triggers += u64::from(early.is_none());
+        if early.is_none() || self.current.requested == 0 {
+            return early;
         }
         self.current.requested -= 1;
         None

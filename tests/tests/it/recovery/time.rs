@@ -11,6 +11,7 @@ use stormglass_verdict::finding::Finding;
 
 const TOO_SHORT: &str = include_str!("../../../cases/recovery-too-short.toml");
 const LARGE: &str = include_str!("../../../cases/job-200gb.toml");
+const TOLLS: &str = include_str!("../../../cases/recovery-waits-for-checkpoint.toml");
 /// A lightly loaded job in which faults may be injected at any time.
 const SMALL: &str = r#"
     name = "small"
@@ -133,4 +134,32 @@ fn measuring_changes_nothing_else_and_is_not_done_unasked() {
     assert_eq!((plain.recovery_time, plain.recoveries.len()), (RecoveryTime::NotMeasured, 0));
     let (recovery_time, recoveries) = (RecoveryTime::NotMeasured, Vec::new());
     assert_eq!(RunOutcome { recovery_time, recoveries, ..measured(SMALL, &[CRASH]) }, plain);
+}
+
+/// Kills a worker of the toll gates at these times, with a checkpoint every 120 s.
+fn tolls(kills: &[u64], setting: &str) -> RunOutcome {
+    let kill = |at| format!("{{ at = '{at}s', crash.who = 'worker-of:total' }}");
+    let faults = format!("fault=[{}]", Vec::from_iter(kills.iter().map(kill)).join(", "));
+    let outcome = measured(TOLLS, &[&faults, "checkpoint.interval=120s", setting]);
+    assert_holds(&outcome);
+    outcome
+}
+
+#[test]
+fn only_the_commit_wait_depends_on_the_sink() {
+    let [transactional, idempotent] = ["transactional", "idempotent"]
+        .map(|sink| tolls(&[126], &format!("topology.sinks.total-sink={sink}")));
+    let wait = |outcome: &RunOutcome| outcome.recoveries[0].phases()[5].as_secs_f64();
+    assert!(wait(&transactional) > 80.0 && wait(&idempotent) == 0.0);
+    let caught_up = seconds(&transactional) - wait(&transactional);
+    assert!((caught_up - seconds(&idempotent)).abs() < 2.0, "{:#?}", transactional.recoveries);
+    assert!(transactional.restarts.len() > 3, "the dead worker keeps its slots");
+    assert_eq!((transactional.detection.suspicions, transactional.detection.wrong), (1, 0));
+}
+
+#[test]
+fn a_later_failover_of_flink_keeps_the_rhythm_of_commits() {
+    let outcome = tolls(&[126, 280], "restart-strategy.fixed-delay={ attempts = 99 }");
+    let waits = Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.phases()[5]));
+    assert!(waits[0] > Span::secs(80) && waits[1].is_zero(), "{:#?}", outcome.recoveries);
 }

@@ -3,6 +3,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
@@ -11,6 +12,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::failures::{self, CheckpointFailureManager};
+use super::flink_timer::{FlinkTimer, TaskStart};
 use super::{
     AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, CheckpointRequest,
     ClientRequestId,
@@ -21,6 +23,7 @@ const SETTINGS: CheckpointSettings = CheckpointSettings {
     adaptive: None,
     timeout: Span::secs(10),
     min_pause: Span::secs(1),
+    timer: CheckpointTimer::FullInterval,
     retained: 1,
     max_concurrent: 1,
     tolerated_failures: None,
@@ -495,5 +498,48 @@ fn a_planted_bug_keeps_the_older_of_two_increments() {
             last = registry.acknowledged_files().iter().map(|file| file.numbers().0).collect();
         }
         assert_eq!(last, if planted { [1, 2] } else { [1, 3] });
+    }
+}
+
+#[test]
+fn the_timer_of_flink_depends_on_the_kind_of_start() {
+    // Tasks start running between seconds 1 and 4 of each 33; the last start is a rescaling.
+    let first_ticks = |timer, pause, is_one_task| {
+        let (interval, min_pause) = (Span::secs(10), Span::secs(pause));
+        let settings = CheckpointSettings { timer, interval, min_pause, ..SETTINGS };
+        let mut flink = FlinkTimer::default();
+        [0, 33, 66, 99].map(|granted| {
+            let (first, all) = (at(granted + 1), at(granted + 4));
+            let first = if is_one_task { all } else { first };
+            let start = TaskStart { first, all, goal_version: u32::from(granted == 99) };
+            flink.on_start(&settings, start, || Span::secs(2).as_nanos());
+            flink.next_tick().map_or(0, |tick| tick.nanos() / 1_000_000_000)
+        })
+    };
+    assert_eq!(first_ticks(CheckpointTimer::Flink, 0, false), [4, 44, 74, 103]);
+    assert_eq!(first_ticks(CheckpointTimer::Flink, 0, true), [4, 37, 77, 103]);
+    assert_eq!(first_ticks(CheckpointTimer::Flink, 5, false), [9, 39, 79, 108]);
+    assert_eq!(first_ticks(CheckpointTimer::FlinkAdaptive, 0, false), [4, 37, 70, 103]);
+    assert_eq!(first_ticks(CheckpointTimer::FlinkRandom, 5, false), [11, 44, 77, 110]);
+    assert_eq!(first_ticks(CheckpointTimer::FullInterval, 0, false), [0; 4]);
+}
+
+#[test]
+fn triggers_of_flink_queue_up_behind_a_slow_checkpoint() {
+    for (pause, expected) in [(0, [7, 7, 7, 8, 10]), (2, [9, 11, 13, 15, 17])] {
+        let (timer, min_pause) = (CheckpointTimer::Flink, Span::secs(pause));
+        let settings = CheckpointSettings { timer, min_pause, ..SETTINGS };
+        let mut registry = CheckpointRegistry::default();
+        let start = TaskStart { first: at(0), all: at(0), goal_version: 0 };
+        registry.flink_timer.on_start(&settings, start, || 0);
+        begin(&mut registry, &settings, 1, pause).unwrap();
+        let mut now = 7;
+        let triggers = [1, 2, 3, 4, 5].map(|id| {
+            registry.complete(CheckpointId(id), at(now));
+            now = now.max(registry.next_trigger_time(&settings).unwrap().nanos() / 1_000_000_000);
+            begin(&mut registry, &settings, id + 1, now).unwrap();
+            now
+        });
+        assert_eq!(triggers, expected);
     }
 }

@@ -34,8 +34,22 @@ impl FlinkOptions {
             if option.key == table::CHECKPOINT_MODE && self.is_at_least_once() {
                 keys.push(ScenarioKey { option, key: "guarantee", value: "at-least-once".into() });
             }
+            if option.key == table::SCHEDULER
+                && let Some(timer) = self.checkpoint_timer()
+            {
+                keys.push(ScenarioKey { option, key: "checkpoint.timer", value: timer.into() });
+            }
         }
         keys
+    }
+
+    /// Returns the timer of a cluster, if it is not that of the profile `flink`.
+    fn checkpoint_timer(&self) -> Option<&'static str> {
+        match self.version {
+            _ if !self.has_defaults => None,
+            FlinkVersion::V1_20 => Some("flink-random"),
+            _ => self.value(table::SCHEDULER).is("adaptive").then_some("flink-adaptive"),
+        }
     }
 
     /// Returns the option to blame for an invalid key of a scenario: the one that sets the key, or

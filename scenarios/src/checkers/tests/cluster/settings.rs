@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
@@ -76,6 +77,11 @@ fn a_checkpoint_waits_for_the_interval_the_pause_and_room() {
     moved.trigger(1).complete(1).detail(Detail::CheckpointRequested);
     assert!(moved.trigger(2).is_on_schedule());
     assert!(!moved.complete(2).trigger(3).is_on_schedule());
+    let mut queued = running(|settings| settings.timer = CheckpointTimer::Flink);
+    assert!(
+        queued.trigger(1).wait(5).complete(1).trigger(2).complete(2).trigger(3).is_on_schedule()
+    );
+    assert!(!queued.complete(3).trigger(4).is_on_schedule());
     let paused = || running(|settings| settings.min_pause = Span::secs(4));
     assert!(paused().trigger(1).complete(1).wait(4).trigger(2).is_on_schedule());
     assert!(!paused().trigger(1).complete(1).wait(3).trigger(2).is_on_schedule());
