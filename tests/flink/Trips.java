@@ -17,16 +17,20 @@ public class Trips {
 
     /** A log that grows by the clock, also while the job is down. */
     static class Log extends NumberSequenceSource {
-        final long start = System.currentTimeMillis() * 1000;
+        final long start, gap;
 
-        Log() { super(0, TASKS * SPLIT - 1); }
+        Log(long startMillis, long gapMicros) {
+            super(0, TASKS * SPLIT - 1);
+            start = startMillis * 1000;
+            gap = gapMicros;
+        }
 
         public SourceReader<Long, NumberSequenceSplit> createReader(SourceReaderContext context) {
             return new SourceReader<Long, NumberSequenceSplit>() {
                 volatile long next = -1;
 
-                long arrival() { return start + next % SPLIT * GAP_MICROS + next / SPLIT; }
-                long pending() { return next < 0 ? 0 : Math.max(0, System.currentTimeMillis() * 1000 - arrival()) / GAP_MICROS; }
+                long arrival() { return start + next % SPLIT * gap + next / SPLIT; }
+                long pending() { return next < 0 ? 0 : Math.max(0, System.currentTimeMillis() * 1000 - arrival()) / gap; }
 
                 public void start() {
                     context.metricGroup().setPendingRecordsGauge(this::pending);
@@ -82,7 +86,8 @@ public class Trips {
     public static void main(String[] arguments) throws Exception {
         var job = StreamExecutionEnvironment.createRemoteEnvironment("localhost", Integer.parseInt(arguments[0]));
         job.setParallelism(TASKS).enableCheckpointing(1000 * Long.parseLong(arguments[1]))
-                .fromSource(new Log(), WatermarkStrategy.noWatermarks(), "trips")
+                .fromSource(new Log(System.currentTimeMillis(), GAP_MICROS),
+                        WatermarkStrategy.noWatermarks(), "trips")
                 .filter(arrival -> arrival % 5 < 3).name("ended")
                 .rebalance().map(new Work(700, null)).name("route")
                 .keyBy(arrival -> arrival % 20_011).map(new Work(1_700, arguments[2])).name("fare")
