@@ -188,9 +188,7 @@ impl Worker {
             if outbox.awaits_credit() {
                 on_blocked(*id);
             }
-            outbox
-                .backlogs(self.cluster.flow.credits)
-                .for_each(|(to, tuples)| on_backlog(to, tuples));
+            outbox.backlogs().for_each(|(to, tuples)| on_backlog(to, tuples));
         }
     }
 
@@ -431,6 +429,7 @@ impl Worker {
                 self.send_heartbeat(cx);
                 self.report_load(cx);
                 self.report_restore(cx);
+                self.report_backlogs(cx);
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
             Token::Restored => {

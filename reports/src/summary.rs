@@ -328,6 +328,16 @@ impl Report<'_> {
         self.outcome.components.iter().map(row).collect()
     }
 
+    fn backlog(&self) -> Option<String> {
+        let input = &self.outcome.input;
+        let caught_up = Span::nanos(input.caught_up_ns?);
+        let time = words::span(caught_up);
+        Some(match caught_up < input.duration {
+            true => format!("caught up {time} after the start"),
+            false => format!("still behind when the input ended; done {time} after the start"),
+        })
+    }
+
     /// Returns labelled lines for throughput, latency, checkpoints and other metrics. An empty
     /// label continues the previous line.
     pub fn metric_lines(&self) -> Vec<(&'static str, String)> {
@@ -365,6 +375,7 @@ impl Report<'_> {
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
         let max_lag = plural(flow.max_lag, "record");
         line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.calm_lag)));
+        self.backlog().into_iter().for_each(|text| line("backlog", text));
         self.add_late_records(&mut line);
         let refused = &self.outcome.refused;
         if !refused.is_empty() {

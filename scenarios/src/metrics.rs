@@ -30,6 +30,7 @@ mod backlog;
 mod detection;
 pub(crate) mod event_times;
 mod histogram;
+mod initial_backlog;
 mod leaders;
 mod load;
 pub(crate) mod recorder;
@@ -97,6 +98,7 @@ pub(crate) struct Metrics {
     /// Number of tuples executed by bolts and sinks.
     hops: u64,
     pub(crate) backlog: BacklogTracker,
+    pub(crate) catch_up: Option<initial_backlog::InitialCatchUp>,
     /// Last time at which a record was read for the first time.
     last_new_read: Instant,
     pub(crate) useful: WorkTracker,
@@ -159,7 +161,9 @@ impl Metrics {
             retained: Retention::new(run.scenario.checkpoint.retained),
             records_read: 0,
             hops: 0,
-            backlog: BacklogTracker::new(topology.tasks(), first_arrival(&log), last_arrival),
+            backlog: BacklogTracker::new(topology.tasks(), first_arrival(&log), last_arrival)
+                .with_initial(run.scenario.input.backlog),
+            catch_up: initial_backlog::InitialCatchUp::new(run),
             last_new_read: Instant::ZERO,
             useful: WorkTracker::new(&topology, fault_phase),
             latency: Histogram::default(),
@@ -200,6 +204,7 @@ impl Metrics {
             self.useful.on_executed(task, inputs);
             if let Some(arrival) = self.arrival(root) {
                 self.backlog.on_executed(now, task, arrival);
+                self.catch_up.iter_mut().for_each(|catch_up| catch_up.on_executed(now, arrival));
             }
             self.restarts.on_executed(now, batch.iter().filter_map(root_of));
             if self.timeliness.is_some() {

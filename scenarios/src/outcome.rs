@@ -433,6 +433,9 @@ pub struct InputFacts {
     #[serde(rename = "duration_ns", serialize_with = "span")]
     pub duration: Span,
     pub partitions: u16,
+    /// Time at which a job that has finished had caught up with `input.backlog`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caught_up_ns: Option<u64>,
     /// Digest of the records, if they were read from a file.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "optional_text")]
     pub digest: Option<Digest>,

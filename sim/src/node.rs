@@ -414,6 +414,9 @@ pub trait Context<P: Protocol> {
     /// event, wait until the work ends.
     fn spend(&mut self, lane: Lane, duration: Span);
 
+    /// Blocks `lane` as [`Context::spend`] does, but uses no core.
+    fn sleep(&mut self, lane: Lane, duration: Span);
+
     /// Sets the memory reservation of a part of the process (a task, a connection) at a site.
     /// Returns false, and keeps the old reservation, if an increase is refused.
     ///

@@ -42,6 +42,29 @@ pub enum PartitionEnd {
     Sealed,
 }
 
+/// Time for which producers have written before a run starts. No instant lies before the start,
+/// so these records arrive in its first millisecond, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InitialBacklog(pub Span);
+
+impl InitialBacklog {
+    /// Latest arrival of a record of the backlog.
+    pub const END: Instant = Instant(1_000_000);
+
+    /// Returns the arrival of a record that is `written` this long after producers began.
+    pub fn arrival(self, written: Span) -> Instant {
+        match written < self.0 {
+            true => Instant::ZERO + written.scale(Self::END.nanos(), self.0.as_nanos()),
+            false => Self::END + (written - self.0),
+        }
+    }
+
+    /// Returns the age that a record has at its arrival.
+    pub fn age_at(self, arrival: Instant) -> Span {
+        self.0.scale(Self::END.since(arrival).as_nanos(), Self::END.nanos())
+    }
+}
+
 /// The input log. Cloning shares the records.
 #[derive(Clone, Debug, Default)]
 pub struct InputLog {

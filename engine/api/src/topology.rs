@@ -69,6 +69,7 @@ use crate::topology::stream::{Stream, TableAccess};
 use crate::value::Value;
 
 pub mod builder;
+pub mod calls;
 pub mod stream;
 #[cfg(test)]
 mod tests;
@@ -213,6 +214,9 @@ pub struct Component {
     pub cpu: Span,
     /// CPU time that a task needs per checkpoint, during which it processes nothing.
     pub snapshot_cpu: Span,
+    pub calls: Option<calls::Calls>,
+    /// Space that a received tuple takes in network buffers, if the topology describes it.
+    pub tuple_size: Option<Size>,
     pub timing: Timing,
     /// Input partitions that a spout reads; the range may extend past the end of the input. The
     /// `p`-th partition of the range belongs to task `p % parallelism`.
@@ -277,6 +281,14 @@ pub struct ServiceBinding {
 }
 
 impl Component {
+    /// Returns the mean time for which a tuple occupies a task, with CPU or calls.
+    pub fn busy_time(&self) -> Span {
+        self.calls.map_or(self.cpu, |calls| calls.busy_time(self.cpu))
+    }
+    /// Returns the CPU time of a tuple plus the duration of the longest call.
+    pub fn longest_time(&self) -> Span {
+        self.cpu + self.calls.map_or(Span::ZERO, |calls| calls.time.max)
+    }
     /// All tasks, ascending.
     #[inline]
     pub fn tasks(&self) -> impl DoubleEndedIterator<Item = TaskId> + Clone + use<> {

@@ -15,6 +15,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
+use crate::cluster::buffers::BufferSettings;
 use crate::cluster::control::Adaptive;
 use crate::cluster::control::CheckpointTimer;
 use crate::cluster::control::Detector;
@@ -30,6 +31,7 @@ use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
 use crate::model::input_files::InputFiles;
 use crate::raft;
 
+pub mod buffers;
 pub mod control;
 pub mod regions;
 pub mod topics_between_jobs;
@@ -407,6 +409,10 @@ pub struct CheckpointSettings {
     /// until all due timers have fired and their results are sent, as by default in Flink.
     #[setting(default = false, when = "alignment=unaligned")]
     pub interruptible_timers: bool,
+    /// A longer interval while a source reads `input.backlog`, for recovery = "checkpoints". With
+    /// 0, only the first checkpoint after a start is taken. If absent, `interval`.
+    #[setting(default)]
+    pub interval_during_backlog: Option<Span>,
 }
 
 /// State backend and checkpointing of keyed state.
@@ -512,6 +518,12 @@ pub struct FlowSettings {
     /// it fetches at most 4 times `credits`.
     #[setting(default = 500, draw = "7|25")]
     pub fetch: u32,
+    /// Limits channels by bytes. If absent, `credits` limits them, unless a vertex has a
+    /// `record-size`.
+    #[setting(default, when = "!credits")]
+    #[setting(draw = "{ size = '1KiB', per-channel = 1, floating = 2, record-size = '40B' }|\
+        { debloat = true, debloat-target = '300ms' }")]
+    pub buffers: Option<BufferSettings>,
 }
 
 impl Cluster {

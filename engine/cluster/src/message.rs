@@ -378,6 +378,9 @@ pub enum Message {
     /// Store to name node, as a datagram: the block was deleted.
     #[to(names_socket)]
     BlockDeleted { id: FileId, store: u16 },
+    /// Worker to coordinator: whether a source still reads the initial backlog.
+    #[to(coordinator, coordination, barriers_coordinator)]
+    Backlog { generation: Generation, task: TaskId, is_reading: bool },
 }
 
 impl Message {

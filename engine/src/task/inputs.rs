@@ -203,7 +203,9 @@ impl Inputs {
         let channel = &mut self.channels[at];
         assert!(!channel.is_blocked, "nothing behind a barrier is executed during alignment");
         channel.credit_owed += data.batch.len() as u32;
-        let window = env.cluster.flow.credits;
+        // Only the sender knows a window in bytes, so each batch returns its credit at once.
+        let flow = &env.cluster.flow;
+        let window = if flow.buffers.is_some() { 0 } else { flow.credits };
         if channel.credit_owed == 0 || channel.credit_owed < window / 4 {
             return;
         }

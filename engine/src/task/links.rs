@@ -12,6 +12,7 @@ use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::snapshot::in_flight::InFlight;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::probes::Site;
@@ -232,6 +233,13 @@ impl<'a, 'b> Env<'a, 'b> {
         if let Some(counter) = self.load_stats {
             counter.add(task, tuples, cpu);
         }
+    }
+
+    /// Returns the size of tuples in flight, which is at least their space in network buffers.
+    pub(crate) fn in_flight_bytes(&self, piece: &InFlight) -> u64 {
+        let buffers = self.cluster.flow.buffers;
+        let each = buffers.map_or(0, |buffers| buffers.tuple_bytes(self.component(piece.to)));
+        piece.batch.size().max(each * piece.batch.len() as u64)
     }
 
     pub(crate) fn service_client(

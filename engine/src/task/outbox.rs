@@ -26,10 +26,14 @@ use crate::task::timer_tokens::TaskTimer;
 
 mod anchors;
 mod backpressure;
+mod calls;
 mod firing;
 mod unaligned;
+mod window;
 
 pub(crate) use anchors::EmitOptions;
+use calls::PendingCalls;
+use window::CreditWindow;
 
 /// Approximate interval at which load-aware routers are updated (Storm's `refreshLoadTimer`).
 const LOAD_REFRESH: Span = Span::secs(1);
@@ -37,7 +41,7 @@ const NO_CHANNEL: u16 = u16::MAX;
 
 /// The emitting side of one task for one attempt.
 ///
-/// Invariant: `stalled_channels` is the number of channels whose `queue` is not empty.
+/// Invariant: `stalled_channels` is the number of channels with a queued batch that is not held.
 #[derive(Clone, Debug)]
 pub(crate) struct Outbox {
     task: TaskId,
@@ -70,6 +74,7 @@ pub(crate) struct Outbox {
     firing_timers: u64,
     /// Whether the last execution fired timers.
     has_timer_results: bool,
+    calls: PendingCalls,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
     joined_trees: anchors::JoinedTrees,
@@ -87,10 +92,13 @@ struct Channel {
     is_slow_target: bool,
     /// Decaying maximum of recent batch lengths, used to size the next batch.
     recent_batch_len: usize,
-    /// Number of tuples that may still be sent. Can be negative by up to one batch.
+    window: CreditWindow,
+    /// Number of tuples that may still be sent. A batch or a shrinking window can make it negative.
     credit: i64,
-    /// Batches that wait for credit, in order.
+    /// Batches that wait for credit or for calls, in order.
     queue: VecDeque<Arc<Data>>,
+    /// For the last batches of `queue`: the end of the calls for which each is held.
+    held: VecDeque<Instant>,
     /// Whether a batch has waited for credit since the last load update.
     has_stalled: bool,
 }
@@ -100,6 +108,7 @@ impl Outbox {
         let Env { cx, links, cluster, generation, locations, .. } = env;
         let (topology, flow, generation, me) =
             (&cluster.topology, &cluster.flow, *generation, cx.me());
+        let now = cx.now();
         let locality = |target: TaskId| match locations[target.index()] {
             TaskLocation::Local => Locality::Worker,
             TaskLocation::Peer(peer)
@@ -116,12 +125,14 @@ impl Outbox {
         let mut channel_to = alloc::vec![NO_CHANNEL; usize::from(topology.tasks())];
         for (subscriber, input) in topology.subscribers(component.id) {
             routers.push(Router::new(topology, subscriber, input, &mut emitting));
-            for index in topology.reachable(task, subscriber, input) {
+            let targets = topology.reachable(task, subscriber, input);
+            let window = CreditWindow::new(component, subscriber, targets.len(), flow, now);
+            for index in targets {
                 let to = TaskId(subscriber.first_task.0 + index);
                 let slot = &mut channel_to[to.index()];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
-                    let batch_size = tuples_per_slice(subscriber.cpu, flow.batch) as usize;
+                    let batch_size = tuples_per_slice(subscriber.busy_time(), flow.batch) as usize;
                     channels.push(Channel {
                         to,
                         to_bolt: matches!(subscriber.kind, ComponentKind::Bolt(_)),
@@ -129,8 +140,10 @@ impl Outbox {
                         batch_size,
                         is_slow_target: batch_size < flow.batch as usize,
                         recent_batch_len: 0,
-                        credit: flow.credits.into(),
+                        window: window.clone(),
+                        credit: window.tuples.into(),
                         queue: VecDeque::new(),
+                        held: VecDeque::new(),
                         has_stalled: false,
                     });
                 }
@@ -154,6 +167,7 @@ impl Outbox {
             is_topic_full: false,
             firing_timers: 0,
             has_timer_results: false,
+            calls: PendingCalls::default(),
             unacked: HeldTuples::default(),
             joined_trees: anchors::JoinedTrees::default(),
             meter: Meter::default(),
@@ -235,7 +249,7 @@ impl Outbox {
                     return 0;
                 }
                 let at = channel_to[to.index()];
-                channels[usize::from(at)].load(env.cluster.flow.credits)
+                channels[usize::from(at)].load()
             };
             routers.iter_mut().for_each(|router| router.refresh_load(load));
             channels.iter_mut().for_each(|channel| channel.has_stalled = false);
@@ -357,6 +371,7 @@ impl Outbox {
             }
             return;
         }
+        self.send_results(env);
         if self.has_full_batch {
             self.has_full_batch = false;
             for at in 0..self.channels.len() {
@@ -432,7 +447,7 @@ impl Outbox {
     }
 
     fn assert_invariants(&self) {
-        let stalled = self.channels.iter().filter(|channel| !channel.queue.is_empty()).count();
+        let stalled = self.channels.iter().filter(|channel| channel.is_stalled()).count();
         assert_eq!(usize::from(self.stalled_channels), stalled, "stalled channels are counted");
         let open = self.channels.iter().filter(|channel| !channel.open.is_empty()).count();
         assert_eq!(usize::from(self.open_batches), open, "open batches are counted");
@@ -450,8 +465,12 @@ impl Outbox {
             channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
         self.open_batches -= u16::from(!batch.is_empty());
-        if channel.is_slow_target && batch.len() > channel.batch_size {
-            let mut pieces = batch.split(channel.batch_size);
+        let mut max_len = if channel.is_slow_target { channel.batch_size } else { usize::MAX };
+        if env.cluster.flow.buffers.is_some() && self.topic_output.is_none() {
+            max_len = max_len.min(channel.window.buffer_tuples());
+        }
+        if batch.len() > max_len {
+            let mut pieces = batch.split(max_len);
             batch = pieces.pop().unwrap_or_default();
             pieces.into_iter().for_each(|piece| self.send(at, piece, None, env));
         }

@@ -133,7 +133,10 @@ impl SnapshotUploads {
             Some(last) => (None, last.bytes, Arc::clone(&last.handle)),
             None => {
                 let data = snapshot.encode_with(checksum);
-                let (bytes, files) = (data.size(), snapshot.base().to_vec());
+                let pieces = snapshot.in_flight.iter();
+                let padding = pieces.map(|piece| env.in_flight_bytes(piece) - piece.batch.size());
+                let bytes = data.size() + padding.sum::<u64>();
+                let (data, files) = (data.with_logical_size(bytes), snapshot.base().to_vec());
                 let handle = SnapshotHandle { task, state_size, pause, inline: None, files };
                 (Some(data), bytes, Arc::new(handle))
             }

@@ -5,12 +5,13 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Outcome, Record, Spout};
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
-use stormglass_api::log::PartitionLog;
+use stormglass_api::log::{InitialBacklog, PartitionLog};
 use stormglass_api::operators::recorder::{RecordingHost, SpoutRecorder};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime, SourceProgress};
 use stormglass_api::topology::SourceKind;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::{Cluster, Recovery};
+use stormglass_cluster::message::Message;
 use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::micro_batches::batch_ends::BatchEnds;
 use stormglass_cluster::model::checkpoint::Barrier;
@@ -61,6 +62,9 @@ pub(crate) struct Source {
     /// Partitions whose next record has been deleted from the log.
     lost_partitions: Vec<Partition>,
     is_fetching: bool,
+    /// With `flow.buffers`: maximum records per partition in a fetch. It adapts until the tuples of
+    /// a fetch fit into the buffers.
+    fitting_fetch: Option<u32>,
     is_poll_timer_set: bool,
     /// Whether the topology is deactivated, so that nothing is read.
     is_inactive: bool,
@@ -96,6 +100,7 @@ impl Source {
             positions: Vec::new(),
             lost_partitions: Vec::new(),
             is_fetching: false,
+            fitting_fetch: cluster.flow.buffers.map(|_| 1),
             is_poll_timer_set: false,
             is_inactive: false,
             reader: HostedReader::new(task, component, cluster),
@@ -296,12 +301,13 @@ impl Source {
     fn fetch_limit(&self, env: &Env) -> u32 {
         let (partitions, flow) = (self.positions.len() as u64, &env.cluster.flow);
         let fetch = match env.cluster.recovery.has_barriers() {
+            true if let Some(fitting) = self.fitting_fetch => flow.fetch.min(fitting),
             true => flow.fetch.min(flow.credits.saturating_mul(CREDIT_WINDOWS_PER_FETCH)),
             false => flow.fetch,
         };
-        let cpu = env.component(self.task).cpu;
+        let time = env.component(self.task).busy_time();
         let minimum = if partitions > 100 { fetch.min(8) } else { 1 };
-        tuples_per_slice(cpu * partitions, fetch).max(minimum)
+        tuples_per_slice(time * partitions, fetch).max(minimum)
     }
 
     /// Whether the source can read new records: it is active and not stopped, has lost no
@@ -361,10 +367,11 @@ impl Source {
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
+        let read_backlog = self.reads_backlog(cluster);
         let max_ranges = self.tracker.as_ref().and_then(|tracker| tracker.max_ranges);
         let ranges = records.ranges.iter().take(max_ranges.unwrap_or(usize::MAX));
         let count: u64 = ranges.clone().map(|(_, from, to)| to - from).sum();
-        env.spend_cpu(self.task, component.cpu, count);
+        outbox.spend_on_tuples(count, env);
         let (mut is_full_fetch, limit) = (false, u64::from(self.fetch_limit(env)));
         let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
         if let Some(time) = &mut self.time
@@ -417,6 +424,9 @@ impl Source {
                 self.on_offset_out_of_range(Root::new(partition, asked), start, env);
             }
         }
+        if self.reads_backlog(cluster) != read_backlog {
+            self.report_backlog(env);
+        }
         // A batch ends when the input is drained, or at the latest after the checkpoint interval. A
         // repeatable batch must also have reached its end offsets.
         let interval = cluster.checkpoint.interval;
@@ -426,9 +436,29 @@ impl Source {
             is_complete && (!is_full_fetch || env.cx.now().since(*since) >= interval)
         });
         if is_full_fetch {
+            if let Some(fitting) = &mut self.fitting_fetch {
+                let next = if outbox.is_overdrawn() { limit.div_ceil(2) } else { limit * 2 };
+                *fitting = u32::try_from(next).unwrap_or(u32::MAX);
+            }
             self.poll(outbox.is_stalled(), env);
         }
         Ok(())
+    }
+
+    /// Whether records of the initial backlog are unread. `None` if no checkpoint depends on that.
+    pub(crate) fn reads_backlog(&self, cluster: &Cluster) -> Option<bool> {
+        cluster.checkpoint.interval_during_backlog?;
+        Some(self.positions.iter().any(|next| {
+            let log = &cluster.input.partitions[usize::from(next.partition().0)];
+            log.arrival(next.offset()).is_some_and(|arrival| arrival <= InitialBacklog::END)
+        }))
+    }
+
+    pub(crate) fn report_backlog(&self, env: &mut Env) {
+        if let Some(is_reading) = self.reads_backlog(env.cluster) {
+            let (generation, task) = (env.assignment.generation, self.task);
+            env.send_to_coordinator(Message::Backlog { generation, task, is_reading });
+        }
     }
 
     /// Reads a record again. A replay fetches single records at arbitrary offsets.

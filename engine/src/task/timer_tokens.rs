@@ -21,6 +21,8 @@ pub(crate) enum TaskTimer {
     /// Resend reads of other components' state.
     Reads = 14,
     BoltTick = 17,
+    /// The asynchronous calls of a batch have ended.
+    Calls = 20,
 }
 
 /// Purpose of any timer of a worker.
@@ -74,8 +76,18 @@ impl Token {
             16 => Token::Initialized(generation),
             32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
             kind => {
-                let timers =
-                    [Flush, Poll, Acks, Tick, Commit, Alignment, ProcessingTime, Reads, BoltTick];
+                let timers = [
+                    Flush,
+                    Poll,
+                    Acks,
+                    Tick,
+                    Commit,
+                    Alignment,
+                    ProcessingTime,
+                    Reads,
+                    BoltTick,
+                    Calls,
+                ];
                 let timer = timers.into_iter().find(|timer| *timer as u64 == kind);
                 Token::Task(timer.expect("no other token is made"), TaskId(number), generation)
             }

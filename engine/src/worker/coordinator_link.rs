@@ -1,6 +1,7 @@
 //! A worker's control connection: finding the leading coordinator, and reporting to it.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use stormglass_api::planted::RareEvent;
 use stormglass_cluster::context::Cx;
@@ -39,6 +40,17 @@ impl Worker {
             && let Some(control) = &mut self.control
         {
             control.send(Message::Restoring { generation }, cx);
+        }
+    }
+
+    /// Repeats the reports of sources on their backlog, which a new leader lacks.
+    pub(crate) fn report_backlogs(&mut self, cx: &mut Cx) {
+        let reports = Vec::from_iter(self.sources().filter_map(|source| {
+            let is_reading = source.reads_backlog(&self.cluster)?;
+            Some(Message::Backlog { generation: self.generation(), task: source.task, is_reading })
+        }));
+        if let Some(control) = &mut self.control {
+            reports.into_iter().for_each(|report| control.send(report, cx));
         }
     }
 

@@ -165,6 +165,10 @@ impl Task {
             TaskTimer::Flush => self.runtime.outbox.flush(env),
             TaskTimer::Poll => self.on_poll_timer(env),
             TaskTimer::ProcessingTime => self.on_processing_timer(env)?,
+            TaskTimer::Calls => {
+                self.runtime.outbox.on_calls_ended();
+                self.resume(env)?;
+            }
             TaskTimer::Reads => self.runtime.retry_state_reads(env),
             _ => {
                 let was_ready = self.runtime.is_ready();
@@ -417,7 +421,7 @@ impl Task {
             let topology = &env.cluster.topology;
             let component = topology.component_of(*id);
             outbox.refresh_loads(env);
-            env.spend_cpu(*id, component.cpu, data.batch.len() as u64);
+            outbox.spend_on_tuples(data.batch.len() as u64, env);
             match role {
                 Role::Bolt(bolt) => {
                     outbox.assert_has_room();

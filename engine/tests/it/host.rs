@@ -274,6 +274,7 @@ impl Context<ClusterProtocol> for HostContext {
         self.next_id()
     }
     fn spend(&mut self, _lane: Lane, _duration: Span) {}
+    fn sleep(&mut self, _lane: Lane, _duration: Span) {}
     fn reserve(&mut self, site: Site, part: u32, bytes: u64) -> bool {
         let refused = self.refused_sites.contains(&site) && bytes > 0;
         if refused {

@@ -169,8 +169,8 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
             matches!(observation, Observation::Executed { .. })
         };
         let tuples = batch.iter().filter(is_tuple).count() as u64;
-        let cpu = input.names.topology.component_of(task).cpu;
-        let duration = (cpu * tuples).max(MIN_BATCH_DURATION);
+        let each = input.names.topology.component_of(task).busy_time();
+        let duration = (each * tuples).max(MIN_BATCH_DURATION);
         let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
         busy_until.insert(task, from + duration);
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);

@@ -203,6 +203,7 @@ impl Report<'_> {
         self.add_duplicates(&mut |label, text| effects.push(format!("{label}: {text}")));
         faults
             + &self.entries("recovery", self.recovery_summary())
+            + &self.entries("backlog", self.backlog())
             + &self.entries("latency", (samples > 0).then_some(latency))
             + &self.entries("busiest", self.bottleneck())
             + &self.entries("late", self.late_records())

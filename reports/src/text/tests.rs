@@ -812,6 +812,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
         Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },
+        Warning::CoarseScale { scale: 500, fitting: 20 },
+        Warning::BacklogReported { setting: name("checkpoint.interval-during-backlog") },
         Warning::BugNotReached { bug: name("zombie-accepted") },
         Warning::UpgradeDamage {
             effect: name("lost"),

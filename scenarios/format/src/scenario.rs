@@ -367,7 +367,15 @@ impl Scenario {
     /// Returns the time that the job has to finish after the last fault and the end of the input
     /// (`phases.lull`). This is at least the worst case of a failover and a checkpoint.
     pub fn drain_timeout(&self) -> Span {
-        self.phases.lull.unwrap_or(DEFAULT_LULL).max(self.max_recovery_time())
+        // A job that just keeps up still has its initial backlog at the end.
+        let default = DEFAULT_LULL + self.input.backlog.unwrap_or_default();
+        self.phases.lull.unwrap_or(default).max(self.max_recovery_time())
+    }
+
+    /// Returns `checkpoint.interval-during-backlog`, if it has an effect.
+    pub fn interval_during_backlog(&self) -> Option<Span> {
+        let interval = self.input.backlog.and(self.checkpoint.interval_during_backlog);
+        interval.filter(|_| self.recovery == RecoveryMechanism::Checkpoints)
     }
 
     /// Whether recovery may apply a record to the same state twice.

@@ -205,6 +205,8 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_stores(scenario)?;
     check_timing(scenario)?;
     check_checkpoints(scenario)?;
+    check_buffers(scenario)?;
+    check_backlog(scenario)?;
     check_scale(scenario)?;
     vertices::check(scenario)?;
     crate::storm_topology::components::check(scenario)?;
@@ -240,6 +242,29 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
         chaos::check(&scenario.cluster, spec).map_err(locate)?;
     }
     operation::check(scenario)
+}
+
+fn check_backlog(Scenario { input, .. }: &Scenario) -> Result<(), InvalidValue> {
+    match input.backlog.zip(input.lasting) {
+        Some((backlog, lasting)) if backlog > lasting => invalid(
+            "input.backlog",
+            format!("a backlog of {backlog} is longer than the input of {lasting}"),
+            "raise `input.for`, which includes the backlog",
+        ),
+        _ => Ok(()),
+    }
+}
+
+fn check_buffers(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let Some(buffers) = scenario.buffers() else { return Ok(()) };
+    let of_vertices = scenario.topology.vertices.iter().filter_map(|(name, vertex)| {
+        Some((format!("topology.vertices.{name}.record-size"), vertex.record_size?))
+    });
+    let own = [("size", buffers.size), ("record-size", buffers.record_size)];
+    let mut sizes = of_vertices.chain(own.map(|(key, size)| (format!("flow.buffers.{key}"), size)));
+    sizes.find(|(_, size)| !(1..=1 << 30).contains(&size.0)).map_or(Ok(()), |(path, size)| {
+        invalid(path, format!("{} bytes are out of range", size.0), "write 1B to 1GiB")
+    })
 }
 
 fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
@@ -358,7 +383,11 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         partitions += u32::from(topic.partitions);
         let writes_endless = scenario.origin.has_key(&format!("topics.{name}.endless"));
         let sets_endless = topic.endless || writes_endless && scenario.input.endless;
-        let shared_keys = [("endless", sets_endless), ("retention", topic.retention.is_some())];
+        let shared_keys = [
+            ("endless", sets_endless),
+            ("retention", topic.retention.is_some()),
+            ("backlog", topic.backlog.is_some()),
+        ];
         if let Some((key, _)) = shared_keys.iter().find(|(_, set)| *set) {
             let help = format!("remove it: `input.{key}` holds for all topics");
             return invalid(*key, format!("`{key}` cannot be set for one topic"), help)

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use stormglass_api::state::key_groups::KeyGroups;
 use stormglass_api::topology::Delivery;
 use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Size;
 
 use crate::scenario::{Exchange, InputSettings, Scenario, Vertex};
 
@@ -34,7 +36,8 @@ pub struct VertexFlow {
     pub tasks: u16,
     /// Real records per second of all tasks.
     pub rate: f64,
-    /// Share of the time for which the busiest task has work. Above 1, the job falls behind.
+    /// Share of the time for which the busiest task computes or waits for calls, if it has a core
+    /// of its own. Above 1, the job falls behind. See also [`Scenario::core_load`].
     pub load: f64,
     /// Real records per second of the busiest task.
     peak_rate: f64,
@@ -90,8 +93,32 @@ impl Scenario {
                 Exchange::Broadcast | Exchange::Global => sent,
             };
         }
-        let cpu = self.topology.cpu.get(name).unwrap_or(&vertex.cpu);
-        VertexFlow { load: flow.peak_rate * cpu.as_secs_f64(), ..flow }
+        let cpu = self.vertex_cpu(name);
+        let busy = vertex.scaled_calls(1.0).map_or(cpu, |calls| calls.busy_time(cpu));
+        VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), ..flow }
+    }
+
+    fn vertex_cpu(&self, name: &str) -> Span {
+        self.topology.cpu.get(name).copied().unwrap_or(self.topology.vertices[name].cpu)
+    }
+
+    /// Returns the share of its cores that the fullest machine needs for `topology.vertices`.
+    /// Above 1, the job falls behind. Unless tasks share slots, this is a lower bound.
+    pub fn core_load(&self) -> f64 {
+        let cluster = &self.cluster;
+        let machines = cluster.workers.saturating_sub(cluster.spares / cluster.slots).max(1);
+        let cores = self.vertex_flows().into_iter().map(|(name, flow)| {
+            // The first slot has the busiest task of each vertex.
+            let others = (flow.rate - flow.peak_rate) / f64::from(flow.tasks.max(2) - 1);
+            let rate = match cluster.scheduler {
+                Scheduler::SlotSharing => {
+                    flow.peak_rate + others * f64::from(flow.tasks.div_ceil(machines) - 1)
+                }
+                _ => flow.rate / f64::from(machines),
+            };
+            rate * self.vertex_cpu(name).as_secs_f64()
+        });
+        cores.sum::<f64>() / f64::from(cluster.cores)
     }
 
     /// Returns the topic of a source of `topology.vertices` or `topology.components`.
@@ -211,4 +238,7 @@ fn add_stand_in(
     }
     component.cpu(vertex.cpu);
     builder.set_snapshot_cpu(name, vertex.snapshot_cpu);
+    builder.set_calls(name, vertex.scaled_calls(flow.scale()));
+    let size = scenario.buffers().map(|buffers| vertex.record_size.unwrap_or(buffers.record_size));
+    builder.set_tuple_size(name, size.map(|size| Size((size.0 as f64 * flow.scale()) as u64)));
 }

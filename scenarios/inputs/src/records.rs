@@ -7,7 +7,7 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 use stormglass_api::component::{Record, Spout};
 use stormglass_api::ids::{Partition, Root};
-use stormglass_api::log::{InputLog, PartitionWriter, SegmentStore};
+use stormglass_api::log::{InitialBacklog, InputLog, PartitionWriter, SegmentStore};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, InputSource, MAX_RECORDS, Scenario};
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -65,7 +65,8 @@ pub fn for_topic(
         let elements = scenario.recorded_elements(key, registry)?.into_iter();
         let wanted = elements.take(limit.unwrap_or(*count).min(*count) as usize);
         let mut records = wanted.map(|text| Record::new(Instant::ZERO, text.as_str()));
-        return Ok(distribute(input, &[], seed, None, None, |_, _| records.next()));
+        let input = InputSettings { backlog: scenario.input.backlog, ..input.clone() };
+        return Ok(distribute(&input, &[], seed, None, None, |_, _| records.next()));
     }
     // Spouts read the changes that statements cause, not the statements.
     let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
@@ -297,7 +298,10 @@ fn distribute(
             partitioner.end(partition);
             continue;
         };
-        record.arrival = Instant(arrival(record));
+        record.arrival = match input.backlog {
+            Some(backlog) => InitialBacklog(backlog).arrival(Span::nanos(arrival(record))),
+            None => Instant(arrival(record)),
+        };
         generated[partition] += 1;
         let partition = named.unwrap_or(partition);
         let destination = match record.key() {

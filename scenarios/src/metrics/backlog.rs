@@ -4,6 +4,7 @@
 //! per second, the queue passes two thirds of its input.
 
 use stormglass_api::ids::TaskId;
+use stormglass_api::log::InitialBacklog;
 use stormglass_sim::time::{Instant, Span};
 
 /// Number of equal periods into which the duration of the input is divided.
@@ -35,8 +36,7 @@ pub(crate) struct BacklogGrowth {
 }
 
 impl QueueAges {
-    fn record(&mut self, period: usize, now: Instant, arrival: Instant) {
-        let age = now.since(arrival);
+    fn record(&mut self, period: usize, now: Instant, age: Span) {
         if self.0[period].is_none_or(|oldest| age > oldest.age) {
             self.0[period] = Some(AgeSample { at: now, age });
         }
@@ -66,6 +66,7 @@ impl QueueAges {
 pub(crate) struct BacklogTracker {
     first_arrival: Instant,
     period: Span,
+    initial: Option<InitialBacklog>,
     /// By task: the queue before it.
     inputs: Vec<QueueAges>,
     /// By task: the queue between a sink and its readers.
@@ -76,7 +77,22 @@ impl BacklogTracker {
     pub(super) fn new(tasks: u16, first_arrival: Instant, last_arrival: Instant) -> Self {
         let queues = vec![QueueAges::default(); usize::from(tasks) + 1];
         let period = last_arrival.since(first_arrival).scale(1, PERIODS as u64);
-        BacklogTracker { first_arrival, period, inputs: queues.clone(), outputs: queues }
+        BacklogTracker {
+            first_arrival,
+            period,
+            initial: None,
+            inputs: queues.clone(),
+            outputs: queues,
+        }
+    }
+
+    /// Adds the time before the start to the age of the records of `input.backlog`.
+    pub(super) fn with_initial(self, backlog: Option<Span>) -> Self {
+        BacklogTracker { initial: backlog.map(InitialBacklog), ..self }
+    }
+
+    fn age(&self, now: Instant, arrival: Instant) -> Span {
+        now.since(arrival) + self.initial.map_or(Span::ZERO, |backlog| backlog.age_at(arrival))
     }
 
     /// Returns `None` after the end of the input.
@@ -87,13 +103,15 @@ impl BacklogTracker {
 
     pub(super) fn on_executed(&mut self, now: Instant, task: TaskId, arrival: Instant) {
         if let Some(period) = self.period_at(now) {
-            self.inputs[usize::from(task.0)].record(period, now, arrival);
+            let age = self.age(now, arrival);
+            self.inputs[usize::from(task.0)].record(period, now, age);
         }
     }
 
     pub(super) fn on_visible(&mut self, now: Instant, task: TaskId, arrival: Instant) {
         if let Some(period) = self.period_at(now) {
-            self.outputs[usize::from(task.0)].record(period, now, arrival);
+            let age = self.age(now, arrival);
+            self.outputs[usize::from(task.0)].record(period, now, age);
         }
     }
 

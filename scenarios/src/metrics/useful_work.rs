@@ -105,9 +105,9 @@ impl WorkTracker {
         self.executed[index] + self.lost[index]
     }
 
-    /// Returns the CPU time that a task has spent on tuples.
+    /// Returns the time that a task has spent on tuples. A call counts with its mean duration.
     pub(crate) fn busy_time(&self, task: TaskId) -> Span {
-        self.topology.component_of(task).cpu * self.executions(task)
+        self.topology.component_of(task).busy_time() * self.executions(task)
     }
 
     /// Returns the highest progress that each component has reached.
@@ -138,7 +138,7 @@ impl WorkTracker {
         };
         let progress = self.topology.components().iter().zip(before.iter().zip(after));
         let shares = progress.map(|(component, (before, after))| {
-            let useful = component.cpu * (after - before);
+            let useful = component.busy_time() * (after - before);
             let available = ended.since(*began) * u64::from(component.parallelism);
             let part = u128::from(useful.as_nanos()) * 1_000_000;
             let ppm = (part / u128::from(available.as_nanos().max(1))) as u64;

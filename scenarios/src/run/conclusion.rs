@@ -104,6 +104,8 @@ pub(super) fn outcome(
             records: log.len(),
             removed: observer.checkers.removed_records().len() as u64,
             duration: progress.input_duration,
+            caught_up_ns: (progress.complete_at.and(observer.metrics.catch_up.as_ref()))
+                .map(|catch_up| catch_up.behind_until.nanos()),
             partitions: log.partitions.len() as u16,
             digest: cluster.setup.file_digest(),
         },

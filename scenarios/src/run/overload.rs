@@ -95,7 +95,8 @@ impl TopologyRun {
     fn shortfall(&self) -> Option<Shortfall> {
         let Setup { scenario, topology, log, .. } = &*self.cluster.setup;
         let metrics = &self.cluster.world.watcher().metrics;
-        let input_end = Instant::ZERO + self.progress.input_duration;
+        let backlog = scenario.input.backlog.unwrap_or_default();
+        let input_end = Instant::ZERO + backlog + self.progress.input_duration;
         let duration =
             Some(input_end.since(first_arrival(log))).filter(|time| *time >= MAX_BURST)?;
         let rate = |time| milli_per_second(log.len() * scenario.effective_scale(), time);

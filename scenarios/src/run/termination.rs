@@ -62,6 +62,10 @@ impl Progress {
                 observer.metrics.completed_checkpoints()
             };
             let is_awaited = !acking || observer.checkers.recovery.in_flight() > 0;
+            // A job that works off its backlog can be set to take no checkpoints.
+            let delays_checkpoints = cluster.setup.scenario.interval_during_backlog().is_some()
+                && observer.metrics.catch_up.iter().any(|job| job.behind_until > self.committed_at);
+            let is_awaited = is_awaited && !delays_checkpoints;
             if commits != self.commits || !is_awaited || self.committed_at == Instant::ZERO {
                 (self.commits, self.committed_at) = (commits, now);
             }

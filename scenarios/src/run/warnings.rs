@@ -69,6 +69,11 @@ pub(super) fn of_run(
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
     warnings.extend(ignored_input(setup));
+    if setup.scenario.interval_during_backlog().is_some() {
+        let setting = Name("checkpoint.interval-during-backlog".into());
+        warnings.push(Warning::BacklogReported { setting });
+    }
+    warnings.extend(coarse_scale(&setup.scenario, outcome));
     warnings.extend(known_defects(setup));
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
@@ -76,6 +81,14 @@ pub(super) fn of_run(
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
     warnings
+}
+
+/// Warns if channels were often full, and held over twice as much as their buffers.
+fn coarse_scale(scenario: &Scenario, outcome: &RunOutcome) -> Option<Warning> {
+    const OFTEN_PPM: u64 = 100_000;
+    let (scale, fitting) = (outcome.input.scale?, scenario.scale_of_buffers()?);
+    let were_full = outcome.components.iter().any(|facts| facts.all.back_pressured > OFTEN_PPM);
+    (were_full && scale / 2 > fitting).then_some(Warning::CoarseScale { scale, fitting })
 }
 
 /// Warns of the defects of Flink that the files of a script can set off. With generated rows or

@@ -206,6 +206,13 @@ named! {
         "`{setting}` of the job that publishes the input has no effect, because \
         {is_of_topic:its topic has `input.partitions` partitions and is never rewritten|the \
         reader's scenario describes the cluster}",
+    /// Simulated records are too large for the network buffers.
+    CoarseScale { scale: u64, fitting: u64 } = "coarse-scale":
+        "at a scale of {scale}, channels hold more than their buffers, so checkpoints under \
+        back-pressure take too long; lower `scale` to {fitting}",
+    /// The checkpoint interval depends on a report that few sources of Flink make.
+    BacklogReported { setting: Name } = "backlog-reported":
+        "`{setting}` assumes a source that reports its backlog; Flink's Kafka source does not",
     /// A planted bug was switched on, and its code never ran.
     BugNotReached { bug: Name } = "bug-not-reached":
         "the planted bug {bug} was never reached, so this run says nothing about it",

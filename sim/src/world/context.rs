@@ -227,6 +227,12 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         self.occupy(lane, end);
     }
 
+    fn sleep(&mut self, lane: Lane, duration: Span) {
+        if !self.stopped {
+            self.occupy(lane, self.effect_time + duration);
+        }
+    }
+
     fn reserve(&mut self, site: SiteOf<P>, part: u32, bytes: u64) -> bool {
         if self.stopped {
             return true;

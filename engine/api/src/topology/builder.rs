@@ -18,6 +18,7 @@ use crate::ids::{ComponentId, StreamId, TaskId};
 use crate::state::cell::{Cell, CellKind};
 use crate::state::key_groups::KeyGroups;
 use crate::time::{Timing, WatermarkStrategy};
+use crate::topology::calls::Calls;
 use crate::topology::stream::Stream;
 use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields};
 use crate::topology::{
@@ -81,6 +82,8 @@ pub struct ComponentBuilder {
     parallelism: u16,
     cpu: Span,
     snapshot_cpu: Span,
+    calls: Option<Calls>,
+    tuple_size: Option<Size>,
     state_types: Option<StateTypes>,
     inputs: Vec<Subscription>,
     /// Event-time field and watermark strategy (spouts only).
@@ -205,6 +208,15 @@ impl TopologyBuilder {
     pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
         self.component_mut(component).map(|c| c.snapshot_cpu = per_snapshot).is_some()
     }
+    /// Changes the calls of a spout or bolt. Returns false if it does not exist.
+    pub fn set_calls(&mut self, component: &str, calls: Option<Calls>) -> bool {
+        self.component_mut(component).map(|c| c.calls = calls).is_some()
+    }
+    /// Changes the size of the tuples that a component receives. Returns false if it does not
+    /// exist.
+    pub fn set_tuple_size(&mut self, component: &str, size: Option<Size>) -> bool {
+        self.component_mut(component).map(|c| c.tuple_size = size).is_some()
+    }
     /// Describes the states of the components that were added since the last call.
     pub fn describe_states(&mut self, types: impl Fn() -> StateTypes) {
         for component in &mut self.components {
@@ -275,6 +287,8 @@ impl TopologyBuilder {
             parallelism,
             cpu: DEFAULT_CPU,
             snapshot_cpu: Span::ZERO,
+            calls: None,
+            tuple_size: None,
             state_types: None,
             inputs,
             watermarks: None,
@@ -668,6 +682,8 @@ impl ComponentBuilder {
             inputs,
             cpu: self.cpu,
             snapshot_cpu: self.snapshot_cpu,
+            calls: self.calls,
+            tuple_size: self.tuple_size,
             state_types: self.state_types.clone(),
             timing: Timing::default(),
             partitions: 0..0,

@@ -46,6 +46,8 @@ pub enum Detail {
     TasksDisconnected { generation: Generation },
     /// The leader wants a checkpoint at once, because it is about to move tasks.
     CheckpointRequested,
+    /// The leader has received a report on the initial backlog.
+    Backlog { has_readers: bool },
     /// The operator begins to send a request, until it is answered or abandoned.
     OperationRequested(ClientOperation),
     /// The operator has received the answer to its request.

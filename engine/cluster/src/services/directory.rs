@@ -91,6 +91,7 @@ impl Context<ClusterProtocol> for Confined<'_, '_> {
         cancel_timer(timer: TimerId) -> bool;
         random() -> u64;
         spend(lane: Lane, duration: Span);
+        sleep(lane: Lane, duration: Span);
         reserve(site: Site, part: u32, bytes: u64) -> bool;
         charge(part: u32, work: Work);
         launch(port: u16, image: WorkerImage) -> bool;

@@ -16,7 +16,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Attempt, CheckpointId, Generation};
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{
@@ -50,6 +50,10 @@ pub struct CheckpointRegistry {
     pub(super) flink_timer: FlinkTimer,
     last_completion: Option<Instant>,
     failures: CheckpointFailureManager,
+    /// Source tasks that read the initial backlog.
+    backlog_readers: Vec<TaskId>,
+    /// Whether a checkpoint has begun since the start. A backlog does not delay the first one.
+    has_triggered: bool,
     /// Planted bug only: the first acknowledged increment for each predecessor file.
     reused_files: Option<SortedMap<FileId, FileRef>>,
 }
@@ -158,9 +162,25 @@ impl CheckpointRegistry {
                 let by_interval =
                     self.flink_timer.next_tick().unwrap_or(self.last_trigger + settings.interval);
                 let by_pause = self.last_completion.map(|at| at + settings.min_pause);
-                Some(by_pause.map_or(by_interval, |pause| pause.max(by_interval)))
+                let is_delayed = self.has_triggered && !self.backlog_readers.is_empty();
+                let by_backlog = match settings.interval_during_backlog.filter(|_| is_delayed) {
+                    Some(interval) if interval.is_zero() => return None,
+                    interval => interval.map(|interval| self.last_trigger + interval),
+                };
+                Some(by_interval).max(by_pause).max(by_backlog)
             }
         }
+    }
+
+    /// Handles the report of a source. Returns whether any source still reads the backlog. The
+    /// next checkpoint comes one interval after its end.
+    pub(super) fn on_backlog(&mut self, task: TaskId, is_reading: bool, now: Instant) -> bool {
+        if self.backlog_readers == [task] && !is_reading && self.has_triggered {
+            self.last_trigger = now;
+        }
+        self.backlog_readers.retain(|reader| *reader != task);
+        self.backlog_readers.extend(is_reading.then_some(task));
+        !self.backlog_readers.is_empty()
     }
 
     pub(crate) fn has_pending(&self) -> bool {
@@ -246,7 +266,7 @@ impl CheckpointRegistry {
             }
         };
         if !kind.is_savepoint() {
-            self.last_trigger = now;
+            (self.last_trigger, self.has_triggered) = (now, true);
         }
         let base_id = base.as_ref().map(|base| base.checkpoint);
         let barrier =

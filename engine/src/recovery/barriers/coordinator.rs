@@ -11,6 +11,7 @@ use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint}
 use stormglass_cluster::model::command::{ClientRequestId, Command, Request};
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::model::permit::CommitPermit;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation, Resource};
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::sorted::SortedSet;
@@ -100,6 +101,18 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             }
             Message::SinkFinished { checkpoint, generation, task } => {
                 self.on_sink_finished(checkpoint, generation, task, env);
+                CoordinatorAction::Nothing
+            }
+            Message::Backlog { generation, task, is_reading } => {
+                if generation == env.generation() && env.is_running() {
+                    let (settings, now) = (env.checkpoint_settings(), env.cx.now());
+                    let due = self.checkpoints.next_trigger_time(&settings);
+                    let has_readers = self.checkpoints.on_backlog(task, is_reading, now);
+                    env.cx.detail(&Detail::Backlog { has_readers });
+                    if due != self.checkpoints.next_trigger_time(&settings) {
+                        self.schedule(env);
+                    }
+                }
                 CoordinatorAction::Nothing
             }
             not_to!(barriers_coordinator) => CoordinatorAction::Nothing,

@@ -107,6 +107,9 @@ impl TaskRecovery for TaskCheckpointer {
 
     /// Resumes sending the restored in-flight data.
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
+        if let Role::Source(source) = &runtime.role {
+            source.report_backlog(env);
+        }
         let refilled = env.cluster.barriers.may_overtake();
         if refilled {
             runtime.outbox.resume(env);
@@ -536,9 +539,9 @@ fn observe_in_flight(task: TaskId, checkpoint: CheckpointId, pieces: &[InFlight]
             continue;
         }
         let (mut ids, mut bytes) = (TupleIdHasher::default(), 0);
-        for InFlight { batch, .. } in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
-            batch.iter().for_each(|(head, _)| ids.add(head.root, head.child));
-            bytes += batch.size();
+        for piece in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
+            piece.batch.iter().for_each(|(head, _)| ids.add(head.root, head.child));
+            bytes += env.in_flight_bytes(piece);
         }
         let (tuples, print) = (ids.tuples(), ids.fingerprint());
         env.cx.probe(Probe::InFlightPersisted);

@@ -35,7 +35,9 @@ impl Outbox {
             return;
         }
         let starved = channel.credit <= 0 && !batch.is_empty();
-        let waits = starved || !channel.queue.is_empty() || self.firing_timers > 0;
+        let held_until = self.calls.last_end().or(channel.held.back().copied());
+        let waits =
+            starved || held_until.is_some() || !channel.queue.is_empty() || self.firing_timers > 0;
         // Never piggyback credits on a batch that waits for credit: two workers could deadlock.
         let credits = match env.location(to) {
             TaskLocation::Peer(peer) if !waits || withholds_credits(peer, env) => {
@@ -44,6 +46,10 @@ impl Outbox {
             _ => Vec::new(),
         };
         let data = Arc::new(Data { generation, from, to, batch, barrier, credits, lane });
+        if let Some(end) = held_until {
+            channel.held.push_back(end);
+            return channel.queue.push_back(data);
+        }
         if waits {
             env.cx.probe(Probe::CreditExhausted);
             self.stalled_channels += u16::from(channel.queue.is_empty());
@@ -57,29 +63,29 @@ impl Outbox {
     pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32, env: &Env) -> bool {
         let at = self.channel_to[to.index()];
         let channel = &mut self.channels[usize::from(at)];
-        channel.credit += i64::from(tuples);
+        channel.credit += i64::from(tuples) + channel.window.on_credit(tuples, env);
         // A topic takes no credit, and a message of another worker can be forged.
         if self.topic_output.is_none() && env.location(to) == TaskLocation::Local {
-            let window = i64::from(env.cluster.flow.credits);
+            let window = i64::from(channel.window.tuples);
             assert!(channel.credit <= window, "a receiver returns only the credit that was used");
         }
-        !channel.queue.is_empty() && channel.credit > 0
+        channel.is_stalled() && channel.credit > 0
     }
 
-    /// Sends the queued batches for which there is credit. Returns whether all queues are empty.
+    /// Sends the queued batches for which there is credit. Returns whether none waits for it.
     pub(crate) fn resume(&mut self, env: &mut Env) -> bool {
         if self.is_firing() {
             return false;
         }
         for channel in &mut self.channels {
-            while let Some(data) = channel.queue.front() {
+            while let Some(data) = channel.queue.front().filter(|_| channel.is_stalled()) {
                 if channel.credit <= 0 && !data.batch.is_empty() {
                     break;
                 }
                 let mut data = channel.queue.pop_front().expect("just seen");
                 add_barrier_age(&mut data, env.cx.now().since(self.barrier_at));
                 channel.send(data, env);
-                self.stalled_channels -= u16::from(channel.queue.is_empty());
+                self.stalled_channels -= u16::from(!channel.is_stalled());
             }
         }
         self.stalled_channels == 0
@@ -102,11 +108,18 @@ impl Outbox {
 
     /// Returns a lower bound on the tuples queued for each target task. Up to half a window of
     /// executed tuples may not have been credited yet.
-    pub(crate) fn backlogs(&self, window: u32) -> impl Iterator<Item = (TaskId, u64)> {
-        let half = i64::from(window) - i64::from(window / 2);
-        self.channels.iter().map(move |channel| {
-            let queued: usize = channel.queue.iter().map(|data| data.batch.len()).sum();
-            (channel.to, (half - channel.credit).max(0) as u64 + queued as u64)
+    pub(crate) fn backlogs(&self) -> impl Iterator<Item = (TaskId, u64)> {
+        self.channels.iter().map(|channel| {
+            let half = i64::from(channel.window.tuples.div_ceil(2));
+            (channel.to, (half - channel.credit).max(0) as u64 + channel.starved_tuples() as u64)
+        })
+    }
+
+    /// Whether a channel lacks the credit for a whole buffer of its tuples.
+    pub(crate) fn is_overdrawn(&self) -> bool {
+        self.channels.iter().any(|channel| {
+            let unsent = (channel.starved_tuples() + channel.open.len()) as i64;
+            unsent - channel.credit >= channel.window.buffer_tuples() as i64
         })
     }
 }
@@ -118,14 +131,23 @@ fn withholds_credits(peer: u16, env: &mut Env) -> bool {
 }
 
 impl Channel {
+    pub(super) fn is_stalled(&self) -> bool {
+        self.queue.len() > self.held.len()
+    }
+
+    /// Returns the number of queued tuples that wait only for credit.
+    fn starved_tuples(&self) -> usize {
+        self.queue.iter().rev().skip(self.held.len()).map(|data| data.batch.len()).sum()
+    }
+
     /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it
     /// withholds. The first half does not count, because an idle target returns credit in portions.
     /// A target that has stalled the sender is fully loaded, even if it has granted credit since.
-    pub(super) fn load(&self, window: u32) -> u32 {
+    pub(super) fn load(&self) -> u32 {
         if self.has_stalled {
             return FULL_LOAD;
         }
-        let (window, half) = (i64::from(window), i64::from(window / 2));
+        let (window, half) = (i64::from(self.window.tuples), i64::from(self.window.tuples / 2));
         let withheld = (window - self.credit - half).clamp(0, window - half);
         (withheld * i64::from(FULL_LOAD) / (window - half).max(1)) as u32
     }

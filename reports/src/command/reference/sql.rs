@@ -133,7 +133,6 @@ fn effect(effect: &Effect) -> String {
         Effect::Insert(_) => "the inserts that follow".into(),
         Effect::Job(_) => "the whole job".into(),
         Effect::Upgrade => "only the command `upgrade`".into(),
-        Effect::Import => "only the command `import`".into(),
     }
 }
 

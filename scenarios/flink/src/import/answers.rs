@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
+use stormglass_flink_rules::options::table::{self, FlinkOption};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sql::FlinkVersion;
 
@@ -39,10 +39,6 @@ pub struct Recording {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Answers {
     pub(super) rest: BTreeMap<String, Value>,
-}
-
-pub(super) fn is_imported(option: &FlinkOption) -> bool {
-    option.sets_scenario() || matches!(option.effect, Effect::Import)
 }
 
 /// Returns the elements of a list; none for another value.
@@ -99,7 +95,11 @@ impl Answers {
     fn without_secrets(self) -> Answers {
         let config = self.config();
         let entry = |(key, value)| {
-            let value = if table::find(key).is_some_and(is_imported) { value } else { "******" };
+            let value = if table::find(key).is_some_and(FlinkOption::sets_scenario) {
+                value
+            } else {
+                "******"
+            };
             serde_json::json!({ "key": short_name(key), "value": value })
         };
         let kept = self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {

@@ -12,7 +12,7 @@ use stormglass_sim::units::{Bandwidth, Size, Text};
 use stormglass_sql::{FlinkVersion, flink_duration};
 use stormglass_studies::failover::{Outage, span};
 
-use super::answers::{deployment_millis, is_imported, items, number, text};
+use super::answers::{deployment_millis, items, number, text};
 use super::job::{FlinkJob, FlinkVertex, slug};
 use crate::config::{self, UnusedKey, complete_keys};
 
@@ -143,7 +143,7 @@ impl Twin {
 
     /// Returns the keys of the cluster's configuration that the scenario does not reflect.
     pub fn unused_keys<'a>(&self, job: &'a FlinkJob<'_>) -> Vec<(&'a str, UnusedKey)> {
-        job.config.unused_keys(is_imported, &self.options)
+        job.config.unused_keys(table::FlinkOption::sets_scenario, &self.options)
     }
 
     /// Sets a key, or replaces its value.
@@ -430,20 +430,15 @@ impl Twin {
         self.set("disk.sync", Span::micros(100), "its time is a part of the async duration");
     }
 
-    /// Sets the records in flight, by the buffers in front of the busiest vertex. Each side of a
-    /// channel has 2, and a share of 8 floating ones.
+    /// Sets the size of records and batches, by the input of the busiest vertex.
     fn add_buffers(&mut self, job: &FlinkJob<'_>) {
         let segment =
             self.options.value(table::SEGMENT_SIZE).positive_number().unwrap_or(32 << 10) as f64;
         let Some(vertex) = job.bottleneck() else { return };
         let Some(bytes) = vertex.record_bytes() else { return };
         let per_buffer = segment / bytes;
-        let credits = (per_buffer * (4.0 + 16.0 / f64::from(vertex.tasks))).max(1.0);
-        self.assume(
-            "flow.credits",
-            round(credits) as u32,
-            &format!("Flink's default buffers without debloating, and records of {bytes:.0} bytes"),
-        );
+        let origin = "bytes / records into the busiest vertex";
+        self.set("flow.buffers.record-size", Size((round(bytes) as u64).max(1)), origin);
         for key in ["flow.batch", "flow.fetch"] {
             self.set(key, (per_buffer as u32).max(1), "records in one network buffer");
         }
@@ -466,7 +461,7 @@ fn options(job: &FlinkJob<'_>) -> Result<FlinkOptions, Diagnostic> {
         return Err(Diagnostic::new("/checkpoints/config", message).help("try again"));
     }
     let mut options = job.config.options(|option| {
-        is_imported(option)
+        option.sets_scenario()
             && !OF_THE_JOB.contains(&option.key)
             && option.key != table::STATE_BACKEND
     })?;

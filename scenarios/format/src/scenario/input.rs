@@ -54,6 +54,10 @@ pub struct InputSettings {
     /// source, all records are one word, which suits `topology.vertices`.
     #[setting(default, key = "for")]
     pub lasting: Option<Span>,
+    /// The records of this first part of the input's duration are there when the job starts. Their
+    /// latency counts from the start. Only `input` can set it, for all topics. If absent, none.
+    #[setting(default)]
+    pub backlog: Option<Span>,
     /// Whether more could follow the last record. Spouts then never learn of an end, and windows
     /// that event time has not closed stay open. Only `input` can set it, for all topics.
     #[setting(default, structural)]
@@ -267,6 +271,7 @@ impl InputSettings {
             retention: None,
             shares: Vec::new(),
             lasting: None,
+            backlog: None,
             endless: false,
             medium: None,
             service: None,
@@ -275,7 +280,7 @@ impl InputSettings {
 }
 
 /// Keys that only apply to records that are generated or read from a file.
-const ARRIVAL_KEYS: [&str; 6] = ["rate", "burst", "poison", "repeats", "shares", "for"];
+const ARRIVAL_KEYS: [&str; 7] = ["backlog", "rate", "burst", "poison", "repeats", "shares", "for"];
 
 #[derive(Serialize, Deserialize)]
 struct DeclaredKeys(#[serde(with = "InputSettings")] InputSettings);

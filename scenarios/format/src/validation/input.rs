@@ -37,6 +37,7 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
         ("words.shift", shortest(shift)),
         ("retention", shortest(input.retention)),
         ("for", input.lasting.unwrap_or(Span::secs(1))),
+        ("backlog", input.backlog.unwrap_or(Span::secs(1))),
     ];
     require_positive(&spans, "10s")?;
     if let Some((path, span)) = spans.iter().find(|(_, span)| *span < Span::millis(1)) {

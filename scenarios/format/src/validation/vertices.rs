@@ -3,7 +3,7 @@
 use stormglass_sim::settings::suggest;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{Exchange, Scenario};
+use crate::scenario::{Exchange, RecoveryMechanism, Scenario, Vertex};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (choice, flows) = (&scenario.topology, scenario.vertex_flows());
@@ -24,6 +24,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         }
         let ranges = [
             ("tasks", vertex.tasks.into(), 1.0, 32_768.0),
+            ("calls", vertex.calls.unwrap_or(1).into(), 1.0, 1e6),
             ("selectivity", vertex.selectivity, 0.0, 1e9),
             ("intake", vertex.intake, 0.0, 1e9),
             ("skew", vertex.skew, 1.0, 32_768.0),
@@ -34,6 +35,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             let message = format!("`{key}` is {value}");
             return invalid(path(key), message, format!("write a number from {min} to {max}"));
         }
+        check_calls(vertex, scenario.recovery)
+            .map_err(|wrong| wrong.under(&format!("topology.vertices.{name}")))?;
         if vertex.state.0 > 1_000_000_000_000_000 {
             return invalid(path("state"), "the state is too large", "write at most 1000TB");
         }
@@ -53,5 +56,26 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             "remove one of them",
         ),
         None => Ok(()),
+    }
+}
+
+fn check_calls(vertex: &Vertex, recovery: RecoveryMechanism) -> Result<(), InvalidValue> {
+    let needs_wait = |key: &str| {
+        invalid(key, format!("`{key}` needs `wait`"), "add the time of a call: wait = \"50ms\"")
+    };
+    match (vertex.wait, vertex.mean_wait, vertex.calls) {
+        (None, Some(_), _) => needs_wait("mean-wait"),
+        (None, _, Some(_)) => needs_wait("calls"),
+        (Some(wait), Some(mean), _) if !(wait.min..=wait.max).contains(&mean) => invalid(
+            "mean-wait",
+            format!("a mean of {mean} lies outside of `wait`"),
+            format!("write {} to {}", wait.min, wait.max),
+        ),
+        (.., Some(_)) if recovery == RecoveryMechanism::Changelog => invalid(
+            "calls",
+            "with recovery = \"changelog\", each call blocks its task",
+            "remove `calls`, and raise `tasks`",
+        ),
+        _ => Ok(()),
     }
 }

@@ -109,7 +109,7 @@ const VERTICES: &[&str] = &[
     "cluster.failover = 'region'",
     "topology.vertices.lines.tasks = 2",
     "topology.vertices.clean = { <<tasks = 2, inputs.lines = 'forward'|tasks = 3, \
-     inputs.lines = 'rescale'>>, state = '600B' }",
+     inputs.lines = 'rescale'>>, state = '600B', wait = '1ms..60ms' }",
     "topology.vertices.rates.tasks = <<1|2>>",
     "topology.vertices.total = { tasks = 2, inputs.rates = 'hash', skew = 1.5, state = '2kB' }",
 ];
@@ -136,12 +136,17 @@ const SCRIPT: &[&str] = &[
      SELECT region, COUNT(*) FROM input GROUP BY region;\"",
 ];
 
-/// Adds a vertex with any exchange, and any kind of sink.
+/// Adds a vertex with any exchange and any kind of sink, and sometimes a backlog.
 fn draw_exchanges(draft: &mut Draft<'_>) {
     let exchange = draft.choose("exchange", &["rebalance", "shuffle", "broadcast", "global"]);
     let sink = *draft.pick(Delivery::ALL);
     let vertex = format!("{{ tasks = 2, inputs.rates = '{exchange}', sink = '{}' }}", sink.name());
     draft.set("topology.vertices.copy", vertex);
+    if draft.between(1, 2) == 1 {
+        let interval = *draft.pick(&["'0s'", "'5s'"]);
+        draft.set("checkpoint.interval-during-backlog", interval);
+        draft.set("input.backlog", "'2s'");
+    }
     if matches!(sink, Delivery::Plain | Delivery::Idempotent) {
         draft.set_all(&[AT_LEAST_ONCE]);
     }

@@ -38,6 +38,10 @@ pub(crate) struct ScheduleChecker {
     clocks: ClockRates,
     leader: ServingLeader,
     current: Schedule,
+    /// Whether the leader knows of a source that reads the initial backlog.
+    has_backlog: bool,
+    /// Time of the first snapshot after the end of the backlog; `None` until then.
+    backlog_ended: Option<Instant>,
 }
 
 /// The checkpoints of one leader in one generation.
@@ -75,6 +79,8 @@ impl Checker for ScheduleChecker {
             clocks: ClockRates::new(run),
             leader: ServingLeader::default(),
             current: Schedule::default(),
+            has_backlog: false,
+            backlog_ended: Some(Instant::ZERO),
         }
     }
 
@@ -82,7 +88,13 @@ impl Checker for ScheduleChecker {
         self.clocks.on_fault(effects);
     }
 
-    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+    fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+        if let Detail::Backlog { has_readers } = *detail
+            && self.leader.is(node)
+        {
+            self.has_backlog = has_readers;
+            self.backlog_ended.take_if(|_| has_readers);
+        }
         self.current.requested += u32::from(matches!(detail, Detail::CheckpointRequested));
     }
 
@@ -121,6 +133,9 @@ impl Checker for ScheduleChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        if !self.has_backlog {
+            self.backlog_ended.get_or_insert(snapshot.now);
+        }
         let (Some(leader), Some(running)) = (self.leader.if_idle(), self.current.running) else {
             return;
         };
@@ -142,7 +157,12 @@ impl Checker for ScheduleChecker {
             && pause_start.is_none_or(|start| has_passed(min_pause, start.at));
         let awaits_savepoint =
             self.current.pending.values().any(|pending| pending.kind.is_savepoint());
-        if is_due && !self.is_full() && !awaits_savepoint {
+        let awaits_backlog = match self.backlog_ended {
+            Some(ended) => !has_passed(interval, ended),
+            None => (self.settings.interval_during_backlog)
+                .is_some_and(|longer| longer.is_zero() || !has_passed(longer, last.at)),
+        };
+        if is_due && !awaits_backlog && !self.is_full() && !awaits_savepoint {
             let waited = snapshot.now.since(last.at);
             let finding = ClusterFinding::NotTriggered { waited, interval };
             findings.report(Subject::COORDINATOR, finding.for_process(leader), [last]);

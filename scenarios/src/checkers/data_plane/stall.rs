@@ -45,10 +45,10 @@ impl Checker for StallChecker {
     fn new(run: &RunDescription) -> Self {
         // A single batch or snapshot may take a long time.
         let components = run.dataflow.topology.components().iter();
-        let cpu = components.map(|component| component.cpu).max().unwrap_or(Span::ZERO);
+        let time = components.map(|component| component.longest_time()).max().unwrap_or(Span::ZERO);
         let pause = run.scenario.topology.snapshot_cpu.values().copied().max();
         let flow = run.scenario.simulated_flow();
-        let batch_time = cpu * u64::from(flow.batch.max(flow.fetch)) + pause.unwrap_or(Span::ZERO);
+        let batch_time = time * u64::from(flow.batch.max(flow.fetch)) + pause.unwrap_or(Span::ZERO);
         StallChecker {
             max_task_idle: MAX_TASK_IDLE + batch_time * 2,
             max_job_idle: run.scenario.network.patience + MAX_JOB_IDLE + batch_time * 2,

@@ -9,8 +9,8 @@ use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{
-    Backend, Cluster, ControlSettings, LoadSettings, RaftSettings, ReceiverSettings,
-    ReplacementSettings, StateSettings, StoreSettings, control,
+    Backend, CheckpointSettings, Cluster, ControlSettings, LoadSettings, RaftSettings,
+    ReceiverSettings, ReplacementSettings, StateSettings, StoreSettings, control,
 };
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::checkpoint::{BarrierMode, CheckpointKind};
@@ -66,7 +66,10 @@ pub(super) fn cluster(
         raft: raft(&scenario.raft),
         control: control(&scenario.cluster),
         origin: None,
-        checkpoint: scenario.checkpoint,
+        checkpoint: CheckpointSettings {
+            interval_during_backlog: scenario.interval_during_backlog(),
+            ..scenario.checkpoint
+        },
         state: state(scenario),
         barriers: barriers(&scenario.barriers),
         store: StoreSettings { packet, ..scenario.store },

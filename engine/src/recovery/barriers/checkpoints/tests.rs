@@ -29,6 +29,7 @@ const SETTINGS: CheckpointSettings = CheckpointSettings {
     tolerated_failures: None,
     retries: 0,
     interruptible_timers: false,
+    interval_during_backlog: None,
     event_time: true,
 };
 const THREE: CheckpointSettings = CheckpointSettings { max_concurrent: 3, ..SETTINGS };

@@ -82,6 +82,7 @@ impl FlinkOptions {
             (table::UNALIGNED, _) if self.is_unaligned() => Name("unaligned".into()),
             (table::UNALIGNED, _) => Name("aligned".into()),
             (table::ALIGNED_TIMEOUT, _) if !self.is_unaligned() => Unset,
+            (table::SEGMENT_SIZE, Whole(bytes)) => Name(format!("{bytes}B")),
             (table::RETAINED, Whole(0)) => Whole(1),
             // With -1, only the timeout counts.
             (table::HEARTBEAT_FAILURES, Whole(..=0)) => Whole(u16::MAX.into()),

@@ -6,7 +6,7 @@
 use stormglass_sim::settings::nearest;
 use stormglass_sql::{FlinkVersion, LengthEnforcer, ScriptSettings, UpsertMaterialize};
 
-use self::Effect::{Barriers, Import, Insert, Job, RestartParameter, Scenario, Upgrade};
+use self::Effect::{Barriers, Insert, Job, RestartParameter, Scenario, Upgrade};
 use super::values::OptionValue;
 use super::values::ValueType::{
     self, Choice, Duration, Flag, Real, RestartStrategy, Size, StateBackend, TimeZone, Whole,
@@ -36,8 +36,6 @@ pub enum Effect {
     Job(fn(&mut ScriptSettings, &OptionValue)),
     /// Decides whether a savepoint restores. A run passes it over.
     Upgrade,
-    /// Describes an imported job. A run passes it over.
-    Import,
 }
 
 pub const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
@@ -104,6 +102,11 @@ pub static OPTIONS: &[FlinkOption] = &[
     row(RETAINED, Whole { min: 0, cut_to: u16::MAX as u32 }, Scenario("checkpoint.retained"))
         .or("1"),
     row(INTERRUPTIBLE_TIMERS, Flag, Barriers("checkpoint.interruptible-timers")).or("false"),
+    row(
+        "execution.checkpointing.interval-during-backlog",
+        TIME,
+        Barriers("checkpoint.interval-during-backlog"),
+    ),
     // Restarts.
     row(RESTART_STRATEGY, RestartStrategy, Barriers("restart-strategy")),
     row("restart-strategy.fixed-delay.attempts", COUNT, FIXED),
@@ -142,6 +145,18 @@ pub static OPTIONS: &[FlinkOption] = &[
         Scenario("cluster.failover"),
     ),
     row(BUFFER_TIMEOUT, TIME, Scenario("flow.flush")).or("100 ms"),
+    // Network buffers. Each of them makes bytes the limit of channels, so none has a default.
+    row(SEGMENT_SIZE, Size, Scenario("flow.buffers.size")),
+    row(
+        "taskmanager.network.memory.buffer-debloat.enabled",
+        Flag,
+        Scenario("flow.buffers.debloat"),
+    ),
+    row(
+        "taskmanager.network.memory.buffer-debloat.target",
+        TIME,
+        Scenario("flow.buffers.debloat-target"),
+    ),
     // State.
     row(STATE_BACKEND, StateBackend, Barriers("state.backend")).or("hashmap"),
     row(INCREMENTAL, Flag, Barriers("state.incremental")).or("false"),
@@ -232,7 +247,6 @@ pub static OPTIONS: &[FlinkOption] = &[
     row(CHAINING, Flag, Upgrade),
     row(MAX_PARALLELISM, Whole { min: -1, cut_to: u32::MAX }, Upgrade),
     row(UID_GENERATION, Choice(&["PLAN_ONLY", "ALWAYS", "DISABLED"]), Upgrade),
-    row(SEGMENT_SIZE, Size, Import),
 ];
 
 const FIXED: Effect = RestartParameter("fixed-delay");
@@ -258,7 +272,7 @@ impl FlinkOption {
     }
 
     pub fn acts_on_script(&self) -> bool {
-        !matches!(self.effect, Upgrade | Import)
+        !matches!(self.effect, Upgrade)
     }
 }
 

@@ -1,16 +1,19 @@
 //! Scaling down: a scenario has the real numbers, and a run has fewer records that each cost more.
 
 use stormglass_cluster::cluster::FlowSettings;
+use stormglass_cluster::cluster::buffers::BufferSettings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
 use super::{InputSettings, InputSource, MAX_RECORDS};
-use crate::scenario::Scenario;
+use crate::scenario::{Exchange, Scenario};
 
 /// Number of records at which a chosen scale aims.
 const TARGET_RECORDS: u64 = 10_000;
 /// Raises the target, for each task of the widest component.
 const RECORDS_PER_TASK: u64 = 600;
+/// Maximum factor by which the target rises, so that records fit into buffers.
+const MAX_REFINEMENT: u64 = 10;
 /// Number of keys below which a vocabulary is not scaled, so that tasks keep even shares.
 const MIN_KEYS: u64 = 2_000;
 /// Number of packets for the whole state, if their size is chosen.
@@ -31,8 +34,47 @@ impl Scenario {
             choice.vertices.values().map(|vertex| &vertex.tasks).chain(choice.parallelism.values());
         let widest = tasks.max().map_or(0, |most| u64::from(*most));
         let records = TARGET_RECORDS.max(RECORDS_PER_TASK * widest);
-        let mut scales = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
-        scales.find(|scale| count / scale <= 2 * records).unwrap_or(1)
+        let scales = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
+        let scale_for = |records: u64| scales.clone().find(|scale| count / scale <= 2 * records);
+        let [finest, usual] = [records * MAX_REFINEMENT, records].map(scale_for);
+        let fills_buffers =
+            self.input.backlog.is_some() || self.buffers().is_some_and(|buffers| buffers.debloat);
+        let fitting = fills_buffers.then(|| self.scale_of_buffers()).flatten();
+        fitting.or(usual).max(finest).min(usual).unwrap_or(1)
+    }
+
+    /// Returns the network buffers, if they limit the channels.
+    pub fn buffers(&self) -> Option<BufferSettings> {
+        let has_sizes = self.topology.vertices.values().any(|vertex| vertex.record_size.is_some());
+        self.flow.buffers.or_else(|| has_sizes.then(BufferSettings::default))
+    }
+
+    /// Returns the largest scale at which the buffers between vertices keep their size. A simulated
+    /// channel holds two records or more, and its sender one.
+    pub fn scale_of_buffers(&self) -> Option<u64> {
+        let (buffers, choice) = (self.buffers()?, &self.topology);
+        let tasks = |name: &String| {
+            let own = choice.vertices.get(name).map(|vertex| &vertex.tasks);
+            choice.parallelism.get(name).or(own).map_or(1, |tasks| usize::from(*tasks).max(1))
+        };
+        let rates = self.topic_places().map(|place| place.settings.rate.as_per_second());
+        let debloated = rates.fold(0.0, f64::max) * buffers.debloat_target.as_secs_f64();
+        let mut fewest = f64::INFINITY;
+        for (to, vertex) in &choice.vertices {
+            let record = vertex.record_size.unwrap_or(buffers.record_size);
+            for (from, exchange) in &vertex.inputs {
+                let channels = match exchange {
+                    Exchange::Forward | Exchange::Rescale => tasks(from).max(tasks(to)),
+                    _ => tasks(from) * tasks(to),
+                };
+                let count = buffers.count(channels / tasks(from), channels / tasks(to));
+                fewest = fewest.min(count * buffers.size.0 as f64 / record.0 as f64);
+                if buffers.debloat {
+                    fewest = fewest.min(debloated / channels as f64);
+                }
+            }
+        }
+        fewest.is_finite().then(|| (fewest as u64 / 3).max(1))
     }
 
     /// Returns the simulated records per second of a stream of `topology.vertices`. A thin stream
@@ -61,6 +103,7 @@ impl Scenario {
             true => self.effective_scale(),
             false => (libm::round(rate / self.simulated_rate(rate)) as u64).max(1),
         };
+        input.backlog = self.input.backlog;
         input.rate = match real.rate.per.0.checked_mul(scale) {
             Some(per) => Rate { per: Span(per), ..real.rate },
             None => Rate { records: real.rate.records.div_ceil(scale), ..real.rate },
@@ -94,6 +137,10 @@ impl Scenario {
             credits: scaled(real.credits, 2),
             fetch: scaled(real.fetch, 4),
             poll: real.poll.max(gap.scale(1, 2).min(Span::secs(1))),
+            buffers: self.buffers().map(|buffers| BufferSettings {
+                record_size: Size(buffers.record_size.0.saturating_mul(scale)),
+                ..buffers
+            }),
             ..real
         }
     }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::Delivery;
+use stormglass_api::topology::calls::Calls;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Bandwidth, Names, Size};
+use stormglass_sim::units::{Bandwidth, Between, Names, Size};
 
 /// A component that takes time, emits records and holds state, but computes nothing. One without
 /// inputs is a source: it reads the topic with its name, or else `input`.
@@ -22,9 +23,24 @@ pub struct Vertex {
     /// "rebalance", "shuffle", "hash", "broadcast" or "global".
     #[setting(default)]
     pub inputs: BTreeMap<String, Exchange>,
-    /// Time for which a task is busy with one record.
+    /// Time for which a record uses a core. The tasks of a machine share `cluster.cores`.
     #[setting(default = Span::ZERO, draw = "'1ms'")]
     pub cpu: Span,
+    /// Duration of the call that each record makes, which uses no core. Each call draws from a
+    /// range such as "500ms..15s". If absent, there is no call.
+    #[setting(default, draw = "'5ms'|'1ms..20ms'")]
+    pub wait: Option<Between<Span>>,
+    /// Mean of the range `wait`. Near its minimum, most calls are short and a few are long. If
+    /// absent, all durations are equally likely.
+    #[setting(default, draw = "'4ms'", when = "wait")]
+    pub mean_wait: Option<Span>,
+    /// Maximum number of asynchronous calls that a task has in flight. If absent, a call blocks
+    /// its task.
+    #[setting(default, draw = "1|4", when = "wait")]
+    pub calls: Option<u32>,
+    /// Mean size of the records that it receives. If absent, `flow.buffers.record-size`.
+    #[setting(default, draw = "'10kB'", when = "state")]
+    pub record_size: Option<Size>,
     /// Number of records that it emits for each one that it receives.
     #[setting(default = 1.0, draw = "0.5|1.5")]
     pub selectivity: f64,
@@ -48,6 +64,26 @@ pub struct Vertex {
     /// other reads has a sink, and that is "transactional".
     #[setting(default, structural)]
     pub sink: Option<Delivery>,
+}
+
+impl Vertex {
+    /// Returns the calls of a simulated record that stands for `scale` real ones.
+    ///
+    /// Fewer calls are in flight, and at least one. Their duration keeps the capacity of a task.
+    /// It varies as the mean of `scale` real calls does.
+    pub(crate) fn scaled_calls(&self, scale: f64) -> Option<Calls> {
+        let Between { min, max } = self.wait?;
+        let mean = self.mean_wait.unwrap_or((min + max).scale(1, 2));
+        let real_calls = f64::from(self.calls.unwrap_or(1).max(1));
+        let calls = libm::round(real_calls / scale).max(1.0);
+        let [min, mean, max] = [min, mean, max].map(|time| {
+            let deviation = (time.0 as f64 - mean.0 as f64) / libm::sqrt(scale.max(1.0));
+            let nanos = (mean.0 as f64 + deviation) * scale * calls / real_calls;
+            Span::nanos(nanos as u64).min(Span::hours(24))
+        });
+        let in_flight = self.calls.map(|_| calls as u32);
+        Some(Calls { time: Between { min, max }, mean, in_flight })
+    }
 }
 
 /// Distribution of records over the tasks of a vertex, with Flink's names.

@@ -49,6 +49,7 @@ const JOB_OPTIONS: &[Fragment] = fragments! {
     "checkpoints" =>
         "SET 'execution.checkpointing.interval' = '1 s';
     SET 'execution.checkpointing.min-pause' = '100 ms';
+    SET 'execution.checkpointing.interval-during-backlog' = '5 s';
     SET 'execution.checkpointing.timeout' = '20 s';
     SET 'execution.checkpointing.max-concurrent-checkpoints' = '1';
     SET 'execution.checkpointing.tolerable-failed-checkpoints' = '1000';
@@ -64,6 +65,9 @@ const JOB_OPTIONS: &[Fragment] = fragments! {
     SET 'heartbeat.interval' = '500 ms'; SET 'heartbeat.timeout' = '5 s';
     SET 'heartbeat.rpc-failure-threshold' = '-1';
     SET 'jobmanager.<<execution.failover-strategy' = 'full|scheduler' = 'Adaptive>>';
+    SET 'taskmanager.memory.segment-size' = '4kb';
+    SET 'taskmanager.network.memory.buffer-debloat.enabled' = 'true';
+    SET 'taskmanager.network.memory.buffer-debloat.target' = '500 ms';
     SET 'execution.buffer-timeout.interval' = '50 ms';";
     "restarts" =>
         "SET 'restart-strategy.type' = '<<exponential-delay|fixed-delay|failure-rate>>';

@@ -1,0 +1,112 @@
+//! The time that a task needs for tuples: CPU, and the call that each tuple makes.
+//!
+//! A blocking call makes the task's thread sleep. With asynchronous calls it sleeps only while all
+//! are in use, as in Flink's `AsyncWaitOperator`. A tuple is executed at once, and the channels
+//! *hold* its results until its call and all earlier ones have ended. An unaligned barrier saves
+//! held results as in-flight data, where Flink saves the inputs.
+
+use alloc::collections::VecDeque;
+
+use stormglass_api::topology::calls::Calls;
+use stormglass_sim::time::{Instant, Span};
+
+use super::Outbox;
+use crate::task::links::Env;
+use crate::task::timer_tokens::TaskTimer;
+
+/// The asynchronous calls of a task.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PendingCalls {
+    /// End of each call in flight, ascending.
+    ends: VecDeque<Instant>,
+    /// Time of each timer that is set, ascending: one for the calls of each batch.
+    timers: VecDeque<Instant>,
+    /// Time that the thread has reached, including its sleep.
+    reached: Instant,
+}
+
+impl PendingCalls {
+    /// Returns the time until which new results are held, if they are.
+    pub(super) fn last_end(&self) -> Option<Instant> {
+        self.timers.back().copied().filter(|end| *end > self.reached)
+    }
+
+    /// Starts a call when fewer than `capacity` are in flight.
+    fn start(&mut self, duration: Span, capacity: usize) {
+        while let Some(&first) = self.ends.front()
+            && (first <= self.reached || self.ends.len() >= capacity)
+        {
+            self.reached = self.reached.max(first);
+            self.ends.pop_front();
+        }
+        let end = self.reached + duration;
+        self.ends.insert(self.ends.partition_point(|other| *other <= end), end);
+    }
+}
+
+/// Draws from a power function distribution. It is uniform if the mean is in the middle of the
+/// range, and has a long tail if the mean is near the minimum.
+fn draw_duration(calls: &Calls, env: &mut Env) -> Span {
+    let (min, max) = (calls.time.min, calls.time.max);
+    if calls.mean <= min {
+        return min;
+    }
+    let exponent = (max - calls.mean).as_secs_f64() / (calls.mean - min).as_secs_f64();
+    let uniform = env.cx.random() as f64 / u64::MAX as f64;
+    min + Span::nanos(((max - min).as_nanos() as f64 * libm::pow(uniform, exponent)) as u64)
+}
+
+impl Outbox {
+    /// Spends the time of the tuples that the task is about to execute.
+    pub(crate) fn spend_on_tuples(&mut self, tuples: u64, env: &mut Env) {
+        let component = env.component(self.task);
+        let calls = component.calls.as_ref().filter(|_| tuples > 0);
+        let sleep = calls.map(|calls| self.start_calls(calls, tuples, env));
+        env.spend_cpu(self.task, component.cpu, tuples);
+        if let Some(sleep) = sleep {
+            env.cx.sleep(env.lane(self.task), sleep);
+        }
+    }
+
+    /// Returns the time for which the calls block the thread.
+    #[cold]
+    fn start_calls(&mut self, calls: &Calls, tuples: u64, env: &mut Env) -> Span {
+        let Some(capacity) = calls.in_flight else {
+            return (0..tuples).fold(Span::ZERO, |sum, _| sum + draw_duration(calls, env));
+        };
+        let (pending, now, cpu) = (&mut self.calls, env.cx.now(), env.component(self.task).cpu);
+        pending.reached = pending.reached.max(now);
+        for _ in 0..tuples {
+            pending.reached += cpu;
+            pending.start(draw_duration(calls, env), capacity as usize);
+        }
+        let end = *pending.ends.back().expect("a call has just started");
+        pending.timers.push_back(end);
+        env.set_timer(self.task, end.since(now), TaskTimer::Calls);
+        pending.reached.since(now + cpu * tuples)
+    }
+
+    /// Handles the end of the calls of a batch. [`Outbox::resume`] must follow.
+    pub(crate) fn on_calls_ended(&mut self) {
+        let end = self.calls.timers.pop_front().expect("each timer has its time");
+        self.calls.reached = self.calls.reached.max(end);
+        self.release_results();
+    }
+
+    /// Sends the results of ended calls before their timer, which can wait behind much input.
+    pub(super) fn send_results(&mut self, env: &mut Env) {
+        if !self.calls.timers.is_empty() && !self.is_stalled() {
+            self.release_results();
+            self.resume(env);
+        }
+    }
+
+    fn release_results(&mut self) {
+        for channel in &mut self.channels {
+            while channel.held.front().is_some_and(|end| *end <= self.calls.reached) {
+                self.stalled_channels += u16::from(!channel.is_stalled());
+                channel.held.pop_front();
+            }
+        }
+    }
+}
