@@ -292,6 +292,10 @@ impl FailoverStudy<'_> {
                     completed.push(checkpoint.triggered.as_secs_f64()..end.as_secs_f64());
                 }
             }
+            // A checkpoint at the very start precedes the state, so the next is the full one.
+            if matches!(&completed[..], [a, b, ..] if 2.0 * (a.end - a.start) < b.end - b.start) {
+                completed.remove(0);
+            }
             let Some(first) = completed.first().cloned() else { break };
             completed.retain(|checkpoint| checkpoint.start < seconds);
             // Triggers that have queued up behind the first checkpoint are not the steady state.
