@@ -375,6 +375,10 @@ impl Report<'_> {
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
         let max_lag = plural(flow.max_lag, "record");
         line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.calm_lag)));
+        let queued: u64 = self.outcome.components.iter().map(|facts| facts.all.waiting).sum();
+        if self.outcome.shortfall.is_some() && queued > flow.max_lag {
+            line("", format!("on average, {} more wait in the channels", count(queued)));
+        }
         self.backlog().into_iter().for_each(|text| line("backlog", text));
         self.add_late_records(&mut line);
         let refused = &self.outcome.refused;

@@ -41,6 +41,7 @@ pub mod rows;
 mod thresholds;
 mod upgrade;
 
+pub use overload::Shortfall;
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use upgrade::{UpgradeEffect, UpgradeFacts, UpgradedState};
@@ -97,6 +98,9 @@ pub struct RunOutcome {
     pub checkpoints: CheckpointFacts,
     /// Throughput, latency and lag.
     pub flow: FlowFacts,
+    /// Set if the job falls behind even without faults. The verdict or a warning reports it.
+    #[serde(skip)]
+    pub shortfall: Option<Shortfall>,
     /// CPU, network, disk and memory used by the cluster.
     pub resources: ResourceFacts,
     /// Share of useful work in the busiest component.
@@ -597,7 +601,7 @@ pub struct FlowFacts {
     /// Executions of tuples by bolts and sinks, replays and zombies included.
     pub hops: u64,
     /// Records per virtual second, in thousandths, from the first arrival to the last read of a new
-    /// record.
+    /// record. For an overloaded job, at most the rate that it manages.
     pub records_per_second_milli: u64,
     /// From a record's arrival to the instant at which its output is visible.
     pub latency: Quantiles,

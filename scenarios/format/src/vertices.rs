@@ -46,6 +46,11 @@ pub struct VertexFlow {
 }
 
 impl VertexFlow {
+    /// Returns the records of the busiest task, as a multiple of the mean.
+    pub fn skew(&self) -> f64 {
+        if self.rate > 0.0 { self.peak_rate * f64::from(self.tasks) / self.rate } else { 1.0 }
+    }
+
     /// Returns the number of real records that one simulated record stands for.
     pub fn scale(&self) -> f64 {
         if self.simulated_rate > 0.0 { self.rate / self.simulated_rate } else { 1.0 }

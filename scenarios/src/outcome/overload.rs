@@ -21,14 +21,20 @@ pub(crate) enum Overload {
     StateTooLarge,
 }
 
-/// The rates of a job that falls behind, in thousandths of records per second.
+/// The rates of a job that falls behind, in thousandths of real records per second.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Shortfall {
+pub struct Shortfall {
     pub most: u64,
     pub arrive: u64,
     pub bottleneck: Option<Bottleneck>,
     /// Whether the job has finished soon enough to hold with a warning.
     pub is_tolerable: bool,
+}
+
+impl Shortfall {
+    pub fn why(self) -> Why {
+        Why::Overloaded { most: self.most, arrive: self.arrive, bottleneck: self.bottleneck }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,15 +51,17 @@ impl OverloadTrial {
 }
 
 impl Overload {
+    pub(crate) fn shortfall(self) -> Option<Shortfall> {
+        if let Overload::FallsBehind(shortfall) = self { Some(shortfall) } else { None }
+    }
+
     pub(crate) fn is_tolerable(self) -> bool {
         matches!(self, Overload::FallsBehind(shortfall) if shortfall.is_tolerable)
     }
 
     pub(crate) fn why(self) -> Why {
         match self {
-            Overload::FallsBehind(Shortfall { most, arrive, bottleneck, .. }) => {
-                Why::Overloaded { most, arrive, bottleneck }
-            }
+            Overload::FallsBehind(shortfall) => shortfall.why(),
             Overload::Stuck(bottleneck) => Why::TimeoutsTooShort { bottleneck },
             Overload::NeedsAllWorkers(bottleneck) => Why::NeedsAllWorkers { bottleneck },
             Overload::ReplaysThrottled => Why::ReplaysThrottled,
@@ -62,7 +70,7 @@ impl Overload {
     }
 
     pub(crate) fn warning(self, job: &str) -> Option<Warning> {
-        let Overload::FallsBehind(Shortfall { most, arrive, .. }) = self else { return None };
+        let Shortfall { most, arrive, .. } = self.shortfall()?;
         Some(Warning::FallsBehind { job: Name(job.to_string()), most, arrive })
     }
 }

@@ -16,6 +16,7 @@ use super::inspect::{self, load, loss_proofs};
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{baseline, hosted, programs, sink_rows, upgrade, warnings};
+use crate::outcome::overload::Overload;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
@@ -118,6 +119,7 @@ pub(super) fn outcome(
         recovery_time,
         checkpoints: observer.metrics.checkpoint_facts(),
         flow: observer.metrics.flow_facts(world.events(), late_records),
+        shortfall: run.overload.proved().and_then(Overload::shortfall),
         resources: load::resources(&run.load, cluster),
         useful_work: observer.metrics.useful.facts(now),
         components: observer.metrics.component_facts(&run.load),
@@ -158,6 +160,11 @@ pub(super) fn outcome(
         }
     }
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
+    if let Some(shortfall) = outcome.shortfall.filter(|shortfall| !shortfall.is_tolerable) {
+        // Sources read faster than the job works, until the channels are full.
+        let rate = &mut outcome.flow.records_per_second_milli;
+        *rate = (*rate).min(shortfall.most / scenario.effective_scale());
+    }
     let overload = run.overload.proved();
     let severe_overload = overload.filter(|overload| {
         !overload.is_tolerable() || outcome.exceeds_timeout_limits(&scenario.thresholds)

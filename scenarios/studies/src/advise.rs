@@ -1,16 +1,18 @@
 //! Searches for the cheapest settings that meet goals for recovery time and latency.
 //!
-//! Machines cost most, so the search has three steps:
+//! Machines cost most, so the search has four steps:
 //!
 //! 1. Each setting that needs no machine is tried, and kept if it helps.
 //! 2. The interval starts where the least time is lost to checkpoints and failures (Young and
 //!    Daly), and shrinks until the goals are met.
 //! 3. If none meets them, step 2 is repeated with a spare worker and with more tasks, fewest
 //!    machines first.
+//! 4. If commits stand in the way, the search is repeated with sinks that do not wait for them.
 //!
 //! All results are simulated by [`failover`](super::failover). Times are in seconds.
 
 use serde::Serialize;
+use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Guarantee, Override, Scenario, StateBackend};
@@ -22,24 +24,34 @@ use super::failover::{
 };
 use super::sweep::useful_work::FormulaParameters;
 
+mod skew;
 mod vertices;
 
+pub use skew::HotTask;
 pub use vertices::measure_vertices;
 
 /// The intervals that can be advised.
-const INTERVALS: [f64; 17] = [
-    0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 600.0,
-    900.0, 1_800.0,
+const INTERVALS: [f64; 16] = [
+    1.0, 2.0, 5.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 600.0, 900.0,
+    1_800.0,
 ];
+/// Interval from which the search starts if the job takes no checkpoints.
+const FIRST_INTERVAL: f64 = 60.0;
 /// The factors by which tasks and workers can grow.
 const GROWTH: [f64; 7] = [1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 8.0];
 /// Limit on the tasks of a vertex, if the job states none.
 const MAX_TASKS: u16 = 128;
+/// Share of the limit of each goal that stays unused.
+pub const RESERVE: f64 = 0.1;
+/// Largest share of its interval that a checkpoint may take.
+const MAX_CHECKPOINT_SHARE: f64 = 0.5;
+/// Highest load that leaves a reserve. A job that barely keeps up needs hours after each failure.
+pub const SAFE_LOAD: f64 = 0.8;
 /// A change is kept if it brings a time down to this share.
 const WORTHWHILE: f64 = 0.9;
 /// Least time for which a checkpoint is taken to stop processing.
 const MIN_STANDSTILL: f64 = 0.01;
-/// Size of the state, in bytes, from which another backend is considered.
+/// Size of the state, in bytes, from which another backend is always considered.
 const LARGE_STATE: u64 = 1_000_000_000;
 /// Heartbeat interval of fast failure detection.
 const HEARTBEAT: Span = Span::secs(1);
@@ -98,6 +110,16 @@ pub struct Advice {
     pub tried: Vec<TriedLever>,
     /// Number of pauses that the advised settings took for failures.
     pub false_suspicions: u64,
+    /// If the advice replaces transactional sinks: the nearest settings that keep them.
+    pub with_transactions: Option<TriedSettings>,
+    pub hot_task: Option<HotTask>,
+}
+
+/// The parts of [`Advice`] that are found for one kind of sink.
+struct SearchResult {
+    reference: TriedSettings,
+    tried: Vec<TriedLever>,
+    advised: TriedSettings,
 }
 
 impl TriedSettings {
@@ -110,14 +132,47 @@ impl TriedSettings {
         self.worst.map_or(f64::INFINITY, |worst| worst.recovery)
     }
 
-    /// See [`SteadyState::latency`](super::failover::SteadyState::latency); infinite if unknown.
+    /// See [`SteadyState::latency`](super::failover::SteadyState::latency); infinite if it is
+    /// unknown or keeps growing.
     pub fn latency(&self) -> f64 {
-        self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.latency)
+        let steady = self.steady.as_ref().ok().filter(|_| self.load() < 1.0);
+        steady.map_or(f64::INFINITY, |steady| steady.latency)
     }
 
     /// Infinite if it is unknown.
     pub fn checkpoint_time(&self) -> f64 {
         self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.checkpoint)
+    }
+
+    /// Returns the shortest interval that leaves a reserve after a checkpoint of this duration.
+    pub fn shortest_interval(&self) -> f64 {
+        self.checkpoint_time() / MAX_CHECKPOINT_SHARE
+    }
+
+    pub fn checkpoints_fit(&self) -> bool {
+        self.shortest_interval() <= self.interval()
+    }
+
+    /// Returns the names of the sinks that wait for commits.
+    pub fn transactional_sinks(&self) -> Vec<String> {
+        let sinks = self
+            .topology
+            .sinks()
+            .filter(|sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()));
+        sinks.map(|sink| sink.name.to_string()).collect()
+    }
+
+    /// Returns the time until the job has worked off this much input, while more arrives.
+    pub fn time_to_drain(&self, backlog: Span) -> f64 {
+        backlog.as_secs_f64() * self.load() / (1.0 - self.load()).max(0.0)
+    }
+
+    /// Gives the worst failure the same time until its tasks have workers as that of `other`.
+    fn detected_like(mut self, other: &TriedSettings) -> TriedSettings {
+        if let (Ok(ours), Ok(theirs)) = (self.worst, other.worst) {
+            self.worst = Ok(ours.scheduled_after(theirs.scheduled, self.load()));
+        }
+        self
     }
 
     /// Returns the age that a transaction can reach before a restarted job commits it.
@@ -146,31 +201,38 @@ fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
     }
 }
 
+/// Returns a limit less the reserve.
+fn usable(limit: Option<Span>) -> f64 {
+    limit.map_or(f64::MAX, |limit| limit.as_secs_f64() * (1.0 - RESERVE))
+}
+
 impl Goals {
-    /// Returns the recovery time and the latency as multiples of their limits. Without a limit
-    /// that is 0, and without a result it is infinite.
+    /// Returns the recovery time and the latency as multiples of their limits less the reserve.
+    /// Without a limit that is 0, and without a result it is infinite.
     pub fn ratios(&self, candidate: &TriedSettings) -> [f64; 2] {
         [(candidate.worst_recovery(), self.max_recovery), (candidate.latency(), self.max_latency)]
-            .map(|(time, limit)| time / limit.map_or(f64::MAX, Span::as_secs_f64))
+            .map(|(time, limit)| time / usable(limit))
     }
 
-    /// Whether settings recover, and meet both limits.
+    /// Whether settings recover, and leave a reserve in both limits and in the interval.
     pub fn are_met(&self, candidate: &TriedSettings) -> bool {
         self.miss(candidate) <= 1.0
     }
 
-    /// Returns the larger of the two ratios: above 1, a goal is missed.
+    /// Returns the largest ratio, including that of checkpoints: above 1, a goal is missed.
     fn miss(&self, candidate: &TriedSettings) -> f64 {
-        self.ratios(candidate).into_iter().fold(0.0, f64::max)
+        let of_checkpoints = candidate.shortest_interval() / candidate.interval();
+        self.ratios(candidate).into_iter().fold(of_checkpoints, f64::max)
     }
 }
 
 impl Lever {
     /// Returns the settings of this change; `None` if it does not apply.
-    fn settings(self, scenario: &Scenario, goals: &Goals) -> Option<Vec<Override>> {
+    fn settings(self, current: &TriedSettings, goals: &Goals) -> Option<Vec<Override>> {
+        let scenario = &current.scenario;
         let Scenario { state, cluster, barriers, network, topology, .. } = scenario;
-        let is_large =
-            topology.vertices.values().map(|vertex| vertex.state.0).sum::<u64>() >= LARGE_STATE;
+        let bytes: u64 = topology.vertices.values().map(|vertex| vertex.state.0).sum();
+        let is_large = bytes >= LARGE_STATE || bytes > 0 && !current.checkpoints_fit();
         let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
         let is_aligned = barriers.alignment == Alignment::Aligned;
         let timeout = goals.pause + HEARTBEAT * 2;
@@ -225,8 +287,7 @@ impl Lever {
                 ];
                 // A spare worker helps only if the failure is detected before a new one is there.
                 if has_spare {
-                    settings
-                        .extend(Lever::Heartbeats.settings(scenario, goals).unwrap_or_default());
+                    settings.extend(Lever::Heartbeats.settings(current, goals).unwrap_or_default());
                 }
                 for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
                     let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
@@ -275,11 +336,18 @@ impl Adviser<'_> {
         self.study.probe(scenario)
     }
 
-    fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<TriedSettings, Diagnostic> {
+    fn at_interval(
+        &self,
+        known: &TriedSettings,
+        interval: f64,
+    ) -> Result<TriedSettings, Diagnostic> {
+        let scenario = &known.scenario;
         let mut settings = vec![Override::new("checkpoint.interval", span(interval))];
         let pause = span(interval / 2.0);
         if scenario.checkpoint.min_pause > pause {
             settings.push(Override::new("checkpoint.min-pause", pause));
+        } else if interval == known.interval() {
+            return Ok(known.clone());
         }
         self.probe(scenario.set_all(&settings)?)
     }
@@ -287,37 +355,43 @@ impl Adviser<'_> {
     /// Returns the longest interval worth trying. A transaction gets a third of its timeout, which
     /// leaves the rest for a failure.
     fn longest_interval(&self, known: &TriedSettings) -> f64 {
-        let steady = known.steady.as_ref().ok();
+        let steady = known.steady.as_ref().ok().filter(|_| known.shortfall.is_none());
         let formula = formula(&known.scenario, self.goals.mtbf, 0.0);
+        let interval = if known.interval() > 0.0 { known.interval() } else { FIRST_INTERVAL };
         // A longer interval repeats more records, and is not worth less than 1 % of the time.
         let optimum = formula
             .optimal_period()
-            .min(known.interval().max(100.0 * formula.cost))
+            .min(interval.max(100.0 * formula.cost))
             .max(steady.map_or(0.0, |steady| 3.0 * steady.checkpoint));
-        let latency = self.goals.max_latency.map_or(f64::MAX, |limit| limit.as_secs_f64() * 0.999);
-        let limit = match steady.is_none_or(|steady| steady.is_transactional) {
+        let latency = usable(self.goals.max_latency) * 0.999;
+        let limit = match !known.transactional_sinks().is_empty() {
             true => latency.min(self.goals.transaction_timeout.as_secs_f64() / 3.0),
             false => f64::MAX,
         };
-        INTERVALS
-            .into_iter()
-            .rfind(|interval| *interval <= optimum.min(limit))
-            .unwrap_or(INTERVALS[0])
+        // Snapshots may take half of the time that records leave.
+        let shortest = 2.0 * formula.cost / (1.0 - known.load().min(SAFE_LOAD));
+        let shortest = INTERVALS.into_iter().find(|interval| *interval >= shortest);
+        let limit = optimum.min(limit).max(shortest.unwrap_or(f64::MAX));
+        INTERVALS.into_iter().rfind(|interval| *interval <= limit).unwrap_or(INTERVALS[0])
     }
 
-    /// Returns the longest interval that meets the goals, or else the one that comes nearest.
+    /// Returns the longest interval that meets the goals, or else the one that comes nearest. It
+    /// exceeds `longest` only if checkpoints need that.
     fn best_interval(
         &self,
-        scenario: &Scenario,
+        known: &TriedSettings,
         longest: f64,
     ) -> Result<TriedSettings, Diagnostic> {
         let (goals, mut nearest) = (&self.goals, None::<TriedSettings>);
-        let mut limit = longest;
+        let (scenario, mut limit) = (&known.scenario, longest);
         for interval in INTERVALS.into_iter().rev() {
             if interval > limit {
                 continue;
             }
-            let mut next = self.at_interval(scenario, interval)?;
+            let mut next = self.at_interval(known, interval)?;
+            if !next.checkpoints_fit() {
+                return nearest.map_or_else(|| self.lengthen_interval(next), Ok);
+            }
             if goals.are_met(&next) {
                 next = self.study.complete(next)?;
             }
@@ -333,7 +407,6 @@ impl Adviser<'_> {
                 latency_ratio <= 1.0 && shortening > interval && interval * gain < recovery / 5.0;
             let is_last = goals.are_met(&next)
                 || is_hopeless
-                || interval <= next.checkpoint_time()
                 || next.worst.is_err_and(|why| why != NoRecovery::Broken);
             // A shorter interval must be at least 2 % nearer to the goals.
             let keeps_nearest = nearest
@@ -349,14 +422,32 @@ impl Adviser<'_> {
         Ok(nearest.expect("the longest interval is one of the list"))
     }
 
-    /// Returns the changes of machines that leave time to catch up, fewest machines first.
-    fn clusters(&self, scenario: &Scenario) -> Result<Vec<(Lever, Scenario)>, Diagnostic> {
+    /// Raises the interval until checkpoints fit into it, if any interval is long enough.
+    fn lengthen_interval(&self, mut current: TriedSettings) -> Result<TriedSettings, Diagnostic> {
+        for interval in INTERVALS {
+            if current.worst.is_ok()
+                && !current.checkpoints_fit()
+                && interval >= current.shortest_interval()
+            {
+                let next = self.at_interval(&current, interval)?;
+                if next.worst.is_err() {
+                    break;
+                }
+                current = next;
+            }
+        }
+        if self.goals.are_met(&current) { self.study.complete(current) } else { Ok(current) }
+    }
+
+    /// Returns the larger clusters that may leave time to catch up, fewest machines first.
+    fn clusters(&self, current: &TriedSettings) -> Result<Vec<(Lever, Scenario)>, Diagnostic> {
         let mut clusters = Vec::new();
         for factor in GROWTH {
             for has_spare in [false, true] {
                 let lever = Lever::Machines(factor, has_spare);
-                if let Some(settings) = lever.settings(scenario, &self.goals) {
-                    clusters.push((lever, scenario.set_all(&settings)?));
+                let is_larger = factor > 1.0 || has_spare;
+                if let Some(settings) = lever.settings(current, &self.goals).filter(|_| is_larger) {
+                    clusters.push((lever, current.scenario.set_all(&settings)?));
                 }
             }
         }
@@ -371,39 +462,104 @@ impl Adviser<'_> {
     /// # Errors
     /// If the scenario is invalid.
     pub fn advise(&self, scenario: &Scenario) -> Result<Advice, Diagnostic> {
-        let (goals, mut tried) = (&self.goals, Vec::new());
+        let goals = &self.goals;
         let today = self.study.complete(self.probe(scenario.clone())?)?;
-        let mut start = scenario.clone();
-        if today.worst.is_err() && peak_load(scenario) > MAX_LOAD {
-            // A job that barely keeps up would need hours after each failure.
-            let roomy =
-                self.clusters(scenario)?.into_iter().find(|(_, changed)| peak_load(changed) <= 0.8);
-            start = roomy.map_or(start, |(_, changed)| changed);
+        let (mut found, mut with_transactions) = (self.search(&today)?, None);
+        if self.is_held_up_by_commits(&found) {
+            let sinks = today.transactional_sinks().into_iter();
+            let settings =
+                sinks.map(|sink| Override::at(&["topology", "sinks", sink.as_str()], "idempotent"));
+            let other = self.search(&self.probe(scenario.set_all(&Vec::from_iter(settings))?)?)?;
+            if goals.are_met(&other.advised) {
+                with_transactions = Some(std::mem::replace(&mut found, other).advised);
+            }
         }
-        if today.steady.is_err() {
-            start = start.set_all(&[Override::new("checkpoint.timeout", Span::hours(2))])?;
-        }
-        let reference =
-            self.study.complete(self.at_interval(&start, self.longest_interval(&today))?)?;
-        let current = self.try_levers(&today, reference.clone(), &mut tried)?;
-        let longest = self.longest_interval(&current);
-        let mut advised = match goals.are_met(&current) && current.interval() == longest {
-            true => current.clone(),
-            false => self.best_interval(&current.scenario, longest)?,
-        };
-        if !goals.are_met(&advised) {
-            advised = self.add_machines(&advised, longest, &mut tried)?.unwrap_or(advised);
-        }
+        let SearchResult { reference, mut tried, advised } = found;
         if !goals.are_met(&advised)
-            && let Some(settings) = Lever::Bandwidth.settings(&advised.scenario, goals)
+            && let Some(settings) = Lever::Bandwidth.settings(&advised, goals)
         {
-            let result =
-                self.best_interval(&advised.scenario.set_all(&settings)?, advised.interval())?;
+            let faster = self.probe(advised.scenario.set_all(&settings)?)?;
+            let result = self.best_interval(&faster, advised.interval())?;
             tried.push(TriedLever { lever: Lever::Bandwidth, result, is_kept: false });
         }
-        let false_suspicions = self.false_suspicions(&advised.scenario)?;
-        let advised = self.study.complete(advised)?;
-        Ok(Advice { today, advised, reference, tried, false_suspicions })
+        Ok(Advice {
+            false_suspicions: self.false_suspicions(&advised.scenario)?,
+            hot_task: self.hot_task(&today)?,
+            advised: self.study.complete(advised)?,
+            today,
+            reference,
+            tried,
+            with_transactions,
+        })
+    }
+
+    /// Whether the goals are missed, and may be met without transactions.
+    fn is_held_up_by_commits(&self, SearchResult { advised, tried, .. }: &SearchResult) -> bool {
+        let goals = &self.goals;
+        let may_recover = |settings: &TriedSettings| match settings.worst {
+            Ok(worst) => worst.caught_up() <= usable(goals.max_recovery),
+            Err(why) => why == NoRecovery::Broken,
+        };
+        let is_late = advised.worst.is_ok() && advised.latency() > usable(goals.max_latency);
+        let mut all = tried.iter().map(|trial| &trial.result).chain([advised]);
+        !goals.are_met(advised)
+            && !advised.transactional_sinks().is_empty()
+            && (is_late || all.any(may_recover))
+    }
+
+    /// Takes the first three steps.
+    fn search(&self, start: &TriedSettings) -> Result<SearchResult, Diagnostic> {
+        let (goals, mut tried) = (&self.goals, Vec::new());
+        let mut reference = self.at_interval(start, self.longest_interval(start))?;
+        if reference.load() > MAX_LOAD {
+            reference = self.keep_up(&reference)?.unwrap_or(reference);
+        }
+        if reference.worst.err() == Some(NoRecovery::NoCheckpoints) {
+            let timeout = Override::new("checkpoint.timeout", Span::hours(2));
+            reference = self.probe(reference.scenario.set_all(&[timeout])?)?;
+        }
+        let current = self.try_levers(start, reference.clone(), &mut tried)?;
+        let longest = self.longest_interval(&current);
+        let mut advised = self.best_interval(&current, longest)?;
+        // No machine makes commits more frequent than the shortest interval.
+        let is_in_reach =
+            advised.transactional_sinks().is_empty() || INTERVALS[0] < usable(goals.max_latency);
+        if !goals.are_met(&advised) && is_in_reach {
+            advised = self.add_machines(&advised, longest, &mut tried)?.unwrap_or(advised);
+        }
+        // A later change can include or undo an earlier one.
+        let timeout = |settings: &TriedSettings| settings.scenario.cluster.heartbeat_timeout;
+        for trial in &mut tried {
+            match trial.lever {
+                Lever::Heartbeats => trial.is_kept |= timeout(&advised) != timeout(start),
+                Lever::LocalRecovery => trial.is_kept &= advised.scenario.state.local_recovery,
+                _ => {}
+            }
+        }
+        Ok(SearchResult { reference, tried, advised })
+    }
+
+    /// Returns the smallest cluster on which an overloaded job keeps up with a reserve.
+    fn keep_up(&self, overloaded: &TriedSettings) -> Result<Option<TriedSettings>, Diagnostic> {
+        let mut load = overloaded.load();
+        for (lever, scenario) in self.clusters(overloaded)? {
+            let Lever::Machines(factor, false) = lever else { continue };
+            // A limit other than tasks and cores shows only in a run that exceeds it.
+            let has_other_limit = peak_load(&overloaded.scenario) <= MAX_LOAD;
+            if peak_load(&scenario) > SAFE_LOAD
+                || has_other_limit && overloaded.load() / factor > SAFE_LOAD
+            {
+                continue;
+            }
+            let result = self.probe(scenario)?;
+            if result.shortfall.is_none() {
+                return Ok(Some(result));
+            }
+            if result.load() > std::mem::replace(&mut load, result.load()) * WORTHWHILE {
+                break;
+            }
+        }
+        Ok(None)
     }
 
     /// Tries each change that needs no machine in turn. Returns the settings with all that help.
@@ -414,6 +570,10 @@ impl Adviser<'_> {
         tried: &mut Vec<TriedLever>,
     ) -> Result<TriedSettings, Diagnostic> {
         let goals = &self.goals;
+        // Each change is tried with one failure, so it is compared with the same one.
+        if current.outages.is_some() {
+            current = self.probe(current.scenario)?;
+        }
         for lever in [
             Lever::Restarts,
             Lever::Incremental,
@@ -428,16 +588,15 @@ impl Adviser<'_> {
                 Some(RestartStrategy::FixedDelay { .. } | RestartStrategy::FailureRate { .. })
             );
             let applies = lever != Lever::Restarts || gives_up || has_fixed_delay;
-            let Some(settings) = lever.settings(&current.scenario, goals).filter(|_| applies)
-            else {
+            let Some(settings) = lever.settings(&current, goals).filter(|_| applies) else {
                 continue;
             };
-            let result = self.study.complete(self.probe(current.scenario.set_all(&settings)?)?)?;
+            let result = self.probe(current.scenario.set_all(&settings)?)?;
             let cluster = &current.scenario.cluster;
             let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
             let is_needed =
                 lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
-            let is_kept = is_needed || self.helps(&current, &result);
+            let is_kept = is_needed || self.helps(lever, &current, &result);
             if is_kept {
                 current = result.clone();
             }
@@ -448,10 +607,15 @@ impl Adviser<'_> {
 
     /// Whether a change shortens one of the times by enough, and harms no goal. While a goal is
     /// missed, a smaller step towards it counts, too.
-    fn helps(&self, before: &TriedSettings, after: &TriedSettings) -> bool {
+    fn helps(&self, lever: Lever, before: &TriedSettings, after: &TriedSettings) -> bool {
+        // With other changes, a failure is detected sooner or later only by chance.
+        let after = &match lever {
+            Lever::Restarts | Lever::Heartbeats => after.clone(),
+            _ => after.clone().detected_like(before),
+        };
         let times = |settings: &TriedSettings| {
-            let recovery = settings.outages.map_or(f64::INFINITY, |outages| outages.mean);
-            let downtime = settings.outages.map_or(f64::INFINITY, |outages| outages.resumed);
+            let recovery = settings.worst.map_or(f64::INFINITY, |worst| worst.caught_up());
+            let downtime = settings.worst.map_or(f64::INFINITY, |worst| worst.resumed);
             // The duration of a checkpoint matters only as a share of the interval.
             let checkpoint = settings.checkpoint_time() + settings.interval() / 4.0;
             [recovery, downtime, settings.latency() + 1.0, checkpoint]
@@ -472,16 +636,18 @@ impl Adviser<'_> {
     ) -> Result<Option<TriedSettings>, Diagnostic> {
         // The last miss without a spare worker, and with one.
         let mut previous = [self.goals.miss(nearest), f64::INFINITY];
-        let clusters = self.clusters(&nearest.scenario)?.into_iter();
-        for (lever, scenario) in clusters.filter(|(lever, _)| *lever != Lever::Machines(1.0, false))
-        {
+        for (lever, scenario) in self.clusters(nearest)? {
             let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
             let mut result = self.probe(scenario.clone())?;
+            // Checkpoints may now fit into the interval that the latency allows.
+            if !self.goals.are_met(&result) && result.interval() > longest {
+                result = self.at_interval(&result, longest)?;
+            }
             let miss = self.goals.miss(&result);
             // Another interval can make up for a narrow miss.
             if miss <= 1.2 {
-                let start = if miss <= 1.0 { longest } else { nearest.interval() };
-                result = self.best_interval(&scenario, start)?;
+                let start = if miss <= 1.0 { longest } else { result.interval() };
+                result = self.best_interval(&result, start)?;
             }
             let is_kept = self.goals.are_met(&result);
             tried.push(TriedLever { lever, result: result.clone(), is_kept });
@@ -523,15 +689,16 @@ impl Adviser<'_> {
         &self,
         Advice { today, advised, .. }: &Advice,
     ) -> Result<Vec<TriedSettings>, Diagnostic> {
-        let from = (advised.interval() / 4.0).min(today.interval());
+        let from = advised.interval() / 4.0;
+        let from = if today.interval() > 0.0 { from.min(today.interval()) } else { from };
         let to = (advised.interval() * 3.0).max(today.interval());
         let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
         // Five intervals on a logarithmic scale, except those close to the advised one.
         let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
         let others =
             intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
-        let others = others
-            .map(|interval| self.study.complete(self.at_interval(&advised.scenario, interval)?));
+        let others =
+            others.map(|interval| self.study.complete(self.at_interval(advised, interval)?));
         let mut points = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
         points.sort_by_key(|settings| settings.scenario.checkpoint.interval);
         Ok(points)

@@ -8,12 +8,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_api::topology::ComponentKind;
+use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
-use stormglass_scenarios::outcome::{Cause, ComponentFacts, RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{
+    Cause, ComponentFacts, RecoveryFacts, RunOutcome, Shortfall, Verdict,
+};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sim::time::Span;
@@ -83,6 +85,30 @@ pub struct Outage {
     pub resumed: f64,
     /// Time from the failure until outputs are on time again.
     pub recovery: f64,
+    /// The last part of `recovery`, in which the tasks have caught up and outputs await a commit.
+    pub commit_wait: f64,
+}
+
+impl Outage {
+    /// Returns the time from the failure until the tasks have caught up.
+    pub fn caught_up(&self) -> f64 {
+        self.recovery - self.commit_wait
+    }
+
+    /// Returns the same failure, if the tasks catch up just after a trigger. That moment is a
+    /// matter of chance, because Flink's timer keeps ticking during all failovers but the first.
+    fn with_longest_commit_wait(self, steady: &SteadyState) -> Outage {
+        let longest = if steady.is_transactional { steady.latency } else { 0.0 };
+        let commit_wait = self.commit_wait.max(longest);
+        Outage { recovery: self.caught_up() + commit_wait, commit_wait, ..self }
+    }
+
+    /// Estimates the same failure, if the tasks get their workers after another time.
+    pub(crate) fn scheduled_after(self, scheduled: f64, load: f64) -> Outage {
+        let delay = scheduled - self.scheduled;
+        let (resumed, recovery) = (self.resumed + delay, self.recovery + delay / (1.0 - load));
+        Outage { scheduled, resumed, recovery, ..self }
+    }
 }
 
 /// Failures at all moments.
@@ -102,10 +128,12 @@ pub struct Outages {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NoRecovery {
-    /// A task has no time left to catch up.
+    /// The job has no time left to catch up.
     Overloaded,
     /// Checkpoints do not complete, even without faults.
     NoCheckpoints,
+    /// The job takes no checkpoints, so a failure loses its state.
+    CheckpointsOff,
     /// The restart strategy ends the job.
     GivesUp,
     /// An invariant is broken, as when transactions time out.
@@ -121,11 +149,22 @@ pub type Measurement<T> = Result<T, NoRecovery>;
 #[derive(Clone, Debug)]
 pub struct TriedSettings {
     pub scenario: Scenario,
+    pub topology: Arc<Topology>,
+    /// Set if the run without faults falls behind.
+    pub shortfall: Option<Shortfall>,
     pub steady: Measurement<SteadyState>,
     /// The worst failure so far.
     pub worst: Measurement<Outage>,
     /// `None` if only the moment before the end of a checkpoint was tried.
     pub outages: Option<Outages>,
+}
+
+impl TriedSettings {
+    /// Returns the input rate as a share of the rate that the job can manage.
+    pub fn load(&self) -> f64 {
+        let measured = self.shortfall.map(|rates| rates.arrive as f64 / rates.most.max(1) as f64);
+        measured.unwrap_or_else(|| peak_load(&self.scenario))
+    }
 }
 
 pub struct FailoverStudy<'a> {
@@ -146,9 +185,10 @@ pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
     loads.max_by(|(_, a), (_, b)| a.total_cmp(b)).unwrap_or_default()
 }
 
-/// Returns the share of the time for which the busiest task has work.
-pub fn peak_load(scenario: &Scenario) -> f64 {
-    bottleneck(scenario).1
+/// Returns the share of the time for which the busiest task, or the cores of the busiest machine,
+/// have work. Only a run shows other limits: see [`TriedSettings::load`].
+pub(super) fn peak_load(scenario: &Scenario) -> f64 {
+    bottleneck(scenario).1.max(scenario.core_load())
 }
 
 /// Returns the settings with which generated words arrive in all topics for this time.
@@ -168,7 +208,7 @@ pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
     settings
 }
 
-/// Returns a scenario with an input of this duration, and with at most this fault.
+/// Returns a scenario with an input of this duration, without a backlog, and with at most this fault.
 pub(super) fn with_fault(
     scenario: &Scenario,
     seconds: f64,
@@ -180,6 +220,9 @@ pub(super) fn with_fault(
         .filter(|key| scenario.origin.has_key(key));
     settings.extend(others.map(|key| Override::new(key, SettingsTree::List(Vec::new()))));
     settings.push(Override::new("fault", SettingsTree::List(Vec::from_iter(fault))));
+    if scenario.input.backlog.is_some() {
+        settings.push(Override::new("input.backlog", false));
+    }
     settings.push(Override::new("phases.storm", "0%..100%"));
     scenario.set_all(&settings)
 }
@@ -212,7 +255,7 @@ impl SteadyState {
 
 impl Outages {
     /// `latest` is the failure just before a checkpoint completes. It is no part of the means.
-    fn summarize(outages: &[Outage], latest: Outage, load: f64) -> Outages {
+    fn summarize(outages: &[Outage], latest: Outage, steady: &SteadyState) -> Outages {
         let mean =
             |time: fn(&Outage) -> f64| outages.iter().map(time).sum::<f64>() / MOMENTS as f64;
         let median = median(outages.iter().map(|outage| outage.recovery));
@@ -221,19 +264,13 @@ impl Outages {
             outages.iter().fold(latest, lower)
         };
         // The oldest checkpoint can coincide with the slowest detection.
-        let worst = lowest(&|outage| -outage.recovery);
+        let worst = lowest(&|outage| -outage.with_longest_commit_wait(steady).recovery).with_longest_commit_wait(steady);
         let slowest = lowest(&|outage| -outage.scheduled);
-        let delay = slowest.scheduled - worst.scheduled;
         Outages {
             resumed: mean(|outage| outage.resumed),
             mean: mean(|outage| outage.recovery),
             typical: lowest(&|outage| (outage.recovery - median).abs()),
-            worst: Outage {
-                scheduled: slowest.scheduled,
-                resumed: worst.resumed + delay,
-                recovery: worst.recovery + delay / (1.0 - load),
-                ..worst
-            },
+            worst: worst.scheduled_after(slowest.scheduled, peak_load(&steady.scenario)),
         }
     }
 }
@@ -248,12 +285,17 @@ impl FailoverStudy<'_> {
     /// # Errors
     /// If the scenario is invalid.
     pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
-        let steady = self.steady_state(&scenario)?;
+        let mut shortfall = None;
+        let steady = self.steady_state(&scenario, &mut shortfall)?;
         let worst = match &steady {
-            Ok(steady) => self.outage(steady, steady.latest_at)?,
+            _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
+                Err(NoRecovery::Overloaded)
+            }
+            Ok(steady) => self.outage(steady, steady.latest_at)?.map(|latest| latest.with_longest_commit_wait(steady)),
             Err(why) => Err(*why),
         };
-        Ok(TriedSettings { scenario, steady, worst, outages: None })
+        let topology = self.setup(&scenario)?.topology.clone();
+        Ok(TriedSettings { scenario, topology, shortfall, steady, worst, outages: None })
     }
 
     /// Adds the failures at all other moments.
@@ -274,8 +316,12 @@ impl FailoverStudy<'_> {
         })
     }
 
-    /// Runs the job without faults.
-    fn steady_state(&self, scenario: &Scenario) -> Result<Measurement<SteadyState>, Diagnostic> {
+    /// Runs the job without faults, and sets `shortfall` to that of the run.
+    fn steady_state(
+        &self,
+        scenario: &Scenario,
+        shortfall: &mut Option<Shortfall>,
+    ) -> Result<Measurement<SteadyState>, Diagnostic> {
         let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
         let shortest = scenario.checkpoint.adaptive.map_or(interval, |rule| rule.min).as_secs_f64();
         let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
@@ -285,7 +331,11 @@ impl FailoverStudy<'_> {
             let is_transactional = setup.topology.sinks().any(
                 |sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()),
             );
-            let RunOutcome { recording, components, .. } = setup.run();
+            let RunOutcome { recording, components, shortfall: found, .. } = setup.run();
+            *shortfall = found;
+            if scenario.checkpoint.interval.is_zero() {
+                return Ok(Err(NoRecovery::CheckpointsOff));
+            }
             let mut completed = Vec::new();
             for checkpoint in recording.iter().flat_map(|recording| &recording.checkpoints) {
                 if let Some((end, CheckpointEnd::Completed { .. })) = checkpoint.end {
@@ -391,15 +441,12 @@ impl FailoverStudy<'_> {
             Next::Continue
         })?;
         let outages: Measurement<Vec<Outage>> = outages.into_iter().collect();
-        Ok(outages.map(|outages| Outages::summarize(&outages, latest, peak_load(&steady.scenario))))
+        Ok(outages.map(|outages| Outages::summarize(&outages, latest, steady)))
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.
     fn outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
         let scenario = &steady.scenario;
-        if peak_load(scenario) > MAX_LOAD {
-            return Ok(Err(NoRecovery::Overloaded));
-        }
         let mut allowed = steady.estimate_recovery();
         for _ in 0..ATTEMPTS {
             let input = 60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0);
@@ -423,6 +470,8 @@ impl FailoverStudy<'_> {
                 && !outcome.recoveries.iter().any(|recovery| recovery.outlasts_input)
             {
                 let scheduled = restart.decided().as_secs_f64() - at;
+                let [.., commit_wait] =
+                    outcome.longest_recovery().map(RecoveryFacts::phases).unwrap_or_default();
                 return Ok(Ok(Outage {
                     at,
                     input,
@@ -430,6 +479,7 @@ impl FailoverStudy<'_> {
                     scheduled,
                     resumed: scheduled + restart.restore.as_secs_f64(),
                     recovery: recovery.as_secs_f64(),
+                    commit_wait: commit_wait.as_secs_f64(),
                 }));
             }
             if allowed >= MAX_SECS {

@@ -95,16 +95,22 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     }
     // The file is simulated as `run` would read it. If a value cannot be simulated, the error names
     // the line to correct.
+    let save = |twin: &Twin| -> Result<Scenario, Error> {
+        let text = scenario_file::text(twin);
+        write("scenario.toml", &text)?;
+        Ok(Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?)
+    };
     let mut twin = Twin::new(&job, None)?;
-    let text = scenario_file::text(&twin);
-    write("scenario.toml", &text)?;
-    let scenario = Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?;
+    let draft = save(&twin)?;
+    twin.fit_hot_tasks(&job, &draft);
+    let scenario = save(&twin)?;
     status.show("import: simulating the job");
     let study = FailoverStudy { registry, loss: WorkerLoss::Process, jobs: job_count(args.jobs) };
     let candidate = study.complete(study.probe(scenario)?)?;
     if let Some(outages) = candidate.outages {
         twin = Twin::new(&job, Some(outages.typical))?;
-        write("scenario.toml", &scenario_file::text(&twin))?;
+        twin.fit_hot_tasks(&job, &draft);
+        save(&twin)?;
     }
     let page = page::ImportPage {
         job: &job,

@@ -1,8 +1,9 @@
 //! `advise`: recommends the cheapest settings that meet goals for recovery time and latency.
 //!
 //! This file runs the search. `numbers` makes a scenario of flags, `page` formats the advice as
-//! text, and `figure` plots it.
+//! text, `causes` says what limits the job, and `figure` plots the advice.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use stormglass_harness::help::heading;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Adviser, Goals, measure_vertices};
-use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss, peak_load};
+use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
@@ -25,6 +26,7 @@ use crate::files;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 
+pub mod causes;
 mod figure;
 mod numbers;
 pub mod page;
@@ -196,7 +198,8 @@ fn to_json(page: &AdvicePage<'_>) -> String {
             "heartbeat_timeout": settings.scenario.cluster.heartbeat_timeout.as_secs_f64(),
             "workers": settings.scenario.cluster.workers,
             "spares": settings.scenario.cluster.spares,
-            "load": peak_load(&settings.scenario),
+            "load": settings.load(),
+            "manages_per_s": settings.shortfall.map(|rates| rates.most as f64 / 1e3),
             "steady": settings.steady.as_ref().ok(),
             "recovery": settings.outages
                 .map_or(json!({ "worst": settings.worst.ok() }), |outages| json!(outages)),
@@ -211,9 +214,13 @@ fn to_json(page: &AdvicePage<'_>) -> String {
     });
     crate::command::to_json(&json!({
         "title": page.title(),
+        "changes": page.changes(),
+        "hot_task": page.advice.hot_task,
+        "with_transactions": page.advice.with_transactions.as_ref().map(candidate),
         "today": candidate(&page.advice.today),
         "advised": candidate(&page.advice.advised),
         "tried": tried.collect::<Vec<_>>(),
+        "causes": BTreeMap::from_iter(page.causes()),
         "warnings": page.warnings(),
         "config_yaml": page.config_lines(),
     }))

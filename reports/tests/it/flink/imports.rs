@@ -68,6 +68,31 @@ pub(crate) fn cluster_arguments() -> String {
 }
 
 #[test]
+#[ignore = "slow: simulates eight failures"]
+fn the_hot_task_is_fitted_to_its_busy_time() {
+    let text = include_str!("../../../../tests/golden/flink-rest/healthy.json");
+    let mut case: Value = serde_json::from_str(text).unwrap();
+    let replies = case["rest"].as_object_mut().unwrap().values_mut();
+    for metric in replies.filter_map(Value::as_array_mut).flatten() {
+        // All tasks get about as many records, but one of each vertex needs more time for them.
+        if metric["id"] == "busyTimeMsPerSecond" && metric["max"].is_number() {
+            (metric["sum"], metric["max"]) = (json!(720), json!(600));
+        }
+    }
+    let folder = Folder::new("import-hot");
+    folder.write("answers.json", &case.to_string());
+    let output = folder.shell("stormglass import flink answers.json -q -o twin --json");
+    let report: Value = serde_json::from_str(&output.out).unwrap();
+    for vertex in report["vertices"].as_array().unwrap() {
+        let busiest = vertex["busiest_task"]["simulated"].as_f64().unwrap();
+        assert!((0.57..0.63).contains(&busiest), "{vertex}");
+    }
+    // The source has no keys that could carry the skew.
+    let warnings = report["warnings"].to_string();
+    assert!(warnings.contains("`orders`") && !warnings.contains("`total`"), "{warnings}");
+}
+
+#[test]
 fn a_job_is_imported_without_its_secrets() {
     let folder = Folder::new("import");
     let import =

@@ -70,6 +70,73 @@ fn an_overloaded_job_with_code_gets_more_tasks() {
     assert!(advice["config_yaml"].to_string().contains("parallelism.default: 4"), "{advice}");
 }
 
+/// Returns the advice for a scenario, which must meet its goals.
+fn advice_for(test: &str, scenario: &str, arguments: &str) -> Value {
+    let folder = Folder::new(test);
+    folder.write("job.toml", scenario);
+    let (code, advice) = json(&folder, &format!("advise job.toml --mtbf=1d {arguments}"));
+    assert_eq!(code, Some(0), "{advice}");
+    advice
+}
+
+#[test]
+#[ignore = "slow: a search over settings"]
+fn tasks_that_share_cores_fall_behind_as_in_a_run() {
+    let job = include_str!(
+        "../../../../tests/cases/combinations/not-judged/backlog-in-the-channels.toml"
+    );
+    let advice = advice_for("advice-cores", job, "--max-latency=1min");
+    assert_eq!(advice["today"]["manages_per_s"].as_f64().map(f64::round), Some(27.0));
+    assert!(advice["causes"]["overload"].to_string().contains("`cluster.cores`"), "{advice}");
+    assert_eq!(advice["advised"]["workers"], 20);
+}
+
+#[test]
+#[ignore = "slow: a search over settings"]
+fn the_hot_task_is_named_with_its_cost() {
+    let job = include_str!("../../../../tests/cases/hot-task.toml");
+    let advice = advice_for("advice-skew", job, "--max-recovery=5min --max-latency=2min");
+    let skew = advice["causes"]["skew"].to_string();
+    assert!(["sessions[0]", "85 %", "34 %"].iter().all(|part| skew.contains(part)), "{skew}");
+    let today = advice["today"]["recovery"]["worst"]["recovery"].as_f64().unwrap();
+    assert!(advice["hot_task"]["even_recovery"].as_f64().unwrap() < today / 2.0, "{skew}");
+}
+
+#[test]
+#[ignore = "slow: a search over settings"]
+fn a_latency_that_commits_cannot_meet_needs_another_sink() {
+    let (code, advice) = json(
+        &Folder::new("advice-sink"),
+        "advise --state=50MB --rate=5k/s --bandwidth=1Gbit/s --mtbf=7d --max-recovery=30s \
+         --max-latency=1s --interval=10s",
+    );
+    let changes = ["an idempotent sink", "a heartbeat timeout of 7 s", "1 spare worker"];
+    assert_eq!((code, &advice["changes"]), (Some(0), &Value::from_iter(changes)));
+    let number = |path| advice["advised"].pointer(path).and_then(Value::as_f64).unwrap();
+    assert!(number("/steady/latency") <= 0.9 && number("/recovery/worst/recovery") <= 27.0);
+    assert!(number("/steady/checkpoint") <= number("/interval") / 2.0);
+}
+
+#[test]
+#[ignore = "slow: a search over settings"]
+fn calls_count_as_load_and_a_backlog_does_not() {
+    let job = r#"
+        name = "calls"
+        guarantee = "at-least-once"
+        input = { rate = "3/s", partitions = 1, for = "10min", backlog = "2min" }
+        cluster = { profile = "flink", workers = 2 }
+        checkpoint = { interval = "10s", timeout = "10min" }
+        [topology]
+        name = "calls"
+        vertices.read = {}
+        vertices.fetch = { tasks = 2, inputs.read = "rebalance", wait = "1s", sink = "plain" }
+    "#;
+    let advice = advice_for("advice-calls", job, "--failure=process --max-latency=10s");
+    assert_eq!(advice["today"]["manages_per_s"].as_f64().map(f64::round), Some(2.0));
+    assert!(advice["causes"]["calls"].is_string(), "{advice}");
+    assert_eq!(advice["advised"]["load"], 0.75);
+}
+
 #[test]
 fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
     let folder = Folder::new("advice-refused");

@@ -1,14 +1,12 @@
 //! The real job beside its simulated twin.
 
 use serde::Serialize;
-use stormglass_studies::failover::{TriedSettings, bottleneck};
+use stormglass_studies::failover::TriedSettings;
 
 use super::job::{FlinkJob, FlinkVertex, ImportWarning};
 
-/// Highest load of a task that does not count as falling behind.
-const MAX_LOAD: f64 = 1.02;
 /// Largest difference in the share of busy time that needs no warning.
-const MAX_BUSY_DIFFERENCE: f64 = 0.1;
+const MAX_BUSY_DIFFERENCE: f64 = 0.05;
 
 /// A figure of both jobs; `None` where it is unknown.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -74,22 +72,14 @@ impl<'a> JobComparison<'a> {
                 real: job.median("end_to_end_duration").map(|millis| millis / 1e3),
                 simulated: steady.map(|steady| steady.checkpoint),
             },
-            warnings: warnings(job, simulated, &vertices),
+            warnings: warnings(job, &vertices),
             vertices,
         }
     }
 }
 
-fn warnings(
-    job: &FlinkJob<'_>,
-    simulated: &TriedSettings,
-    vertices: &[VertexComparison<'_>],
-) -> Vec<ImportWarning> {
+fn warnings(job: &FlinkJob<'_>, vertices: &[VertexComparison<'_>]) -> Vec<ImportWarning> {
     let mut warnings = job.warnings.clone();
-    let (vertex, load) = bottleneck(&simulated.scenario);
-    if load > MAX_LOAD {
-        warnings.push(ImportWarning::FallsBehind { vertex: vertex.into(), load });
-    }
     if job.get("/checkpoints/config")["state_changelog_enabled"] == true {
         warnings.push(ImportWarning::NotSimulated("state changelog"));
     }
@@ -97,12 +87,16 @@ fn warnings(
     {
         warnings.push(ImportWarning::NotSimulated("choice of a scheduler"));
     }
-    for VertexComparison { name, busiest_task, .. } in vertices {
-        if let Compared { real: Some(real), simulated: Some(simulated) } = busiest_task
-            && (real - simulated).abs() > MAX_BUSY_DIFFERENCE
-        {
-            warnings.push(ImportWarning::LoadDiffers(name.to_string()));
-        }
+    let differs =
+        |share: &Compared<f64>| Some((share.real? - share.simulated?).abs() > MAX_BUSY_DIFFERENCE);
+    for vertex in vertices.iter().filter(|vertex| vertex.records_per_s.real > Some(0.0)) {
+        let name = vertex.name.to_string();
+        warnings.extend(match (differs(&vertex.busiest_task), differs(&vertex.busy)) {
+            (None, _) => Some(ImportWarning::LoadUnknown(name)),
+            (Some(true), _) => Some(ImportWarning::LoadDiffers(name)),
+            (_, Some(true)) => Some(ImportWarning::MeanLoadDiffers(name)),
+            _ => None,
+        });
     }
     warnings
 }

@@ -29,12 +29,14 @@ pub enum ImportWarning {
     YoungTasks,
     /// This source is saturated, but shows no backlog.
     SaturatedSource(String),
-    /// The input is this multiple of what a vertex can take.
-    FallsBehind { vertex: String, load: f64 },
     /// The job uses this feature of Flink.
     NotSimulated(&'static str),
     /// The busiest task of this vertex is much more or less busy in the simulation.
     LoadDiffers(String),
+    /// The busiest task of this vertex fits, but the mean of its tasks does not.
+    MeanLoadDiffers(String),
+    /// Flink or the simulation gives no busy time for this vertex.
+    LoadUnknown(String),
 }
 
 pub struct FlinkJob<'a> {

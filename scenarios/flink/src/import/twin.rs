@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::{FlinkOptions, OptionValue, ScenarioKey, table};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
+use stormglass_format::scenario::{ClusterSettings, Exchange, Profile, Scenario};
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size, Text};
@@ -18,6 +18,8 @@ use crate::config::{self, UnusedKey, complete_keys};
 
 /// Bytes of a worker's part of a checkpoint from which its duration shows a bandwidth.
 const LARGE_UPLOAD: f64 = 20e6;
+/// Error in the busy share of the busiest task that is taken for noise.
+const BUSY_NOISE: f64 = 0.02;
 /// Interval for a job without checkpoints.
 const DEFAULT_INTERVAL: Span = Span::mins(1);
 /// The options of which the API has the job's own values.
@@ -60,6 +62,12 @@ fn millis(value: f64) -> Span {
 
 fn vertex_key(vertex: &FlinkVertex<'_>, key: &str) -> String {
     format!("topology.vertices.{}.{key}", vertex.name)
+}
+
+/// Returns the mean and the highest busy share of a vertex, if a skew does not explain them.
+fn misfit(vertex: &FlinkVertex<'_>, skew: f64) -> Option<[f64; 2]> {
+    let [mean, max] = vertex.busy.filter(|[mean, _]| *mean > 0.0 && vertex.rate_in > 0.0)?;
+    ((mean * skew - max).abs() > BUSY_NOISE).then_some([mean, max])
 }
 
 fn max_parallelism(job: &FlinkJob<'_>) -> Option<u64> {
@@ -139,6 +147,20 @@ impl Twin {
         let target = BTreeMap::from([("who".to_string(), "worker-1".to_string())]);
         twin.set("[fault].crash", target, "chosen: the busiest task manager is killed");
         Ok(twin)
+    }
+
+    /// Corrects the time per record where the busiest task of `draft`, the scenario of this twin,
+    /// is more or less busy than the real one. That task decides the time to catch up.
+    pub fn fit_hot_tasks(&mut self, job: &FlinkJob<'_>, draft: &Scenario) {
+        let flows = draft.vertex_flows();
+        for vertex in &job.vertices {
+            let skew = flows[vertex.name.as_str()].skew();
+            if let Some([_, max]) = misfit(vertex, skew) {
+                let rate = vertex.rate_in * skew / f64::from(vertex.tasks);
+                let origin = "busyTimeMsPerSecond / records per second, of the busiest task";
+                self.set(&vertex_key(vertex, "cpu"), millis(max * 1e3 / rate), origin);
+            }
+        }
     }
 
     /// Returns the keys of the cluster's configuration that the scenario does not reflect.
@@ -229,6 +251,11 @@ impl Twin {
         }
         if inputs.values().any(|how| *how == Exchange::Hash) {
             self.set(&key("skew"), round(vertex.skew), "numRecordsInPerSecond, maximum / mean");
+            // The records of a hot key can cost more or less than others.
+            if let Some([mean, max]) = misfit(vertex, vertex.skew) {
+                let skew = round(max / mean).clamp(1.0, tasks);
+                self.set(&key("skew"), skew, "busyTimeMsPerSecond, maximum / mean");
+            }
         }
     }
 

@@ -38,8 +38,9 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     }
     let (scale, mut keys) = (scenario.effective_scale(), TreeNode::default());
     let facts = |id: ComponentId| &outcome.components[usize::from(id.0)];
+    let backlog = scenario.input.backlog.unwrap_or_default();
     let rate = |id| {
-        (facts(id).all.executed * scale) as f64 / outcome.input.duration.as_secs_f64().max(1e-3)
+        (facts(id).all.executed * scale) as f64 / (backlog + outcome.input.duration).as_secs_f64().max(1e-3)
     };
     // Four significant digits.
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
@@ -64,7 +65,10 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         let topic = if number == 0 { keys.at("input") } else { keys.at("topics").child(name) };
         topic.set("rate", format!("{}/h", libm::round(rate(*id) * 3_600.0).max(1.0)));
         topic.set("partitions", partitions.len().min((*parallelism).into()) as u64);
-        topic.set("for", Span::mins(10));
+        topic.set("for", backlog + Span::mins(10));
+    }
+    if !backlog.is_zero() {
+        keys.set("input.backlog", backlog);
     }
     for component in topology.components() {
         let (id, tasks) = (component.id, component.parallelism);

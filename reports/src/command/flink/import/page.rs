@@ -10,6 +10,7 @@ use stormglass_flink::import::{
 use stormglass_studies::failover::TriedSettings;
 use stormglass_studies::sweep::grid::Unit;
 
+use crate::command::studies::advise::causes::overload;
 use crate::command::studies::advise::page::{format_duration, no_recovery};
 use crate::files::flink_config::unused_notes;
 use crate::page::{Align, Style, Table, Terminal, labelled};
@@ -42,23 +43,28 @@ fn warning_text(warning: &ImportWarning) -> String {
             "`{name}` reads as fast as the job allows, and shows no backlog. Its input may be \
              faster: correct its `rate`."
         ),
-        ImportWarning::FallsBehind { vertex, load } => format!(
-            "The job falls behind: its input is {} of what `{vertex}` can take.",
-            quantity(*load, Unit::Share)
-        ),
         ImportWarning::NotSimulated(name) => {
             format!("The {name} is not simulated, and can change the recovery.")
         }
         ImportWarning::LoadDiffers(name) => format!(
-            "The busiest task of `{name}` differs by over 10 points. Is the job catching up, or \
-             is one task slower than the others?"
+            "The busiest task of `{name}` could not be fitted, so the time to catch up is \
+             uncertain. Is the job catching up, or falling behind?"
+        ),
+        ImportWarning::MeanLoadDiffers(name) => format!(
+            "Only the busiest task of `{name}` is fitted, not the others. Is one machine slower, \
+             or do some records cost more?"
+        ),
+        ImportWarning::LoadUnknown(name) => format!(
+            "The busiest task of `{name}` could not be fitted, as its busy time is unknown. Check \
+             its `cpu`."
         ),
     }
 }
 
 impl ImportPage<'_> {
     fn warnings(&self) -> Vec<String> {
-        self.comparison.warnings.iter().map(warning_text).collect()
+        let others = self.comparison.warnings.iter().map(warning_text);
+        overload(self.candidate).into_iter().chain(others).collect()
     }
 
     /// Returns the values that the API does not tell, as `key = value` with the reason.

@@ -42,7 +42,8 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
                 label: String::new(),
             }));
         }
-        let intervals = curve.iter().chain([today]).map(TriedSettings::interval);
+        let intervals =
+            curve.iter().chain([today]).map(TriedSettings::interval).filter(|x| *x > 0.0);
         let is_log = true;
         let x = Axis::covering("checkpoint interval", Unit::Seconds, is_log, intervals);
         let heights = layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]);
@@ -51,7 +52,9 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
     };
     let recovery: [Series; 2] = [
         ("worst", TriedSettings::worst_recovery),
-        ("mean", |settings| settings.outages.map_or(f64::INFINITY, |outages| outages.mean)),
+        ("median", |settings| {
+            settings.outages.map_or(f64::INFINITY, |outages| outages.typical.recovery)
+        }),
     ];
     Plot {
         title: page.title(),

@@ -7,9 +7,9 @@ use stormglass_flink::config::advised_options;
 use stormglass_format::scenario::{Alignment, StateBackend};
 use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::time::Span;
-use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES};
+use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES, RESERVE, SAFE_LOAD};
 use stormglass_studies::failover::{
-    MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck, peak_load,
+    MAX_LOAD, MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck,
 };
 use stormglass_studies::sweep::grid::Unit;
 
@@ -33,6 +33,11 @@ impl AdvicePage<'_> {
     pub(super) fn render(&self, terminal: Terminal) -> String {
         let mut out = terminal.wrapped(Style::Bold, &self.title());
         out += &(terminal.wrapped(Style::Plain, &self.job()) + "\n");
+        let section = |entries: &[(&str, String)]| {
+            let lines = entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal));
+            words::unless_empty("", &String::from_iter(lines), "\n")
+        };
+        out += &section(&self.causes());
         out += &(self.comparison().render(0, terminal) + "\n");
         out += &terminal.details(|| self.tried().render(0, terminal) + "\n");
         let mut entries = Vec::from_iter(self.remedies().map(|text| ("to change", text)));
@@ -45,8 +50,7 @@ impl AdvicePage<'_> {
             );
             ("files", text)
         }));
-        let entries = entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal));
-        out + &words::unless_empty("", &String::from_iter(entries), "\n") + &self.config_lines()
+        out + &section(&entries) + &self.config_lines()
     }
 
     pub(super) fn advised_label(&self) -> &'static str {
@@ -55,28 +59,55 @@ impl AdvicePage<'_> {
 
     /// Returns the recommendation as one sentence.
     pub(super) fn title(&self) -> String {
-        let Advice { today, advised, tried, .. } = self.advice;
+        let advised = &self.advice.advised;
         if let Err(why) = advised.worst {
             return format!(
                 "No settings were found with which the job recovers: {}",
                 no_recovery(why)
             );
         }
-        if !self.goals.are_met(advised) {
-            let missed =
-                self.goals.ratios(advised).into_iter().zip(["--max-recovery", "--max-latency"]);
-            let missed: Vec<String> =
-                missed.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
-            return format!("No settings were found that meet {}", words::join_with_and(&missed));
+        let ratios = self.goals.ratios(advised);
+        let named = ratios.into_iter().zip(["--max-recovery", "--max-latency"]);
+        let missed: Vec<String> =
+            named.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
+        if !missed.is_empty() {
+            let is_narrow = ratios.iter().all(|ratio| ratio * (1.0 - RESERVE) <= 1.0);
+            let reserve = format!(" with a reserve of {}", quantity(RESERVE, Unit::Share));
+            return format!(
+                "No settings were found that meet {}{}",
+                words::join_with_and(&missed),
+                if is_narrow { reserve.as_str() } else { "" }
+            );
         }
+        if !advised.checkpoints_fit() {
+            return "No settings were found with which checkpoints leave a reserve".into();
+        }
+        let with = words::unless_empty(", with ", &words::join_with_and(&self.changes()), "");
+        format!("Take a checkpoint every {}{with}", format_duration(advised.interval()))
+    }
+
+    /// Returns each difference between today's and the advised settings, except the interval.
+    pub(super) fn changes(&self) -> Vec<String> {
+        let Advice { today, advised, tried, with_transactions, .. } = self.advice;
+        let (old, new) = (&today.scenario, &advised.scenario);
+        let mut changes =
+            Vec::from_iter(with_transactions.as_ref().map(|_| "an idempotent sink".to_string()));
         let kept = tried
             .iter()
             .filter(|trial| trial.is_kept && !matches!(trial.lever, Lever::Machines(..)));
-        let mut changes: Vec<String> =
-            kept.map(|trial| change(trial.lever, &trial.result)).collect();
-        changes.extend((machines(today) != machines(advised)).then(|| machines(advised)));
-        let with = words::unless_empty(", with ", &words::join_with_and(&changes), "");
-        format!("Take a checkpoint every {}{with}", format_duration(advised.interval()))
+        changes.extend(kept.map(|trial| change(trial.lever, advised)));
+        let mut add = |applies: bool, text: String| changes.extend(applies.then_some(text));
+        add(recovers_locally(today) && !recovers_locally(advised), "no local recovery".into());
+        for (name, old, new) in [
+            ("checkpoint timeout", old.checkpoint.timeout, new.checkpoint.timeout),
+            ("minimum pause", old.checkpoint.min_pause, new.checkpoint.min_pause),
+        ] {
+            add(old != new, format!("a {name} of {}", format_duration(new.as_secs_f64())));
+        }
+        add(parallelism(today) != parallelism(advised), parallelism(advised));
+        let spares = new.cluster.spares - old.cluster.spares;
+        add(spares > 0, plural(spares.into(), "spare worker"));
+        changes
     }
 
     pub(super) fn job(&self) -> String {
@@ -103,7 +134,10 @@ impl AdvicePage<'_> {
             table.row([label.to_string(), cell(today), cell(advised), goal]);
         };
         let known = |seconds: Option<f64>| format_duration(seconds.unwrap_or(f64::INFINITY));
-        row("checkpoint interval", None, &|settings| format_duration(settings.interval()));
+        row("checkpoint interval", None, &|settings| match settings.interval() {
+            0.0 => "off".into(),
+            interval => format_duration(interval),
+        });
         row("checkpoints", None, &|settings| {
             let is_incremental = settings.scenario.state.incremental
                 || settings.scenario.state.backend == StateBackend::Remote;
@@ -120,13 +154,18 @@ impl AdvicePage<'_> {
         row("workers + spare", None, &|settings| {
             format!("{} + {}", working(settings), settings.scenario.cluster.spares)
         });
-        row("load of the busiest task", None, &|settings| {
-            quantity(peak_load(&settings.scenario), Unit::Share)
-        });
+        row("load of the bottleneck", None, &|settings| quantity(settings.load(), Unit::Share));
         row("checkpoint duration", None, &|settings| format_duration(settings.checkpoint_time()));
-        row("latency", self.goals.max_latency, &|settings| {
-            known(Some(settings.latency()).filter(|_| peak_load(&settings.scenario) < 1.0))
+        row("latency", self.goals.max_latency, &|settings| match settings.shortfall {
+            Some(_) => "grows".into(),
+            None => format_duration(settings.latency()),
         });
+        if let Some(backlog) = self.advice.today.scenario.input.backlog {
+            row("backlog at the start lasts", None, &|settings| match settings.load() {
+                1.0.. => "forever".into(),
+                _ => format_duration(settings.time_to_drain(backlog)),
+            });
+        }
         row("downtime, mean", None, &|settings| {
             known(settings.outages.map(|outages| outages.resumed))
         });
@@ -136,6 +175,11 @@ impl AdvicePage<'_> {
         row("recovery time, worst", self.goals.max_recovery, &|settings| {
             format_duration(settings.worst_recovery())
         });
+        if !self.advice.today.transactional_sinks().is_empty() {
+            row("of which commit wait", None, &|settings| {
+                known(settings.worst.ok().map(|worst| worst.commit_wait))
+            });
+        }
         row("time lost per day", None, &|settings| known(settings.lost_per_day(self.goals.mtbf)));
         table
     }
@@ -169,6 +213,11 @@ impl AdvicePage<'_> {
         let (vertex, load) = bottleneck(&nearest.scenario);
         let worst = match nearest.worst {
             Ok(worst) => worst,
+            Err(NoRecovery::Overloaded) if load <= MAX_LOAD => {
+                return Some(
+                    "The input rate, or the bottleneck: more workers do not help enough.".into(),
+                );
+            }
             Err(NoRecovery::Overloaded) => {
                 return Some(format!(
                     "The input rate, or the time for a record in `{vertex}`: its busiest task has \
@@ -191,11 +240,17 @@ impl AdvicePage<'_> {
             }
         };
         let [is_slow, is_late] = self.goals.ratios(nearest).map(|ratio| ratio > 1.0);
+        let usable = 1.0 - RESERVE;
         let [recovery, latency, checkpoint] =
-            [worst.recovery, nearest.latency(), nearest.checkpoint_time()].map(format_duration);
-        let [waiting, restore, catch_up] =
-            [worst.scheduled, worst.resumed - worst.scheduled, worst.recovery - worst.resumed]
+            [worst.recovery / usable, nearest.latency() / usable, nearest.checkpoint_time()]
                 .map(format_duration);
+        let [waiting, restore, catch_up] =
+            [worst.scheduled, worst.resumed - worst.scheduled, worst.caught_up() - worst.resumed]
+                .map(format_duration);
+        let commit_wait = match worst.commit_wait > 0.0 {
+            true => format!(", {} until a commit (sink)", format_duration(worst.commit_wait)),
+            false => String::new(),
+        };
         let trials = || self.advice.tried.iter();
         let bandwidth_suffices = trials()
             .any(|trial| trial.lever == Lever::Bandwidth && self.goals.are_met(&trial.result));
@@ -209,7 +264,7 @@ impl AdvicePage<'_> {
                 format!(
                     "Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} \
                      until there is a new worker (--pause, a spare one), {restore} to start and \
-                     restore (state, bandwidth), {catch_up} to catch up (load)."
+                     restore (state, bandwidth), {catch_up} to catch up (load){commit_wait}."
                 )
             }),
             is_late.then(|| match nearest.transaction_age() {
@@ -219,8 +274,14 @@ impl AdvicePage<'_> {
                 ),
                 None => format!(
                     "Raise --max-latency above {latency}: the sinks do not wait for checkpoints, \
-                     so this is time in buffers (`flow.flush`) and tasks."
+                     so this is time in buffers (`flow.flush`), tasks and calls."
                 ),
+            }),
+            (!nearest.checkpoints_fit()).then(|| {
+                format!(
+                    "A checkpoint takes {checkpoint}, over half of its interval. Shorten it \
+                     (state, bandwidth)."
+                )
             }),
             larger.map(|larger| {
                 let recovery = format_duration(larger.worst_recovery());
@@ -237,7 +298,7 @@ impl AdvicePage<'_> {
             (&today.scenario, &advised.scenario, self.goals.transaction_timeout);
         let timeout = format_duration(limit.as_secs_f64());
         let mut sentences = Vec::new();
-        if let Err(why) = today.worst {
+        if let (Err(why), None) = (today.worst, today.shortfall) {
             sentences.push(format!("Today the job does not recover: {}.", no_recovery(why)));
         }
         for (label, settings) in [("today's", today), ("the new", advised)] {
@@ -260,6 +321,13 @@ impl AdvicePage<'_> {
             format!(
                 "By default, Kafka refuses a transaction timeout of {timeout}: raise \
                  transaction.max.timeout.ms."
+            ),
+        );
+        warn(
+            advised.worst.is_ok() && advised.load() > SAFE_LOAD + 0.005,
+            format!(
+                "The load leaves little reserve: with {} more input, the job never catches up.",
+                quantity(1.0 / advised.load() - 1.0, Unit::Share)
             ),
         );
         warn(
@@ -297,9 +365,7 @@ impl AdvicePage<'_> {
             ),
         );
         warn(
-            new.state.local_recovery
-                && matches!(new.state.backend, StateBackend::Log | StateBackend::Embedded)
-                && self.loss == WorkerLoss::Process,
+            recovers_locally(advised) && self.loss == WorkerLoss::Process,
             format!(
                 "Local recovery helps only if the killed task manager is back after {}, before \
                  its tasks move, with the same taskmanager.resource-id and process.working-dir. \
@@ -335,9 +401,11 @@ impl AdvicePage<'_> {
             "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is \
              {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is \
              the one that loses least within the goals and a third of the transaction timeout; it \
-             is raised only if checkpoints are costly.",
+             is raised only if checkpoints are costly. The reserve is {} of each goal, and half of \
+             the interval.",
             MOMENTS + 1,
-            words::count(scale)
+            words::count(scale),
+            quantity(RESERVE, Unit::Share)
         )
     }
 
@@ -352,6 +420,9 @@ impl AdvicePage<'_> {
         let mut text =
             "# For config.yaml. Settings in the job's code or SQL take precedence.\n".to_string();
         text.extend(changed.map(|(option, value)| format!("{option}: {value}\n")));
+        if self.advice.with_transactions.is_some() {
+            text += "# The kind of sink is set in the job.\n";
+        }
         if tasks(advised) != tasks(today) {
             text += &format!("parallelism.default: {}\n", tasks(advised));
             for (name, flow) in advised.scenario.vertex_flows() {
@@ -378,17 +449,26 @@ fn tasks(candidate: &TriedSettings) -> u16 {
     candidate.scenario.vertex_flows().values().map(|flow| flow.tasks).max().unwrap_or(0)
 }
 
+fn recovers_locally(settings: &TriedSettings) -> bool {
+    let state = &settings.scenario.state;
+    state.local_recovery && matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
+}
+
+fn parallelism(settings: &TriedSettings) -> String {
+    format!("parallelism {} on {}", tasks(settings), plural(working(settings), "worker"))
+}
+
 fn machines(settings: &TriedSettings) -> String {
     let spares = match settings.scenario.cluster.spares {
         0 => String::new(),
         count => format!(" + {count} spare"),
     };
-    format!("parallelism {} on {}{spares}", tasks(settings), plural(working(settings), "worker"))
+    parallelism(settings) + &spares
 }
 
 fn change(lever: Lever, result: &TriedSettings) -> String {
     match lever {
-        Lever::Restarts => "quick, unlimited restarts".into(),
+        Lever::Restarts => "quick restarts without a limit".into(),
         Lever::Incremental => "incremental checkpoints".into(),
         Lever::LocalRecovery => "local recovery".into(),
         Lever::Heartbeats => format!(
@@ -403,8 +483,9 @@ fn change(lever: Lever, result: &TriedSettings) -> String {
 
 pub(in crate::command) const fn no_recovery(why: NoRecovery) -> &'static str {
     match why {
-        NoRecovery::Overloaded => "its busiest task has no time to catch up",
+        NoRecovery::Overloaded => "it has no time to catch up",
         NoRecovery::NoCheckpoints => "its checkpoints do not complete in time",
+        NoRecovery::CheckpointsOff => "it takes no checkpoints, so a failure loses its state",
         NoRecovery::GivesUp => {
             "its restart strategy gives up, as restarts on the dead worker count"
         }
