@@ -572,6 +572,12 @@ impl Disk {
         lost
     }
 
+    /// Erases all files on purpose, so that no damage is on record.
+    pub(crate) fn format(&mut self, now: Instant) {
+        self.wipe(now);
+        Arc::make_mut(&mut self.files).forget_damage();
+    }
+
     /// Removes the device, and replaces it with an empty one at `until`. Returns the number of
     /// bytes lost.
     pub(crate) fn lose(&mut self, now: Instant, until: Instant) -> u64 {

@@ -155,6 +155,32 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         }
     }
 
+    /// Ends the processes of a machine, drops the datagrams to and from it, and erases its disk.
+    /// Its addresses can then be booted again. Faults of the machine continue.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn clear_machine(&mut self, machine: MachineId) {
+        let (now, kernel) = (self.kernel.now, &mut self.kernel);
+        for index in 0..kernel.machine(machine).ports.len() {
+            let (_, slot) = kernel.machine(machine).ports[index];
+            kernel.nodes[slot as usize].image = None;
+            if kernel.nodes[slot as usize].alive {
+                kernel.end_process(slot, Exit::Killed, false);
+            }
+        }
+        let datagrams = kernel.queue.find(|envelope| match envelope {
+            Envelope::Datagram { to, event: Event::Datagram { from, .. }, .. } => {
+                to.machine == machine || from.machine == machine
+            }
+            _ => false,
+        });
+        for (_, handle) in datagrams {
+            kernel.queue.remove_queued(handle);
+        }
+        kernel.machine(machine).disk.format(now);
+    }
+
     /// Advances to the next event and handles it.
     pub fn step(&mut self) -> WorldStep {
         self.step_until(Instant::FAR)

@@ -22,6 +22,7 @@ use crate::cluster::control::Detector;
 use crate::cluster::control::RebalanceSettings;
 use crate::cluster::control::RestartStrategy;
 use crate::cluster::control::Scheduler;
+use crate::cluster::deployments::{Deployments, InheritedMetadata};
 use crate::cluster::regions::FailoverRegions;
 use crate::cluster::topics_between_jobs::SharedTopics;
 use crate::cluster::wire::WireSettings;
@@ -33,6 +34,7 @@ use crate::raft;
 
 pub mod buffers;
 pub mod control;
+pub mod deployments;
 pub mod regions;
 pub mod topics_between_jobs;
 pub mod wire;
@@ -41,6 +43,9 @@ pub mod wire;
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub topology: Arc<Topology>,
+    /// All versions of the job, of which `topology` is one. Services outlive it, and use these.
+    pub deployments: Deployments,
+    pub inherited: InheritedMetadata,
     pub partitions: u16,
     /// The keys for which built-in operators report their steps.
     pub audited_keys: KeySample,

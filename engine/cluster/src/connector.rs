@@ -185,6 +185,9 @@ pub trait ServiceChecker: ServiceCheckerClone + fmt::Debug + Send + Sync {
     /// The violation, as a clause that follows the name of the service.
     fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn Any) -> Result<(), String>;
 
+    /// Handles the start of another deployment of the job, to whose tasks later reports refer.
+    fn on_deployment(&mut self, _topology: &Arc<Topology>) {}
+
     /// Runs the checks that need the whole run.
     ///
     /// # Errors

@@ -46,7 +46,7 @@ pub struct PartFileSettings {
 
 impl Connector for PartFileSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        DurableService::new(setup, file_system::FileSystem::default())
+        DurableService::new(setup, file_system::FileSystem::new(setup.cluster.deployments.clone()))
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {

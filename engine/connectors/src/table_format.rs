@@ -9,8 +9,8 @@
 //!
 //! The rules were recorded from Paimon 2.1 and Iceberg 1.12, with one sink task. Differences: each
 //! task commits its own files, where Flink has one committer for all. Tables only append, and
-//! snapshots never expire. Checkpoint numbers never return in a run, and a run from a savepoint has
-//! empty tables, so the losses of real sinks after a restore of an older savepoint do not occur.
+//! snapshots never expire. Checkpoint numbers never return, so the losses of real sinks after a
+//! restore of an older savepoint do not occur.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -36,18 +36,28 @@ pub struct TableFormatSettings {
     /// Maximum number of rows in a data file.
     #[setting(default = 10_000, draw = "2|7")]
     pub file_rows: u32,
+    /// Whether a restored sink looks for its last commit only under its current job id, as in
+    /// Iceberg's issue 16008. A job with a new id then repeats the commits of its checkpoint.
+    #[setting(default = false, not_drawn = "it is a defect of the sink")]
+    pub commits_by_job_id: bool,
 }
 
 impl Connector for TableFormatSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        DurableService::new(setup, snapshot_catalog::TableCatalog::default())
+        DurableService::new(
+            setup,
+            snapshot_catalog::TableCatalog::new(
+                setup.cluster.deployments.clone(),
+                self.commits_by_job_id,
+            ),
+        )
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
         if self.file_rows == 0 {
             return Err("its `file-rows` is 0, and must be at least 1".into());
         }
-        let writer = writer::TableWriter::new(setup.component.id, self.file_rows as usize);
+        let writer = writer::TableWriter::new(self.file_rows as usize);
         setup.writer(&[Delivery::Transactional], writer)
     }
 

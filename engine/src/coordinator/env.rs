@@ -71,7 +71,9 @@ impl MetadataLog {
     pub(super) fn new(cluster: Arc<Cluster>) -> Self {
         MetadataLog {
             replica: Replica::new(cluster.clone()),
-            metadata: Metadata::new(&cluster.supervisors).with_origin(cluster.origin.as_deref()),
+            metadata: Metadata::new(&cluster.supervisors)
+                .with_origin(cluster.origin.as_deref())
+                .inheriting(&cluster.inherited),
             sequence: 0,
             queued: VecDeque::new(),
             cluster,

@@ -569,7 +569,7 @@ impl Leader {
         );
         let used = workers.iter().filter(|node| tasks.contains(node));
         let workers = used.map(|node| (*node, self.staffing.slots[node].incarnation)).collect();
-        let generation = Generation(env.generation().0 + 1);
+        let generation = env.metadata().next_generation(env.cluster().inherited.deployment);
         let goal_version = env.metadata().goal().version;
         let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;

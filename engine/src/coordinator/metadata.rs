@@ -12,6 +12,9 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode, Reader, Sink};
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition};
 use stormglass_api::planted::BugSwitches;
+use stormglass_cluster::cluster::deployments::{
+    InheritedMetadata, deployment_of, first_generation,
+};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{
     CheckpointKind, CompletedCheckpoint, InitialSavepoint,
@@ -159,6 +162,27 @@ impl Metadata {
         self
     }
 
+    #[must_use]
+    pub fn inheriting(mut self, inherited: &InheritedMetadata) -> Self {
+        self.last_reserved = self.last_reserved.max(inherited.last_checkpoint.0);
+        self.values.leaders = inherited.leaders.clone();
+        self
+    }
+
+    /// Returns the part of the metadata that a later deployment takes over.
+    pub fn for_deployment(&self, deployment: usize) -> InheritedMetadata {
+        let leaders = self.values.leaders.clone();
+        InheritedMetadata { deployment, last_checkpoint: self.last_reserved(), leaders }
+    }
+
+    /// Returns the only generation that can be granted in a deployment.
+    pub fn next_generation(&self, deployment: usize) -> Generation {
+        match &self.assignment {
+            Some(assignment) => Generation(assignment.generation.0 + 1),
+            None => first_generation(deployment),
+        }
+    }
+
     pub fn assignment(&self) -> Option<&Arc<Assignment>> {
         self.assignment.as_ref()
     }
@@ -179,7 +203,7 @@ impl Metadata {
     pub fn latest_checkpoint(&self) -> Option<&Arc<CompletedCheckpoint>> {
         self.completed.iter().rev().find(|completed| !completed.kind.is_savepoint())
     }
-    /// All savepoints, oldest first, retained or not.
+    /// All savepoints, retained or not, and the checkpoints of a cancelled job; oldest first.
     pub fn savepoints(&self) -> &[Arc<CompletedCheckpoint>] {
         &self.savepoints
     }
@@ -277,11 +301,10 @@ impl Metadata {
             author.is_none_or(|author| author == generation) || applied == ApplyResult::Refused,
             "a command of another generation is refused"
         );
-        let granted = u32::from(matches!(applied, ApplyResult::Granted(_)));
         assert_eq!(
-            self.generation().0,
-            generation.0 + granted,
-            "only a grant changes the generation, by one"
+            self.generation() != generation,
+            matches!(applied, ApplyResult::Granted(_)),
+            "only a grant changes the generation"
         );
         assert!(self.last_reserved >= last_reserved, "no checkpoint id is reserved twice");
         assert!(self.is_stopped || !was_stopped, "a stopped job stays stopped");
@@ -312,7 +335,8 @@ impl Metadata {
     ) -> ApplyResult {
         match command {
             Command::Grant { generation, goal_version, ended, workers, tasks, executors } => {
-                if generation.0 != self.generation().0 + 1 || self.is_stopped {
+                if generation != self.next_generation(deployment_of(generation)) || self.is_stopped
+                {
                     return ApplyResult::Refused;
                 }
                 self.record_generation_end(ended);
@@ -370,6 +394,14 @@ impl Metadata {
                 self.values.status =
                     Some(if active { TopologyStatus::Active } else { TopologyStatus::Inactive });
                 ApplyResult::Activated(active)
+            }
+            Command::Cancel => {
+                for completed in self.completed.iter().filter(|kept| !kept.kind.is_savepoint()) {
+                    let id = completed.checkpoint;
+                    let index = self.savepoints.partition_point(|other| other.checkpoint < id);
+                    self.savepoints.insert(index, Arc::clone(completed));
+                }
+                self.apply_command(Command::Kill, retained, switches)
             }
             Command::Kill => {
                 self.values.status = Some(TopologyStatus::Killed);

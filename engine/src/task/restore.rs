@@ -7,9 +7,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
+use stormglass_api::topology::ComponentKind;
+use stormglass_cluster::cluster::deployments::heir;
+use stormglass_cluster::connector::sink::Committable;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::{Get, GetDone, PacketNumber};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
@@ -21,6 +25,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::links::Env;
 use super::source::state::SourceState;
+use super::timer_tokens::Token;
 use crate::task::bugs;
 
 /// Number of disk errors for one file after which a download gives up, if it has no other store. A
@@ -78,13 +83,9 @@ impl FileDownload {
         download
     }
 
-    /// Returns the CPU time still needed to load these files after the last has arrived. Loading
-    /// overlaps with the download.
-    pub(crate) fn remaining_load_time(&self, files: &[Payload], env: &Env) -> Span {
-        let Some(rate) = env.cluster.control.replacement.restore_rate else { return Span::ZERO };
-        let bytes: u64 = files.iter().map(Payload::size).sum();
-        let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate.max(1));
-        (self.started_at + Span(nanos as u64)).since(env.cx.now())
+    /// Loads these files after the last has arrived. Loading overlaps with the download.
+    pub(crate) fn load(&self, files: &[Payload], env: &mut Env) {
+        load_state(self.task, files.iter().map(Payload::size).sum(), self.started_at, env);
     }
 
     /// Requests each incomplete file that has no request in flight.
@@ -222,6 +223,19 @@ impl File {
     }
 }
 
+/// Keeps a task busy until it has loaded `bytes` of state, for which it has had the time `since`.
+fn load_state(task: TaskId, bytes: u64, since: Instant, env: &mut Env) {
+    let Some(rate) = env.cluster.control.replacement.restore_rate else { return };
+    let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate.max(1));
+    let remaining = (since + Span(nanos as u64)).since(env.cx.now());
+    if !remaining.is_zero() {
+        let lane = env.lane(task);
+        env.cx.spend(lane, remaining);
+        env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
+        *env.restoring_tasks += 1;
+    }
+}
+
 /// Returns a task's state if `completed` is the savepoint that the job started from. The state is
 /// redistributed from the snapshots of all previous tasks of its component.
 pub(crate) fn rescaled_snapshot(
@@ -239,6 +253,10 @@ pub(crate) fn rescaled_snapshot(
     let groups = cluster.topology.key_groups(index, tasks);
     let (mut snapshot, mut operators) = (Snapshot::default(), Vec::new());
     let (mut source_state, mut key_groups) = (SourceState::default(), Vec::new());
+    // The first deployment has new services, which know no transaction of the savepoint.
+    let inherits_commits =
+        matches!(component.kind, ComponentKind::Sink(_)) && cluster.inherited.deployment > 0;
+    let mut committables: Vec<Committable> = Vec::new();
     for (old_index, part) in (0..).zip(origin.parts_of(component.id)) {
         let part = part.inline.as_ref().and_then(Snapshot::decode);
         let part = part.expect("what a job starts from was checked when it was gathered");
@@ -258,9 +276,16 @@ pub(crate) fn rescaled_snapshot(
         if snapshot.states.is_empty() {
             snapshot.states = part.states;
         }
-        // A sink may use this field for something else.
+        if inherits_commits
+            && heir(old_index, component) == index
+            && let Some(state) = &part.operator
+        {
+            let saved = Vec::<Committable>::decode(state.bytes());
+            committables.extend(saved.expect("the snapshot has a valid checksum"));
+        }
         operators.extend(part.operator.filter(|_| !component.operator_cells.is_empty()));
     }
+    snapshot.operator = (!committables.is_empty()).then(|| Payload::new(committables.encode()));
     if !operators.is_empty() {
         let first = snapshot.states.iter().position(|state| !state.kind.is_keyed());
         let operator_states = &snapshot.states[first.unwrap_or(snapshot.states.len())..];
@@ -277,5 +302,6 @@ pub(crate) fn rescaled_snapshot(
         snapshot.operator = source_state.encode(component, &cluster.recovery);
     }
     (snapshot.positions, snapshot.groups) = (ascending(snapshot.positions), key_groups.into());
+    load_state(task, snapshot.encode().size(), env.cx.now(), env);
     Some(snapshot)
 }

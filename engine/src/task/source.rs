@@ -668,6 +668,16 @@ impl Source {
         checkpoint > self.last_checkpoint
     }
 
+    /// Ends event time, so that all windows close before the job stops.
+    pub(crate) fn drain(&mut self, outbox: &mut Outbox, env: &mut Env) {
+        let Some(time) = &mut self.time else { return };
+        let cluster = env.cluster;
+        let component = cluster.topology.component_of(self.task);
+        let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
+        time.drain(&self.positions, &mut cx);
+        env.flush_observations();
+    }
+
     /// Takes the source's snapshot for a checkpoint, and reports its positions.
     pub(crate) fn take_snapshot(&mut self, barrier: Barrier, env: &mut Env) -> Snapshot {
         let checkpoint = barrier.checkpoint;

@@ -19,7 +19,6 @@ use stormglass_cluster::message::{Data, Deployment, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::AbortReason;
 use stormglass_cluster::probes::Site;
-use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::recovery::task_recovery;
@@ -27,7 +26,7 @@ use crate::task::links::{Env, TaskResult};
 use crate::task::restore::DownloadStatus;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::states::prefetch::batch_keys;
-use crate::task::timer_tokens::{TaskTimer, Token};
+use crate::task::timer_tokens::TaskTimer;
 use crate::worker::bugs;
 
 mod settled;
@@ -84,13 +83,7 @@ impl Task {
         match download.on_packet(reply, env) {
             DownloadStatus::InProgress => true,
             DownloadStatus::Complete(files) => {
-                let load_time = download.remaining_load_time(&files, env);
-                if !load_time.is_zero() {
-                    let lane = env.lane(self.runtime.id);
-                    env.cx.spend(lane, load_time);
-                    env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
-                    *env.restoring_tasks += 1;
-                }
+                download.load(&files, env);
                 let files: Option<Vec<_>> = files.iter().map(Snapshot::decode).collect();
                 let snapshot = files.and_then(Snapshot::merge);
                 snapshot.is_some_and(|snapshot| {

@@ -257,6 +257,11 @@ impl Oracle {
         }
     }
 
+    /// Lets sources end their partitions early, as a stop with draining does.
+    pub fn allow_drain(&mut self) {
+        self.spout_watermarks.iter_mut().flatten().for_each(SpoutWatermarks::allow_drain);
+    }
+
     /// Returns a source whose final watermark no checkpoint covers. Offsets cannot show this,
     /// because a source with empty partitions emits the watermark without a record.
     pub fn pending_final_watermark(&self) -> Option<Pending> {

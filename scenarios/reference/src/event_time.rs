@@ -21,6 +21,8 @@ pub(crate) struct SpoutWatermarks {
     first_partition: usize,
     /// By partition: `None` if it ends with its last record, else whether a tick has ended it.
     seals: Vec<Option<bool>>,
+    /// By partition: whether a stop has drained it. Empty if no stop drains.
+    drained: Vec<bool>,
     /// By task.
     tasks: Vec<EmittedStatus>,
 }
@@ -43,6 +45,7 @@ impl SpoutWatermarks {
             partitions: vec![(None, false); end],
             first_partition: first,
             seals,
+            drained: Vec::new(),
             tasks,
         }
     }
@@ -61,6 +64,7 @@ impl SpoutWatermarks {
     /// Resets everything except the tick counts.
     pub(crate) fn reset(&mut self) {
         self.partitions.fill((None, false));
+        self.drained.fill(false);
         self.seals.iter_mut().flatten().for_each(|has_ended| *has_ended = false);
         self.tasks.iter_mut().for_each(|task| {
             *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() }
@@ -84,6 +88,15 @@ impl SpoutWatermarks {
     /// Ends a sealed partition. Returns false if it has no seal, or has ended before.
     pub(crate) fn on_seal(&mut self, partition: usize) -> bool {
         self.seals[partition].replace(true) == Some(false)
+    }
+
+    pub(crate) fn allow_drain(&mut self) {
+        self.drained = vec![false; self.partitions.len()];
+    }
+
+    /// Ends a partition for a stop. Returns false if no stop drains.
+    pub(crate) fn on_drain(&mut self, partition: usize) -> bool {
+        self.drained.get_mut(partition).map(|is_drained| *is_drained = true).is_some()
     }
 
     /// Marks a partition as idle. This has no effect on a partition that has ended.
@@ -120,6 +133,7 @@ impl SpoutWatermarks {
         let assigned =
             self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
         let open: SmallVec<[(i64, bool); 4]> = assigned
+            .filter(|(index, _)| self.drained.get(*index) != Some(&true))
             .filter(|(index, _)| !has_ended(*index) || self.seals[*index] == Some(false))
             .map(|(_, (time, idle))| {
                 let delayed = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);

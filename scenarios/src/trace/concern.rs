@@ -37,9 +37,9 @@ impl Concern {
             O::Staged { task, root, child, .. }
             | O::Appended { task, root, child, .. }
             | O::Upserted { task, root, child, .. }
-            | O::Queue(Q::Found { task, root, child } | Q::Confirmed { task, root, child, .. }) => {
-                Concern::Output(task, root, child)
-            }
+            | O::Queue(
+                Q::Found { task, root, child, .. } | Q::Confirmed { task, root, child, .. },
+            ) => Concern::Output(task, root, child),
             O::Position { next, .. }
             | O::Acking(A::Kept { next, .. })
             | O::Input(InputEvent::Lost { next, .. }) => Concern::Offsets(next.partition()),

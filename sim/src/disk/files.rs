@@ -342,6 +342,10 @@ impl Files {
         Files { damage_log, next_inode: self.next_inode, edits: self.edits + 1, ..Files::default() }
     }
 
+    pub(crate) fn forget_damage(&mut self) {
+        self.damage_log = Default::default();
+    }
+
     pub(crate) fn damage(&self) -> Vec<Damage> {
         self.damage_log.damage()
     }

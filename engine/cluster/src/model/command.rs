@@ -110,6 +110,8 @@ pub enum Command {
         expected: Option<LeaderAndIsr>,
         new: LeaderAndIsr,
     },
+    /// Like [`Command::Kill`], but the retained checkpoints are kept like savepoints.
+    Cancel,
 }
 
 /// Leadership of a partition of the brokers.

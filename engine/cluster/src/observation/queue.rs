@@ -63,6 +63,8 @@ pub enum QueueBrokerEvent {
     #[name = "message-found"]
     #[text = "has a message of {task} from {root}"]
     Found {
+        /// The generation that has published it.
+        generation: Generation,
         /// The sink task.
         task: TaskId,
         /// The record at the root of its tree.

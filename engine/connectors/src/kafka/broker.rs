@@ -87,12 +87,15 @@ impl Broker {
         setup: &ServiceSetup<'_>,
     ) -> Self {
         let ServiceSetup { cluster, service, input, .. } = *setup;
-        let (topology, count) = (&cluster.topology, input.partitions.len() as u16);
-        let spouts = || topology.spouts().filter(|spout| spout.service == Some(service));
+        let (deployments, count) = (&cluster.deployments, input.partitions.len() as u16);
+        let spouts = || {
+            let all = deployments.topologies().flat_map(|topology| topology.spouts());
+            all.filter(|spout| spout.service == Some(service))
+        };
         let partitions =
             (0..count).filter(|at| spouts().any(|spout| spout.partitions.contains(at)));
         let has_requests = cluster.recovery.acking().is_some() && spouts().next().is_some()
-            || topology.sinks().any(|sink| sink.service == Some(service))
+            || deployments.sinks().iter().any(|sink| sink.service == Some(service))
             || cluster.changelog_service() == Some(service);
         let is_replicated = setup.nodes().len() > 1;
         let logs = BrokerLogs::new(LogSetup {

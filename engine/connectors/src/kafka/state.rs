@@ -15,6 +15,7 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::topics::TaskTransaction;
@@ -184,6 +185,10 @@ impl BrokerState {
         reporter: &mut Reporter,
     ) -> EntryResult {
         let Entry { task, generation, .. } = *entry;
+        if deployment_of(generation) > deployment_of(self.generation) {
+            // These tables belong to tasks, so each deployment has its own.
+            self.sums = SumTables::default();
+        }
         self.generation = self.generation.max(generation);
         while self.unreported.pop_front_if(|(at, _)| *at < entry.reported).is_some() {}
         self.advance_clock(entry.at, reporter);
@@ -213,7 +218,7 @@ impl BrokerState {
                 }
             }
             StateChange::Append(records) => {
-                sinks.append(task, records, topics, now);
+                sinks.append(task, generation, records, topics, now);
                 sinks.append_texts(&records.texts, topics, now);
                 reporter.appended(task, generation, &records.outputs);
             }
@@ -252,7 +257,7 @@ impl BrokerState {
             StateChange::Task(transaction) => {
                 if self.changelogs.is_next(transaction, reporter.cx) {
                     let is_sink = !transaction.records.outputs.is_empty();
-                    let output = is_sink.then(|| sinks.partition_of(task, topics));
+                    let output = is_sink.then(|| sinks.partition_of(task, generation, topics));
                     self.changelogs.commit(transaction, from, output, topics, now);
                     sinks.append_texts(&transaction.records.texts, topics, now);
                     self.changelogs.report_committed(transaction, reporter);

@@ -91,6 +91,10 @@ impl RollingChecker {
 }
 
 impl ServiceChecker for RollingChecker {
+    fn on_deployment(&mut self, topology: &Arc<Topology>) {
+        self.topology = Arc::clone(topology);
+    }
+
     fn on_report(&mut self, _: Instant, worker: NodeId, report: &dyn Any) -> Result<(), String> {
         let Some(&WriterReport { client, now, step }) = report.downcast_ref() else {
             return Ok(());

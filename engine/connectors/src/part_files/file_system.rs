@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_cluster::cluster::deployments::Deployments;
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
@@ -50,13 +51,18 @@ struct HiddenFile {
     synced: usize,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct FileSystem {
+    deployments: Deployments,
     hidden: BTreeMap<PartName, HiddenFile>,
     visible: BTreeMap<PartName, Vec<SinkRecord>>,
 }
 
 impl FileSystem {
+    pub(super) fn new(deployments: Deployments) -> Self {
+        FileSystem { deployments, hidden: BTreeMap::new(), visible: BTreeMap::new() }
+    }
+
     /// Truncates a hidden file to the length of `part`, and renames it.
     fn rename(&mut self, part: Part, cx: &mut SystemContext) {
         let Some(HiddenFile { mut records, .. }) = self.hidden.remove(&part.name) else { return };
@@ -103,7 +109,8 @@ impl ExternalSystem for FileSystem {
             FileOperation::Recover { parts, task, generation } => {
                 parts.into_iter().for_each(|part| self.rename(part, cx));
                 self.hidden.retain(|&(writer, written_in, _), file| {
-                    let is_abandoned = writer == task && written_in < generation;
+                    let is_abandoned =
+                        self.deployments.succeeds((task, generation), (writer, written_in));
                     if is_abandoned {
                         cx.abort(&file.records[..file.synced]);
                     }

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::topology::Delivery;
@@ -37,7 +36,7 @@ pub struct PostgresSettings {
 
 impl Connector for PostgresSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        let database = SinkDatabase::new(Arc::clone(&setup.cluster.topology));
+        let database = SinkDatabase::new(setup.cluster.deployments.clone());
         Box::new(PostgresServer { settings: *self, service: DurableService::new(setup, database) })
     }
 
@@ -70,7 +69,10 @@ impl PostgresServer {
             return;
         };
         cx.spend(MAIN, LOOK_UP_CPU);
-        let reply = SelectedRow(*select, database.find(select.table, select.key));
+        let reply = SelectedRow(
+            *select,
+            database.select(select.table, request.client.generation, select.key),
+        );
         cx.send(from, Message::service(request.client, reply));
     }
 }

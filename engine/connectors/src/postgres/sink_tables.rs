@@ -17,13 +17,14 @@ use alloc::{format, vec};
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use stormglass_api::planted::BugSwitches;
-use stormglass_api::topology::{Delivery, Topology};
+use stormglass_api::topology::Delivery;
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::deployments::Deployments;
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::{OutputId, SinkRecord};
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
 use stormglass_cluster::message::service::MessageBody;
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{SortedMap, ascending};
 
 use crate::postgres::bugs;
 use crate::postgres::model::rows::DatabaseTransaction;
@@ -67,7 +68,7 @@ impl MessageBody for SinkStatement {
 /// A database with one table for each sink.
 #[derive(Clone, Debug)]
 pub(crate) struct SinkDatabase {
-    topology: Arc<Topology>,
+    deployments: Deployments,
     database: Database,
     /// Open transactions, and whether each is prepared.
     open: SortedMap<GlobalId, (DatabaseTransaction, bool)>,
@@ -120,10 +121,10 @@ fn from_columns(columns: &[Value]) -> SinkRecord {
 }
 
 impl SinkDatabase {
-    pub(crate) fn new(topology: Arc<Topology>) -> Self {
+    pub(crate) fn new(deployments: Deployments) -> Self {
         let mut database = Database::default();
         let created = database.change_schema(None, |schema| {
-            for sink in topology.sinks() {
+            for sink in deployments.sinks() {
                 let table = TableSchema {
                     name: sink.name.clone(),
                     columns: COLUMNS.into_iter().map(ColumnSchema::new).collect(),
@@ -131,12 +132,12 @@ impl SinkDatabase {
                     primary_key: Some(0),
                     ..TableSchema::default()
                 };
-                schema.tables.insert(table_of(sink.id), table);
+                schema.tables.insert(table_of(deployments.lasting_id(sink)), table);
             }
         });
         assert_eq!(created, Ok(()));
         SinkDatabase {
-            topology,
+            deployments,
             database,
             open: SortedMap::new(),
             statements: 0,
@@ -145,12 +146,22 @@ impl SinkDatabase {
     }
 
     /// Returns the committed row of a sink with this key fingerprint.
-    pub(crate) fn find(&self, sink: ComponentId, key: u64) -> Option<SinkRecord> {
+    pub(crate) fn select(
+        &self,
+        sink: ComponentId,
+        generation: Generation,
+        key: u64,
+    ) -> Option<SinkRecord> {
+        let sink = self.deployments.of(generation).topology.component(sink);
+        self.find(self.deployments.lasting_id(sink), key)
+    }
+
+    fn find(&self, sink: ComponentId, key: u64) -> Option<SinkRecord> {
         self.database.find(table_of(sink), 0, &[Value::Int(key as i64)]).map(from_columns)
     }
 
     fn sink_of(&self, row: &SinkRecord) -> ComponentId {
-        self.topology.component_of(row.id.task).id
+        self.deployments.lasting_id(self.deployments.component_of(row.id.task, row.id.generation))
     }
 
     fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord], batch: &SinkBatch) {
@@ -252,10 +263,9 @@ impl ExternalSystem for SinkDatabase {
             }
             SinkStatement::Recover { ids, task, generation } => {
                 ids.into_iter().for_each(|id| self.commit(id, cx));
-                let older = self
-                    .open
-                    .keys()
-                    .filter(|(writer, begun_in, _)| *writer == task && *begun_in < generation);
+                let older = self.open.keys().filter(|(writer, begun_in, _)| {
+                    self.deployments.succeeds((task, generation), (*writer, *begun_in))
+                });
                 for id in older.copied().collect::<Vec<_>>() {
                     self.roll_back(id, cx);
                 }
@@ -275,8 +285,9 @@ impl ExternalSystem for SinkDatabase {
     }
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
-        let tables =
-            self.topology.sinks().map(|sink| self.database.committed_rows(table_of(sink.id)));
+        let sinks = self.deployments.sinks().into_iter();
+        let sinks = ascending(sinks.map(|sink| self.deployments.lasting_id(sink)));
+        let tables = sinks.into_iter().map(|sink| self.database.committed_rows(table_of(sink)));
         Some(tables.flatten().map(|row| from_columns(&row)).collect())
     }
 }

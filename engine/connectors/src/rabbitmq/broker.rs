@@ -13,7 +13,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Partition, Root, ServiceId, TaskId};
+use stormglass_api::ids::{Partition, Root, ServiceId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::SourceKind;
 use stormglass_cluster::cluster::Cluster;
@@ -60,7 +60,8 @@ pub(super) struct QueueBroker {
 
 impl QueueBroker {
     pub(super) fn new(setup: &ServiceSetup<'_>, settings: RabbitMqSettings) -> Self {
-        let storage = QueueStorage::new(&setup.cluster.topology, settings.remove_duplicates);
+        let storage =
+            QueueStorage::new(setup.cluster.deployments.clone(), settings.remove_duplicates);
         QueueBroker {
             cluster: Arc::clone(setup.cluster),
             service: setup.service,
@@ -83,7 +84,7 @@ impl QueueBroker {
             let shared = QueueDeclaration {
                 component: spout.id,
                 partitions: spout.partitions.clone(),
-                owner: None,
+                exclusive: None,
                 settings: self.settings,
                 prefetch: recovery.acking().map(|acking| acking.max_pending),
                 is_auto_ack: recovery.is_at_most_once(),
@@ -93,10 +94,9 @@ impl QueueBroker {
                 continue;
             }
             for partition in spout.partitions.clone() {
-                let owner = spout.reader_of(Partition(partition));
                 let ordered = QueueDeclaration {
                     partitions: partition..partition + 1,
-                    owner: owner.map(|index| TaskId(spout.first_task.0 + index)),
+                    exclusive: Some(Partition(partition)),
                     settings: QueueSettings { single_active_consumer: true, ..self.settings },
                     prefetch: None,
                     ..shared
@@ -122,9 +122,10 @@ impl QueueBroker {
             }
             return self.storage.submit(StorageRequest::Publish(batch.clone()), publisher, cx);
         }
-        let component = self.cluster.topology.component_of(client.task).id;
+        let spout = self.cluster.deployments.component_of(client.task, client.generation);
+        let component = spout.id;
         let queues =
-            self.queues.iter_mut().filter(|queue| queue.is_consumed_by(component, client.task));
+            self.queues.iter_mut().filter(|queue| queue.is_consumed_by(spout, client.task));
         if let Some(fetch) = request.body::<Fetch>() {
             queues.for_each(|queue| queue.subscribe(conn, client, cx));
             self.fetches.retain(|(other, ..)| *other != conn);

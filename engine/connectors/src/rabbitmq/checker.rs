@@ -133,6 +133,10 @@ impl QueueChecker {
 }
 
 impl ServiceChecker for QueueChecker {
+    fn on_deployment(&mut self, topology: &Arc<Topology>) {
+        self.topology = Arc::clone(topology);
+    }
+
     fn on_report(&mut self, _: Instant, _: NodeId, report: &dyn Any) -> Result<(), String> {
         let result = if let Some(&Observation::Queue(event)) = report.downcast_ref() {
             self.on_observation(event)

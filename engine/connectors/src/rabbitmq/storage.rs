@@ -5,12 +5,11 @@
 //! ActiveMQ Artemis does by `_AMQ_DUPL_ID`.
 
 use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
-use stormglass_api::topology::Topology;
+use stormglass_api::ids::{Child, ComponentId, Generation, Root, TaskId};
+use stormglass_cluster::cluster::deployments::Deployments;
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::OutputId;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
@@ -37,18 +36,18 @@ impl MessageBody for StorageRequest {}
 
 #[derive(Clone, Debug)]
 pub(super) struct QueueStorage {
-    topology: Arc<Topology>,
+    deployments: Deployments,
     pub(super) done: DoneRecords,
     /// Messages of sinks, in order.
-    published: Vec<(TaskId, Root, Child)>,
+    published: Vec<(TaskId, Generation, Root, Child)>,
     /// Ids of all messages, if duplicates are removed.
     ids: Option<BTreeSet<(ComponentId, Root, Child)>>,
 }
 
 impl QueueStorage {
-    pub(super) fn new(topology: &Arc<Topology>, removes_duplicates: bool) -> Self {
+    pub(super) fn new(deployments: Deployments, removes_duplicates: bool) -> Self {
         QueueStorage {
-            topology: Arc::clone(topology),
+            deployments,
             done: DoneRecords::default(),
             published: Vec::new(),
             ids: removes_duplicates.then(BTreeSet::new),
@@ -58,9 +57,10 @@ impl QueueStorage {
     fn publish(&mut self, batch: &SinkBatch, cx: &mut SystemContext) {
         for record in batch.records() {
             let OutputId { task, generation, sequence, root, child, fingerprint, .. } = record.id;
-            let id = (self.topology.component_of(task).id, root, child);
+            let sink = self.deployments.component_of(task, generation);
+            let id = (self.deployments.lasting_id(sink), root, child);
             if self.ids.as_mut().is_none_or(|ids| ids.insert(id)) {
-                self.published.push((task, root, child));
+                self.published.push((task, generation, root, child));
                 cx.publish(&[record]);
             }
             let print = fingerprint;
@@ -73,8 +73,13 @@ impl QueueStorage {
     /// Reports the whole state after a restart, because the crash may have cut off reports.
     pub(super) fn report_recovered(&self, cx: &mut Cx) {
         self.done.report_new(&DoneRecords::default(), |observation| cx.observe(observation));
-        for &(task, root, child) in &self.published {
-            cx.observe(Observation::Queue(QueueBrokerEvent::Found { task, root, child }));
+        for &(task, generation, root, child) in &self.published {
+            cx.observe(Observation::Queue(QueueBrokerEvent::Found {
+                task,
+                generation,
+                root,
+                child,
+            }));
         }
         let messages = self.published.len() as u64;
         cx.observe(Observation::Queue(QueueBrokerEvent::Recovered { messages }));

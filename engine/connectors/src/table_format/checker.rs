@@ -11,8 +11,9 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use core::any::Any;
 
-use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::connector::ServiceChecker;
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
@@ -25,12 +26,15 @@ pub(super) struct SnapshotAdded {
     /// Number of the snapshot in its table, from 1.
     pub(super) snapshot: u32,
     pub(super) writer: TaskId,
+    /// Generation that has written the files.
+    pub(super) generation: Generation,
     pub(super) checkpoint: CheckpointId,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct SnapshotChecker {
     topology: Arc<Topology>,
+    deployment: usize,
     newest_completed: CheckpointId,
     /// Snapshots that were reported, with their writers. A restarted catalog repeats some.
     seen: BTreeSet<(TaskId, u32)>,
@@ -40,19 +44,34 @@ pub(super) struct SnapshotChecker {
 impl SnapshotChecker {
     pub(super) fn new(topology: Arc<Topology>) -> Self {
         let (seen, last_checkpoints) = Default::default();
-        SnapshotChecker { topology, newest_completed: CheckpointId(0), seen, last_checkpoints }
+        SnapshotChecker {
+            topology,
+            deployment: 0,
+            newest_completed: CheckpointId(0),
+            seen,
+            last_checkpoints,
+        }
     }
 }
 
 impl ServiceChecker for SnapshotChecker {
+    fn on_deployment(&mut self, topology: &Arc<Topology>) {
+        self.topology = Arc::clone(topology);
+        self.deployment += 1;
+        (self.seen, self.last_checkpoints) = Default::default();
+    }
+
     fn on_report(&mut self, _: Instant, _: NodeId, report: &dyn Any) -> Result<(), String> {
         if let Some(&Observation::CheckpointCompleted { checkpoint, .. }) = report.downcast_ref() {
             self.newest_completed = self.newest_completed.max(checkpoint);
         }
-        let Some(&SnapshotAdded { snapshot, writer, checkpoint }) = report.downcast_ref() else {
+        let Some(&SnapshotAdded { snapshot, writer, generation, checkpoint }) =
+            report.downcast_ref()
+        else {
             return Ok(());
         };
-        if !self.seen.insert((writer, snapshot)) {
+        // The tasks and checkpoints of an earlier deployment are unknown here.
+        if self.deployment != deployment_of(generation) || !self.seen.insert((writer, snapshot)) {
             return Ok(());
         }
         let problem = match self.last_checkpoints.insert(writer, checkpoint) {

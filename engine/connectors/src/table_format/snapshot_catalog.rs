@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use stormglass_cluster::cluster::deployments::Deployments;
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::SinkProgress;
@@ -21,6 +22,8 @@ pub(super) type DataFile = (TaskId, Generation, u32);
 pub(super) struct TableSnapshot {
     /// Identity of the writer, which outlives restarts.
     pub(super) writer: TaskId,
+    /// Id of the job that has made the commit.
+    pub(super) job_id: u16,
     /// Newest checkpoint whose files are included.
     pub(super) checkpoint: CheckpointId,
     pub(super) files: Vec<DataFile>,
@@ -38,6 +41,7 @@ pub(super) enum CatalogRequest {
     Load {
         table: ComponentId,
         writer: TaskId,
+        job_id: u16,
     },
     /// Adds a snapshot if the table still has `base` snapshots. Replies with the metadata.
     Commit {
@@ -74,22 +78,40 @@ pub(super) enum CatalogReply {
 
 impl MessageBody for CatalogReply {}
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct TableCatalog {
+    deployments: Deployments,
+    commits_by_job_id: bool,
     files: BTreeMap<DataFile, Vec<SinkRecord>>,
     /// Snapshots of each table, oldest first.
     tables: SortedMap<ComponentId, Vec<TableSnapshot>>,
 }
 
+/// Returns the checkpoint in the latest snapshot of a writer, in any job unless one is given.
+fn last_commit(
+    snapshots: &[TableSnapshot],
+    writer: TaskId,
+    job_id: Option<u16>,
+) -> Option<CheckpointId> {
+    let mut own = snapshots.iter().filter(|snapshot| snapshot.writer == writer);
+    let latest = own.rfind(|snapshot| job_id.is_none_or(|id| id == snapshot.job_id));
+    latest.map(|snapshot| snapshot.checkpoint)
+}
+
 impl TableCatalog {
+    pub(super) fn new(deployments: Deployments, commits_by_job_id: bool) -> Self {
+        let (files, tables) = Default::default();
+        TableCatalog { deployments, commits_by_job_id, files, tables }
+    }
+
     fn snapshots(&self, table: ComponentId) -> &[TableSnapshot] {
         self.tables.get(&table).map_or(&[], Vec::as_slice)
     }
 
-    fn metadata(&self, table: ComponentId, writer: TaskId) -> CatalogReply {
+    fn metadata(&self, table: ComponentId, writer: TaskId, job_id: u16) -> CatalogReply {
         let snapshots = self.snapshots(table);
-        let latest = snapshots.iter().rfind(|snapshot| snapshot.writer == writer);
-        let last_checkpoint = latest.map(|snapshot| snapshot.checkpoint);
+        let last_checkpoint =
+            last_commit(snapshots, writer, self.commits_by_job_id.then_some(job_id));
         CatalogReply::Metadata { snapshots: snapshots.len() as u32, last_checkpoint }
     }
 
@@ -111,23 +133,29 @@ impl ExternalSystem for TableCatalog {
                 CatalogReply::Progress(progress)
             }
             CatalogRequest::Flush(id) => CatalogReply::Progress(SinkProgress::Flushed(id)),
-            CatalogRequest::Load { table, writer } => self.metadata(table, writer),
+            CatalogRequest::Load { table, writer, job_id } => self.metadata(table, writer, job_id),
             CatalogRequest::Commit { table, base, snapshot } => {
-                let TableSnapshot { writer, checkpoint, .. } = snapshot;
+                let TableSnapshot { writer, job_id, checkpoint, .. } = snapshot;
                 if self.snapshots(table).len() == base as usize {
-                    cx.report(&SnapshotAdded { snapshot: base + 1, writer, checkpoint });
+                    let generation = snapshot.files[0].1;
+                    cx.report(&SnapshotAdded {
+                        snapshot: base + 1,
+                        writer,
+                        generation,
+                        checkpoint,
+                    });
                     cx.publish(&self.rows_of(&snapshot));
                     self.tables.entry(table).or_default().push(snapshot);
                 }
-                self.metadata(table, writer)
+                self.metadata(table, writer, job_id)
             }
             CatalogRequest::RemoveOrphans { table, writer, generation } => {
                 let listed = self.snapshots(table).iter().flat_map(|snapshot| &snapshot.files);
                 let committed: BTreeSet<DataFile> = listed.copied().collect();
                 self.files.retain(|name, rows| {
                     let (owner, written_in, _) = *name;
-                    let is_orphan =
-                        owner == writer && written_in < generation && !committed.contains(name);
+                    let is_orphan = !committed.contains(name)
+                        && self.deployments.succeeds((writer, generation), (owner, written_in));
                     if is_orphan {
                         cx.abort(rows);
                     }
@@ -139,8 +167,8 @@ impl ExternalSystem for TableCatalog {
     }
 
     fn read(&self, request: &CatalogRequest) -> Option<CatalogReply> {
-        let &CatalogRequest::Load { table, writer } = request else { return None };
-        Some(self.metadata(table, writer))
+        let &CatalogRequest::Load { table, writer, job_id } = request else { return None };
+        Some(self.metadata(table, writer, job_id))
     }
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
@@ -152,21 +180,16 @@ impl ExternalSystem for TableCatalog {
 mod tests {
     use super::*;
 
-    const TABLE: ComponentId = ComponentId(0);
-
     /// Returns the checkpoint that a writer reads after these commits of writers and checkpoints.
     fn last_checkpoint(commits: &[(u16, u32)], writer: u16) -> Option<u32> {
         let snapshot = |&(writer, checkpoint): &(u16, u32)| TableSnapshot {
             writer: TaskId(writer),
+            job_id: 0,
             checkpoint: CheckpointId(checkpoint),
             files: Vec::new(),
         };
-        let mut catalog = TableCatalog::default();
-        catalog.tables.insert(TABLE, commits.iter().map(snapshot).collect());
-        match catalog.metadata(TABLE, TaskId(writer)) {
-            CatalogReply::Metadata { last_checkpoint, .. } => last_checkpoint.map(|id| id.0),
-            CatalogReply::Progress(_) => unreachable!(),
-        }
+        let snapshots = Vec::from_iter(commits.iter().map(snapshot));
+        last_commit(&snapshots, TaskId(writer), None).map(|id| id.0)
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{CheckpointId, ComponentId};
+use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::{
@@ -26,7 +26,6 @@ struct CommitAttempt {
 
 #[derive(Clone, Debug)]
 pub(super) struct TableWriter {
-    table: ComponentId,
     file_rows: usize,
     /// Rows of the current data file.
     rows: Vec<SinkRecord>,
@@ -37,10 +36,28 @@ pub(super) struct TableWriter {
     attempt: Option<CommitAttempt>,
 }
 
+/// Returns the table of the task's sink, and the id of its job.
+fn table_and_job(cx: &SinkContext) -> (ComponentId, u16) {
+    let (deployments, client) = (&cx.cluster().deployments, cx.id());
+    let sink = deployments.component_of(client.task, client.generation);
+    (deployments.lasting_id(sink), deployments.of(client.generation).job_id)
+}
+
+fn writer_of(file: &Committable) -> TaskId {
+    let (writer, ..): DataFile = file.value();
+    writer
+}
+
+/// Returns the writer under whose identity the next commit is made. After a rescale, a task has
+/// the files of several.
+fn next_writer(files: &[Committable], cx: &SinkContext) -> TaskId {
+    files.first().map_or(cx.id().task, writer_of)
+}
+
 impl TableWriter {
-    pub(super) fn new(table: ComponentId, file_rows: usize) -> Self {
+    pub(super) fn new(file_rows: usize) -> Self {
         let (rows, written) = (Vec::new(), Vec::new());
-        TableWriter { table, file_rows, rows, written, files: 0, attempt: None }
+        TableWriter { file_rows, rows, written, files: 0, attempt: None }
     }
 
     fn write_file(&mut self, cx: &mut SinkContext) {
@@ -59,8 +76,8 @@ impl TableWriter {
             Some(attempt) if attempt.up_to >= up_to => return,
             Some(_) => {}
             None => {
-                let writer = cx.id().task;
-                cx.send(CatalogRequest::Load { table: self.table, writer });
+                let ((table, job_id), writer) = (table_and_job(cx), next_writer(files, cx));
+                cx.send(CatalogRequest::Load { table, writer, job_id });
             }
         }
         self.attempt = Some(CommitAttempt { files: files.to_vec(), up_to, was_sent: false });
@@ -69,7 +86,9 @@ impl TableWriter {
     /// Commits the files that the table does not have yet, or ends the attempt if there are none.
     fn on_metadata(&mut self, base: u32, last: Option<CheckpointId>, cx: &mut SinkContext) {
         let mut attempt = self.attempt.take().expect("only a commit reads metadata");
-        let (table, writer, generation) = (self.table, cx.id().task, cx.id().generation);
+        let ((table, job_id), writer) = (table_and_job(cx), next_writer(&attempt.files, cx));
+        let own = attempt.files.iter().take_while(|file| writer_of(file) == writer).count();
+        let others = attempt.files.split_off(own);
         let is_committed = |file: &Committable| Some(file.checkpoint) <= last;
         let skips_check = attempt.up_to.is_none()
             && !attempt.was_sent
@@ -82,12 +101,18 @@ impl TableWriter {
         match (attempt.files.last(), attempt.up_to) {
             (Some(newest), _) => {
                 let files = attempt.files.iter().map(Committable::value).collect();
-                let snapshot = TableSnapshot { writer, checkpoint: newest.checkpoint, files };
+                let snapshot =
+                    TableSnapshot { writer, job_id, checkpoint: newest.checkpoint, files };
                 cx.send(CatalogRequest::Commit { table, base, snapshot });
+                attempt.files.extend(others);
                 self.attempt = Some(CommitAttempt { was_sent: true, ..attempt });
             }
+            (None, up_to) if !others.is_empty() => self.begin(&others, up_to, cx),
             (None, Some(checkpoint)) => cx.report(SinkProgress::Committed(checkpoint)),
-            (None, None) => cx.send(CatalogRequest::RemoveOrphans { table, writer, generation }),
+            (None, None) => {
+                let (writer, generation) = (cx.id().task, cx.id().generation);
+                cx.send(CatalogRequest::RemoveOrphans { table, writer, generation });
+            }
         }
     }
 }

@@ -340,6 +340,9 @@ impl TaskCheckpointer {
         let Role::Source(source) = &mut runtime.role else { return };
         let alignment = BarrierAlignment::initial(env.cluster.barriers, barrier.kind);
         let barrier = Barrier { alignment, ..barrier };
+        if barrier.kind.stops_job() && env.cluster.deployments.of(env.generation).drains {
+            source.drain(&mut runtime.outbox, env);
+        }
         let mut snapshot = source.take_snapshot(barrier, env);
         match alignment {
             BarrierAlignment::Unaligned => {

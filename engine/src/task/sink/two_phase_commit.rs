@@ -143,7 +143,8 @@ impl ConnectorSink {
         if !restored.iter().all(is_newest) && env.cx.bug(bugs::NEWEST_TRANSACTION_RECOVERED) {
             restored.retain(is_newest);
         }
-        self.next_checkpoint = CheckpointId(env.restored.map_or(0, |restored| restored.0) + 1);
+        let inherited = env.cluster.inherited.last_checkpoint;
+        self.next_checkpoint = CheckpointId(env.restored.unwrap_or_default().max(inherited).0 + 1);
         self.opening = Some(restored);
         self.open(env);
     }

@@ -96,9 +96,7 @@ impl SourceTime {
         if self.log.is_none() {
             self.log = Some(records.log.clone());
             self.last_record_at = positions.iter().map(|next| (next.partition(), now)).collect();
-            let mut progress = self.progress.clone();
-            progress.init_partitions(positions, |next| self.is_end(next));
-            self.progress = progress;
+            self.init_partitions(positions);
             let all_ended = self.progress.partitions.iter().all(|progress| progress.has_ended);
             let must_announce = all_ended && !self.progress.has_sent_end();
             return positions.first().copied().filter(|_| must_announce);
@@ -136,12 +134,32 @@ impl SourceTime {
             let partition = next.partition();
             let end = records.log.partitions[usize::from(partition.0)].sealed_end();
             if end == Some(next.offset()) && !self.progress.has_ended(partition) {
-                self.begin_tick(*next, Child::end_tick, cx);
-                self.before_record(*next, cx);
-                self.progress.on_record(partition, None, true);
-                self.emit_marks(cx);
+                self.end_partition(*next, cx);
             }
         }
+    }
+
+    /// Ends all partitions at their positions, each with a tick.
+    pub(super) fn drain(&mut self, positions: &[Root], cx: &mut Emitter) {
+        if self.log.is_none() {
+            // Without a fetch reply, the partitions are not set yet.
+            self.log = Some(cx.env.cluster.input.clone());
+            self.init_partitions(positions);
+        }
+        positions.iter().for_each(|next| self.end_partition(*next, cx));
+    }
+
+    fn init_partitions(&mut self, positions: &[Root]) {
+        let mut progress = self.progress.clone();
+        progress.init_partitions(positions, |next| self.is_end(next));
+        self.progress = progress;
+    }
+
+    fn end_partition(&mut self, next: Root, cx: &mut Emitter) {
+        self.begin_tick(next, Child::end_tick, cx);
+        self.before_record(next, cx);
+        self.progress.on_record(next.partition(), None, true);
+        self.emit_marks(cx);
     }
 
     fn begin_tick(&mut self, next: Root, id: fn(u32) -> Child, cx: &mut Emitter) {

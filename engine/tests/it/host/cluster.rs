@@ -199,13 +199,16 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
     let coordinators = ["coordinator", "coordinator-2", "coordinator-3"];
     let stores = ["store", "store-2", "store-3"];
     let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
+    let topology = Arc::new(topology(variant));
     Arc::new(Cluster {
         audited_keys: stormglass_api::operators::audit::KeySample::All,
         shared_topics: Default::default(),
         directory: Default::default(),
         input: log(),
         input_files: Default::default(),
-        topology: Arc::new(topology(variant)),
+        deployments: stormglass_cluster::cluster::deployments::Deployments::single(&topology),
+        inherited: Default::default(),
+        topology,
         partitions: 2,
         coordinators: coordinators[..variant.coordinators].iter().map(|n| address(n)).collect(),
         brokers: vec![address("broker")],

@@ -410,7 +410,8 @@ impl EpochReplay<'_> {
                     let is_seal = entry.child == Child::end_tick(number);
                     if !time.on_tick(task, number)
                         || entry.root != next
-                        || is_seal && !(is_end(at, positions[at]) && time.on_seal(at))
+                        || is_seal
+                            && !(time.on_drain(at) || is_end(at, positions[at]) && time.on_seal(at))
                     {
                         return Err(self.source_violation(entry, OrderViolation::NextRecord(next)));
                     }

@@ -86,7 +86,7 @@ impl Checker for OutputQueueChecker {
         let (task, root, child, is_recovered) = match event.observation {
             _ if self.sinks.is_empty() => return,
             Observation::Appended { task, root, child, .. } => (task, root, child, false),
-            Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
+            Observation::Queue(QueueBrokerEvent::Found { task, root, child, .. }) => {
                 (task, root, child, true)
             }
             Observation::Queue(QueueBrokerEvent::Confirmed {
@@ -218,8 +218,12 @@ mod tests {
             let root = root(offset);
             Observation::Appended { task: SINK, generation, root, child, print }
         };
-        let survived =
-            Observation::Queue(QueueBrokerEvent::Found { task: SINK, root: root(0), child });
+        let survived = Observation::Queue(QueueBrokerEvent::Found {
+            task: SINK,
+            generation,
+            root: root(0),
+            child,
+        });
         let recovered = |messages| Observation::Queue(QueueBrokerEvent::Recovered { messages });
         let assert_finding = |found: Option<Finding>, name| {
             let name_of = |finding: Finding| match finding {

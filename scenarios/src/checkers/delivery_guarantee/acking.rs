@@ -342,7 +342,7 @@ impl AckingChecker {
                 self.dead_letters.entry(component).or_default().insert(root);
             }
             // The message may not have been observed before the broker restarted.
-            QueueBrokerEvent::Found { task, root, child } => {
+            QueueBrokerEvent::Found { task, root, child, .. } => {
                 if self.messages.on_listed(self.component_of(task)) {
                     self.on_published(task, root, child);
                 }

@@ -64,7 +64,7 @@ impl ExactRecords {
             }
             Observation::Appended { task, root, child, .. }
             | Observation::Upserted { task, root, child, .. }
-            | Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
+            | Observation::Queue(QueueBrokerEvent::Found { task, root, child, .. }) => {
                 self.on_written(task, root, child);
             }
             Observation::Granted { generation, .. } => {

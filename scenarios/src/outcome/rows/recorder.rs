@@ -281,7 +281,7 @@ impl RowRecorder {
             Observation::RowKept { task, key, print, .. } => {
                 self.sink(task).into_iter().for_each(|sink| sink.on_row_found(at, key, print));
             }
-            Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
+            Observation::Queue(QueueBrokerEvent::Found { task, root, child, .. }) => {
                 let id = StoredId::Message(root, child);
                 self.sink(task).into_iter().for_each(|sink| sink.on_found(at, id));
             }

@@ -7,6 +7,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::state_table::Key;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::deployments::{Deployments, InheritedMetadata};
 use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{
     Backend, CheckpointSettings, Cluster, ControlSettings, LoadSettings, RaftSettings,
@@ -47,6 +48,8 @@ pub(super) fn cluster(
     let (packet, _) = scenario.simulated_packets();
     Cluster {
         topology: Arc::clone(topology),
+        deployments: Deployments::single(topology),
+        inherited: InheritedMetadata::default(),
         partitions: log.partitions.len() as u16,
         audited_keys: scenario.audited_keys(log.len(), seed),
         input: log.clone(),

@@ -12,8 +12,9 @@ use alloc::vec::Vec;
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
-use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::deployments::Deployments;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
@@ -67,7 +68,7 @@ struct HostedTransaction {
 
 #[derive(Clone, Debug)]
 pub(super) struct SinkTopics {
-    topology: Arc<Topology>,
+    deployments: Deployments,
     service: ServiceId,
     has_changelogs: bool,
     /// Producer of all records outside transactions.
@@ -149,7 +150,7 @@ impl SinkTopics {
         topics: &mut Topics,
     ) -> Self {
         let new = SinkTopics {
-            topology: Arc::clone(&cluster.topology),
+            deployments: cluster.deployments.clone(),
             has_changelogs: cluster.changelog_service().is_some(),
             service,
             producer: new_producer(SmolStr::default(), 0),
@@ -177,7 +178,7 @@ impl SinkTopics {
     }
 
     pub(super) fn sinks(&self) -> impl Iterator<Item = &Component> {
-        self.topology.sinks().filter(|sink| sink.service == Some(self.service))
+        self.deployments.sinks().into_iter().filter(|sink| sink.service == Some(self.service))
     }
 
     /// Whether all sinks are idempotent, so that the topics keep all that they have published.
@@ -186,8 +187,13 @@ impl SinkTopics {
     }
 
     /// Returns the partition for a task's records without a key.
-    pub(super) fn partition_of(&self, task: TaskId, topics: &Topics) -> TopicPartition {
-        let sink = self.topology.component_of(task);
+    pub(super) fn partition_of(
+        &self,
+        task: TaskId,
+        generation: Generation,
+        topics: &Topics,
+    ) -> TopicPartition {
+        let sink = self.deployments.component_of(task, generation);
         let count = topics.topic(&sink.name).map(Topic::partitions).expect("a sink has a topic");
         let partition = u32::from(task.0 - sink.first_task.0) % count;
         TopicPartition { topic: sink.name.clone(), partition }
@@ -196,11 +202,12 @@ impl SinkTopics {
     pub(super) fn append(
         &mut self,
         task: TaskId,
+        generation: Generation,
         records: &Arc<TransactionRecords>,
         topics: &mut Topics,
         now: i64,
     ) {
-        let partition = self.partition_of(task, topics);
+        let partition = self.partition_of(task, generation, topics);
         let records = shared(records, records.outputs.len(), now);
         self.producer.send_shared(topics, &partition, records, now).expect("nothing fences it");
     }
@@ -216,7 +223,7 @@ impl SinkTopics {
         let outgoing = rows.iter().map(|row| {
             let value = (!row.is_tombstone).then(|| row.encode());
             OutgoingRecord {
-                topic: self.topology.component_of(row.task).name.clone(),
+                topic: self.deployments.component_of(row.task, row.generation).name.clone(),
                 partition: None,
                 record: TopicRecord::new(now, Some(&row.key.to_le_bytes()), value.as_deref()),
             }
@@ -260,7 +267,7 @@ impl SinkTopics {
         let (parts, outcome) = (Vec::new(), TransactionOutcome::Open);
         let transaction =
             SinkTransaction { id, began_at: now, checkpoint: None, parts, records: 0, outcome };
-        let partition = self.partition_of(id.task, topics);
+        let partition = self.partition_of(id.task, id.generation, topics);
         self.transactions.push(HostedTransaction { transaction, producer, partition });
         self.transactions.len() - 1
     }
@@ -328,7 +335,7 @@ impl SinkTopics {
         })
     }
 
-    /// Aborts the open transactions of a task's older generations, as Flink does: a new producer
+    /// Aborts the open transactions of a task's predecessors, as Flink does: a new producer
     /// takes over the transactional id. Forgets those that have timed out, unless they are `kept`.
     pub(super) fn abort_older(
         &mut self,
@@ -341,11 +348,12 @@ impl SinkTopics {
     ) {
         self.transactions.retain(|HostedTransaction { transaction, .. }| {
             let SinkTransaction { id, checkpoint, records, outcome, .. } = *transaction;
-            let is_older = id.task == task && id.generation < than && !kept.contains(&id);
+            let is_older = self.deployments.succeeds((task, than), (id.task, id.generation))
+                && !kept.contains(&id);
             if is_older && outcome == TransactionOutcome::Open {
                 topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
                 reporter.probe(Probe::TransactionsAborted);
-                let generation = id.generation;
+                let TransactionalId { task, generation, .. } = id;
                 let event =
                     Observation::TransactionAborted { task, generation, checkpoint, records };
                 reporter.observe(event);

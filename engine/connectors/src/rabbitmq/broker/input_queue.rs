@@ -7,6 +7,7 @@ use core::ops::Range;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::planted::BugSwitches;
+use stormglass_api::topology::Component;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
@@ -29,8 +30,8 @@ use crate::rabbitmq::storage::done_records::DoneRecords;
 pub(super) struct QueueDeclaration {
     pub(super) component: ComponentId,
     pub(super) partitions: Range<u16>,
-    /// The only task that consumes the queue, unless all tasks of the component do.
-    pub(super) owner: Option<TaskId>,
+    /// The partition whose reader alone consumes the queue, unless all tasks of the component do.
+    pub(super) exclusive: Option<Partition>,
     pub(super) settings: QueueSettings,
     /// Maximum number of unacknowledged records per task.
     pub(super) prefetch: Option<u32>,
@@ -41,7 +42,7 @@ pub(super) struct QueueDeclaration {
 #[derive(Clone, Debug)]
 pub(super) struct InputQueue {
     component: ComponentId,
-    owner: Option<TaskId>,
+    exclusive: Option<Partition>,
     settings: QueueSettings,
     prefetch: Option<u32>,
     is_auto_ack: bool,
@@ -70,12 +71,12 @@ pub(super) struct TaskConsumer {
 
 impl InputQueue {
     pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches, cx: &mut Cx) -> Self {
-        let QueueDeclaration { component, partitions, owner, settings, prefetch, is_auto_ack } =
+        let QueueDeclaration { component, partitions, exclusive, settings, prefetch, is_auto_ack } =
             declaration;
         cx.detail(&BrokerReport::Declared { spout: component, partitions: partitions.clone() });
         InputQueue {
             component,
-            owner,
+            exclusive,
             settings,
             prefetch,
             is_auto_ack,
@@ -87,8 +88,9 @@ impl InputQueue {
         }
     }
 
-    pub(super) fn is_consumed_by(&self, component: ComponentId, task: TaskId) -> bool {
-        self.component == component && self.owner.is_none_or(|owner| owner == task)
+    pub(super) fn is_consumed_by(&self, spout: &Component, task: TaskId) -> bool {
+        let reads = |partition| spout.reader_of(partition) == Some(task.0 - spout.first_task.0);
+        self.component == spout.id && self.exclusive.is_none_or(reads)
     }
 
     fn consumer(&mut self, conn: ConnId) -> Option<&mut TaskConsumer> {

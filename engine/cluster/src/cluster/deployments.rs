@@ -1,0 +1,98 @@
+//! The deployments of a job: its versions, which run one after the other against the same services.
+//!
+//! A real request names its topic, table or transaction. A simulated one has only a task and a
+//! generation, so each deployment has its own range of generations, and services look the names up.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
+use stormglass_api::topology::{Component, Topology};
+use stormglass_sim::sorted::SortedMap;
+
+use crate::model::command::LeaderAndIsr;
+
+const GENERATIONS_PER_DEPLOYMENT: u32 = 100_000;
+
+/// Returns the index of the deployment to which a generation belongs, from 0.
+pub const fn deployment_of(generation: Generation) -> usize {
+    (generation.0 / GENERATIONS_PER_DEPLOYMENT) as usize
+}
+
+pub const fn first_generation(deployment: usize) -> Generation {
+    Generation(deployment as u32 * GENERATIONS_PER_DEPLOYMENT + 1)
+}
+
+#[derive(Clone, Debug)]
+pub struct DeployedJob {
+    pub topology: Arc<Topology>,
+    pub job_id: u16,
+    /// Whether a stop with a savepoint first ends event time.
+    pub drains: bool,
+}
+
+/// All deployments of a job, in order. Never empty.
+#[derive(Clone, Debug)]
+pub struct Deployments(pub Arc<[DeployedJob]>);
+
+/// The metadata that the coordinators of a deployment take over from the previous ones.
+#[derive(Clone, Debug, Default)]
+pub struct InheritedMetadata {
+    /// Index of the new deployment.
+    pub deployment: usize,
+    /// Checkpoint ids continue after this one.
+    pub last_checkpoint: CheckpointId,
+    /// Leadership of the brokers' partitions.
+    pub leaders: SortedMap<Partition, LeaderAndIsr>,
+}
+
+impl Deployments {
+    pub fn single(topology: &Arc<Topology>) -> Self {
+        let job = DeployedJob { topology: Arc::clone(topology), job_id: 0, drains: false };
+        Deployments(Arc::new([job]))
+    }
+
+    pub fn of(&self, generation: Generation) -> &DeployedJob {
+        &self.0[deployment_of(generation).min(self.0.len() - 1)]
+    }
+
+    pub fn component_of(&self, task: TaskId, generation: Generation) -> &Component {
+        self.of(generation).topology.component_of(task)
+    }
+
+    pub fn topologies(&self) -> impl Iterator<Item = &Topology> {
+        self.0.iter().map(|job| &*job.topology)
+    }
+
+    /// Returns the first version of each sink.
+    pub fn sinks(&self) -> Vec<&Component> {
+        let mut sinks: Vec<&Component> = Vec::new();
+        for sink in self.topologies().flat_map(|topology| topology.sinks()) {
+            if !sinks.iter().any(|old| old.name == sink.name && old.service == sink.service) {
+                sinks.push(sink);
+            }
+        }
+        sinks
+    }
+
+    /// Returns an id that all versions of a component share. In the first deployment it is its own.
+    pub fn lasting_id(&self, component: &Component) -> ComponentId {
+        let mut all = self.topologies().flat_map(|topology| topology.components());
+        let first = all.position(|other| other.name == component.name);
+        first.map_or(component.id, |index| ComponentId(index as u16))
+    }
+
+    /// Whether a sink task settles the transactions that `writer` has left.
+    pub fn succeeds(&self, task: (TaskId, Generation), writer: (TaskId, Generation)) -> bool {
+        let [(new, new_index), (old, old_index)] = [task, writer].map(|(task, generation)| {
+            let sink = self.component_of(task, generation);
+            (sink, task.0 - sink.first_task.0)
+        });
+        writer.1 < task.1 && old.name == new.name && heir(old_index, new) == new_index
+    }
+}
+
+/// Returns the index of the task of `sink` that takes over from the old task with this index.
+pub const fn heir(old_index: u16, sink: &Component) -> u16 {
+    old_index % sink.parallelism
+}
