@@ -333,6 +333,9 @@ impl Worker {
         cx.observe(Observation::WorkerStarted { node, incarnation });
         self.find_leader(cx);
         cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, Token::Heartbeat.pack());
+        if self.cluster.checkpoint.are_off() {
+            self.report_finished_sources(cx);
+        }
     }
 
     /// Whether this is the connection to the coordinator.
@@ -432,6 +435,7 @@ impl Worker {
                 self.report_backlogs(cx);
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
+            Token::EndOfInput => self.report_finished_sources(cx),
             Token::Restored => {
                 assert!(self.restoring_tasks > 0, "each restore ends once");
                 self.restoring_tasks -= 1;

@@ -18,6 +18,7 @@ use crate::page::{Align, Style, Table, labelled, wrap};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
+pub(crate) mod checkpoints;
 mod claim;
 pub mod failure;
 mod json;
@@ -118,7 +119,9 @@ impl Report<'_> {
             }
             Verdict::Broken { violations } if verdict.is_hazard() => {
                 let findings = violations.iter().map(|violation| &violation.finding);
-                let harms = findings.filter(|it| matches!(it, Finding::UpgradeHarmed { .. }));
+                let harms = findings.filter(|it| {
+                    matches!(it, Finding::UpgradeHarmed { .. } | Finding::NoCheckpoints { .. })
+                });
                 let harms = harms.map(|harm| self.names().finding(harm)).collect();
                 let mut parts =
                     [harms, self.refused_hazards(), self.accepted_deviations()].concat();
@@ -199,7 +202,9 @@ impl Report<'_> {
         let (style, sentence) = self.verdict_sentence();
         let name = self.verdict_label();
         let text = wrap(&format!("{name}: {sentence}"), self.terminal.width() - 2).join("\n  ");
-        self.terminal.styled(style, name) + &text[name.len()..] + "\n"
+        let assumed = checkpoints::assumption(self.scenario, checkpoints::TURN_OFF);
+        let assumed = assumed.map(|text| self.terminal.line("assumed", &text)).unwrap_or_default();
+        self.terminal.styled(style, name) + &text[name.len()..] + "\n" + &assumed
     }
 
     fn run_line(&self) -> String {
@@ -444,7 +449,12 @@ impl Report<'_> {
         let aborted = format!("{} aborted{reasons}", count(facts.aborted.values().sum()));
         let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));
         let size = words::bytes(facts.last_bytes);
-        line("checkpoints", format!("{completed} completed, {aborted}; the last one has {size}"));
+        let off =
+            if self.scenario.checkpoint.are_off() { "off; at a stop or the end, " } else { "" };
+        line(
+            "checkpoints",
+            format!("{off}{completed} completed, {aborted}; the last one has {size}"),
+        );
         line("", format_quantiles(&facts.duration, "from trigger to completion"));
         if let Some(last) = facts.intervals.last() {
             let changes = plural(facts.intervals.len() as u64, "change");

@@ -33,6 +33,7 @@ use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
 pub mod audit;
+mod no_checkpoints;
 pub(crate) mod overload;
 pub mod recording;
 mod recovery;

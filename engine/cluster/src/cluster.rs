@@ -172,6 +172,11 @@ pub struct ChangelogSettings {
     /// the task with its state (Kafka Streams' `num.standby.replicas`).
     #[setting(default = 0)]
     pub standby_replicas: u16,
+    /// Time for which a new assignment blocks the tasks that stay on their worker. Their
+    /// transactions remain open. A task whose transaction outlasts `sink.transaction-timeout` loses
+    /// its state, and restores it from the changelog (KAFKA-19853).
+    #[setting(default = Span::ZERO, draw = "'300ms'|'2s'")]
+    pub hand_over: Span,
 }
 
 /// Copies of tasks, for recovery = "active-replication".
@@ -370,7 +375,8 @@ pub struct RaftSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CheckpointSettings {
     /// Time between the triggers of two checkpoints. With `adaptive`, the interval to start
-    /// with.
+    /// with. "0s" turns checkpoints off until the input ends: a restart reads all records again,
+    /// and transactions commit only at a stop or at the end.
     #[setting(default = Span::secs(2))]
     pub interval: Span,
     /// Adapts the interval to the failures and costs observed during the run. If absent, the
@@ -418,6 +424,18 @@ pub struct CheckpointSettings {
     /// 0, only the first checkpoint after a start is taken. If absent, `interval`.
     #[setting(default)]
     pub interval_during_backlog: Option<Span>,
+}
+
+impl CheckpointSettings {
+    pub const fn are_off(&self) -> bool {
+        self.interval.is_zero()
+    }
+
+    /// Returns the time between two triggers. If checkpoints are off, it applies after the end of
+    /// the input, where they stand for Flink's final commit.
+    pub const fn period(&self) -> Span {
+        if self.are_off() { Span::secs(1) } else { self.interval }
+    }
 }
 
 /// State backend and checkpointing of keyed state.

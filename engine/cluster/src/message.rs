@@ -381,6 +381,9 @@ pub enum Message {
     /// Worker to coordinator: whether a source still reads the initial backlog.
     #[to(coordinator, coordination, barriers_coordinator)]
     Backlog { generation: Generation, task: TaskId, is_reading: bool },
+    /// Worker to coordinator, repeatedly, if checkpoints are off: a source has read all its input.
+    #[to(coordinator, coordination, barriers_coordinator)]
+    SourceFinished { generation: Generation, task: TaskId },
 }
 
 impl Message {

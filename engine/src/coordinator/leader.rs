@@ -85,7 +85,7 @@ impl Leader {
             workers: SortedMap::new(),
             resources: resources.collect(),
             unsent: Replies::default(),
-            interval: cluster.checkpoint.interval,
+            interval: cluster.checkpoint.period(),
             unreported_since: Instant::ZERO,
         };
         let term = log.replica.term();

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Outcome, Record, Spout};
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
-use stormglass_api::log::{InitialBacklog, PartitionLog};
+use stormglass_api::log::{InitialBacklog, PartitionEnd, PartitionLog};
 use stormglass_api::operators::recorder::{RecordingHost, SpoutRecorder};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime, SourceProgress};
 use stormglass_api::topology::SourceKind;
@@ -61,6 +61,8 @@ pub(crate) struct Source {
     positions: Vec<Root>,
     /// Partitions whose next record has been deleted from the log.
     lost_partitions: Vec<Partition>,
+    /// If checkpoints are off: the position after the last record of each partition, once known.
+    ends: SortedMap<Partition, u64>,
     is_fetching: bool,
     /// With `flow.buffers`: maximum records per partition in a fetch. It adapts until the tuples of
     /// a fetch fit into the buffers.
@@ -99,6 +101,7 @@ impl Source {
             index: task.0 - component.first_task.0,
             positions: Vec::new(),
             lost_partitions: Vec::new(),
+            ends: SortedMap::new(),
             is_fetching: false,
             fitting_fetch: cluster.flow.buffers.map(|_| 1),
             is_poll_timer_set: false,
@@ -354,6 +357,21 @@ impl Source {
         self.is_poll_timer_set = false;
     }
 
+    pub(crate) fn is_finished(&self) -> bool {
+        let end = |next: &Root| self.ends.get(&next.partition()).copied();
+        self.positions.iter().all(|next| end(next).is_some_and(|end| end <= next.offset()))
+    }
+
+    fn note_ends(&mut self, records: &Records) {
+        for partition in self.positions.iter().map(|next| next.partition()) {
+            let log = &records.log.partitions[usize::from(partition.0)];
+            let known = (log.end() == PartitionEnd::Known).then(|| log.len());
+            if let Some(end) = known.or(log.sealed_end()) {
+                self.ends.insert(partition, end);
+            }
+        }
+    }
+
     /// Handles a fetch reply by passing its records to the spout.
     pub(crate) fn on_records(
         &mut self,
@@ -368,6 +386,9 @@ impl Source {
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
         let read_backlog = self.reads_backlog(cluster);
+        if cluster.checkpoint.are_off() {
+            self.note_ends(records);
+        }
         let max_ranges = self.tracker.as_ref().and_then(|tracker| tracker.max_ranges);
         let ranges = records.ranges.iter().take(max_ranges.unwrap_or(usize::MAX));
         let count: u64 = ranges.clone().map(|(_, from, to)| to - from).sum();

@@ -40,6 +40,8 @@ pub(crate) enum Token {
     Restored,
     /// The tasks of a deployment have initialized.
     Initialized(Generation),
+    /// Report the sources that have read all their input.
+    EndOfInput,
     /// A timer of a service's client, with its own token.
     Client(TaskId, Generation, u8),
 }
@@ -58,6 +60,7 @@ impl Token {
             Token::Resend(generation) => pack(13, 0, generation),
             Token::Restored => pack(15, 0, Generation(0)),
             Token::Initialized(generation) => pack(16, 0, generation),
+            Token::EndOfInput => pack(24, 0, Generation(0)),
             Token::Client(task, generation, own) => {
                 pack(32, task.0, generation) | u64::from(own) << 48
             }
@@ -74,6 +77,7 @@ impl Token {
             13 => Token::Resend(generation),
             15 => Token::Restored,
             16 => Token::Initialized(generation),
+            24 => Token::EndOfInput,
             32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
             kind => {
                 let timers = [

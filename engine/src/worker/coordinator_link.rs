@@ -10,10 +10,13 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Span;
 
 use crate::task::runtime::TaskRuntime;
 use crate::task::timer_tokens::Token;
 use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
+
+const END_OF_INPUT_INTERVAL: Span = Span::millis(200);
 
 impl Worker {
     pub(crate) fn send_heartbeat(&self, cx: &mut Cx) {
@@ -51,6 +54,20 @@ impl Worker {
         }));
         if let Some(control) = &mut self.control {
             reports.into_iter().for_each(|report| control.send(report, cx));
+        }
+    }
+
+    /// Reports the end of the input periodically, so that a new leader learns of it, too.
+    pub(crate) fn report_finished_sources(&mut self, cx: &mut Cx) {
+        cx.set_timer(MAIN, END_OF_INPUT_INTERVAL, Token::EndOfInput.pack());
+        if !self.is_running() || self.sources().any(|source| !source.is_finished()) {
+            return;
+        }
+        let generation = self.generation();
+        let tasks = Vec::from_iter(self.sources().map(|source| source.task));
+        let Some(control) = &mut self.control else { return };
+        for task in tasks {
+            control.send(Message::SourceFinished { generation, task }, cx);
         }
     }
 

@@ -41,7 +41,7 @@ pub(crate) fn settings(
         return Err(problem.help(meant.unwrap_or("name a config.yaml or a FlinkDeployment".into())));
     }
     let mut notes = unused_notes(&config, unused);
-    if options.checkpoint_interval().is_none() {
+    if options.checkpoint_interval().is_none() && !is_script {
         let text = format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself");
         notes.push(("not set", text));
     }

@@ -67,7 +67,15 @@ fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     }
     let used = scenario.checkpoint.interval;
     notes.extend(match job.graph.checkpoint_interval_ms.map(Span::millis) {
-        None => Some(format!("the job enables no checkpoints; here one is taken every {used}")),
+        _ if used.is_zero() => {
+            Some("without checkpoints, Flink restarts only with a restart strategy".into())
+        }
+        None if scenario.decides_checkpoints() => None,
+        None => Some(
+            "the job enables no checkpoints; without them nothing is committed, and a failure \
+             loses all progress (--set checkpoint.interval=0s)"
+                .into(),
+        ),
         Some(own) if own != used => Some(format!("checkpoints are taken every {used}, not {own}")),
         Some(_) => None,
     });

@@ -21,6 +21,7 @@ pub fn page(report: &Report<'_>) -> String {
     let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
+        Finding::NoCheckpoints { .. } => "Hazard: no-checkpoints".to_string(),
         Finding::UpgradeHarmed { .. } => "Hazard: upgrade".to_string(),
         _ => format!("{verdict}: {}", report.invariant_name(invariant)),
     };

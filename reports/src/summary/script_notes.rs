@@ -164,7 +164,7 @@ pub(super) fn ignored_start(parsed: &ScenarioScript) -> Option<String> {
     })
 }
 
-fn starts_at_end(table: &TableDescription) -> bool {
+pub(super) fn starts_at_end(table: &TableDescription) -> bool {
     let option = |key: &str| table.option(key).map(str::to_ascii_lowercase);
     match option("scan.startup.mode").as_deref() {
         None | Some("group-offsets") => {

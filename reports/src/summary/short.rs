@@ -9,7 +9,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use super::report::Report;
 use super::script_notes::{self, NoteKind, distinct};
-use super::{failure, timeline};
+use super::{checkpoints, failure, timeline};
 use crate::text::words::{self, count, join_with_and, plural, unless_empty};
 use crate::text::{recovery, rows, script};
 
@@ -83,6 +83,11 @@ impl Report<'_> {
 
     /// Renders the cause, a wrong row and the remedy, if the finding is a hazard of a script.
     fn hazard(&self, finding: &Finding) -> Option<String> {
+        if let Finding::NoCheckpoints { .. } = finding {
+            let remedy = checkpoints::remedy(self.scenario);
+            let text = format!("{remedy}; `--allow no-checkpoints` accepts the hazard");
+            return Some(self.terminal.line("remedy", &text));
+        }
         let Finding::HazardOccurred { hazard: name, component, .. } = finding else { return None };
         let names = self.names();
         let sink = names.component(*component);

@@ -398,6 +398,7 @@ fn every_finding_has_its_sentence() {
             example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
             cause: UserText("job.sql:3: a group expires, and starts again".to_string()),
         },
+        F::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
         F::UpgradeHarmed {
             effect: Name("lost".into()),
             owner: Name("count".into()),
@@ -761,6 +762,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             why: UserText("only its input was compared".into()),
         },
         Warning::SettingAssumed { condition: UserText("your cluster enables checkpoints".into()) },
+        Warning::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
         Warning::FlinkDefect { place: name("line 6"), defect: UserText("a defect".into()) },
         Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
         Warning::RowsTolerated {

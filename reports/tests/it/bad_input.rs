@@ -52,7 +52,7 @@ fn a_wrong_setting_is_shown_where_it_stands() {
     );
     assert_contains(&set("checkpoint.interval=2"), &["^", "2s"]);
     assert_contains(&set("cluster.workers=0"), &["--set", "workers"]);
-    assert_contains(&set("checkpoint.interval=0s"), &["--set", "interval"]);
+    assert_contains(&set("checkpoint.timeout=0s"), &["--set", "timeout"]);
     assert_contains(&set("topology.parallelism.zebra=2"), &["zebra"]);
     assert_contains(&set("fault.1.crash.who=worker-9"), &["worker-9"]);
     assert_contains(&set("fault.1.crash.who=worker-of:zebra"), &["zebra"]);

@@ -3,6 +3,7 @@
 pub(crate) mod check;
 pub(crate) mod imports;
 pub(crate) mod jars;
+pub(crate) mod no_checkpoints;
 pub(crate) mod scripts;
 pub(crate) mod short_runs;
 pub(crate) mod unsimulated;

@@ -107,7 +107,10 @@ fn a_scenario_without_a_script_gets_the_same_keys() {
     let text = "name = 'a'\ntopology.name = 'word-count'
         input = { rate = '9/s', words = { count = 9, vocabulary = 3 } }";
     let mut own = Scenario::parse_with(text, "a.toml", &overrides).unwrap();
-    let of_script = load(&[], &[(table::TOLERABLE_FAILURES, "3"), ("heartbeat.timeout", "1 min")]);
+    let of_script = load(
+        &[(table::CHECKPOINT_INTERVAL, "2 s")],
+        &[(table::TOLERABLE_FAILURES, "3"), ("heartbeat.timeout", "1 min")],
+    );
     assert_eq!(own.checkpoint.tolerated_failures, Some(3));
     // No option decides this: only the operators of a script lose their watermarks, as Flink's do.
     assert!(std::mem::take(&mut own.checkpoint.event_time));

@@ -54,6 +54,7 @@ use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
+use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::serde_as_tree;
@@ -342,7 +343,35 @@ impl Scenario {
     pub(crate) fn from_source(origin: SourceText) -> Result<Scenario, Diagnostic> {
         let document = origin.document().expect("it was written");
         let scenario = Scenario::read_tree(document).map_err(|error| origin.locate_error(error))?;
-        Ok(Scenario { origin, ..scenario })
+        let mut scenario = Scenario { origin, ..scenario };
+        if scenario.checkpoint.are_off() && scenario.has_default_restarts_of_flink() {
+            scenario.restart_strategy = RestartStrategy::named("none");
+        }
+        Ok(scenario)
+    }
+
+    /// Whether Flink chooses the restart strategy. Without checkpoints it then restarts no job.
+    pub fn has_default_restarts_of_flink(&self) -> bool {
+        let is_left_to_flink = match self.origin.script() {
+            Some(parsed) => parsed.options.get(RESTART_STRATEGY).is_none(),
+            None => self.origin.has_flink_profile(),
+        };
+        is_left_to_flink && !self.origin.as_written().has_key("restart-strategy")
+    }
+
+    /// Whether a script takes checkpoints only because its cluster may enable them.
+    pub fn assumes_checkpoints(&self) -> bool {
+        self.origin.script().is_some_and(|parsed| {
+            parsed.options.checkpoint_interval().is_none()
+                && !parsed.script().settings().is_batch
+                && self.recovery == RecoveryMechanism::Checkpoints
+                && !self.decides_checkpoints()
+        })
+    }
+
+    /// Whether the user has set the checkpoint interval outside of the job, or turned them off.
+    pub fn decides_checkpoints(&self) -> bool {
+        self.checkpoint.are_off() || self.origin.as_written().has_key("checkpoint.interval")
     }
 
     /// Returns the drift of a machine's clocks against true time, in parts per million. Positive is
@@ -399,7 +428,7 @@ impl Scenario {
         let delay = self.restart_strategy.map_or(Span::ZERO, |strategy| strategy.longest_delay());
         let interval = checkpoint
             .adaptive
-            .map_or(checkpoint.interval, |adaptive| adaptive.max.max(checkpoint.interval));
+            .map_or(checkpoint.period(), |adaptive| adaptive.max.max(checkpoint.interval));
         // A checkpoint that started earlier may first use up its whole timeout.
         let checkpointing = (checkpoint.min_pause + interval) * self.checkpoints_per_record()
             + checkpoint.timeout * 2;

@@ -14,8 +14,8 @@ use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
-    FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario, SourceText,
-    StateBackend,
+    FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, RecoveryMechanism,
+    Scenario, SourceText, StateBackend,
 };
 
 mod action;
@@ -292,7 +292,7 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     let known = Vec::from_iter(hazards.clone().chain(defects));
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
         let is_hazard = known.contains(&name.as_str());
-        if is_hazard && !has_sql {
+        if is_hazard && !has_sql && name != HazardKind::NoCheckpoints.name() {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);
         }
@@ -528,7 +528,6 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("cluster.monitor-interval", cluster.monitor_interval),
         ("cluster.worker-start-timeout", cluster.worker_start_timeout),
         ("cluster.deploy-timeout", cluster.deploy_timeout),
-        ("checkpoint.interval", checkpoint.interval),
         ("checkpoint.timeout", checkpoint.timeout),
         ("store.lost-after", scenario.store.lost_after),
         ("flow.flush", scenario.flow.flush),
@@ -606,7 +605,15 @@ fn check_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = "write a timeout longer than the interval, a checkpoint and a failover together";
         return invalid("sink.transaction-timeout", message, help);
     }
+    if scenario.checkpoint.are_off() && scenario.recovery != RecoveryMechanism::Checkpoints {
+        let message = format!("recovery = \"{}\" cannot be turned off", scenario.recovery.name());
+        return invalid("checkpoint.interval", message, "write a duration such as \"1s\"");
+    }
     let Some(adaptive) = &scenario.checkpoint.adaptive else { return Ok(()) };
+    if scenario.checkpoint.are_off() {
+        let message = "an interval of 0 turns checkpoints off, so it cannot adapt";
+        return invalid("checkpoint.interval", message, "write the interval to start with");
+    }
     require_positive(&[("checkpoint.adaptive.min", adaptive.min)], "1s")?;
     if adaptive.min > adaptive.max {
         let message = format!("`max` must be at least `min` ({})", adaptive.min);

@@ -209,6 +209,7 @@ pub(super) fn outcome(
     programs::judge(cluster, &mut outcome);
     hosted::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);
+    outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);
     require_audit(scenario, &mut outcome);
     outcome
 }
@@ -246,8 +247,12 @@ fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
     let is_about_job = |violation: &Violation| {
         matches!(violation.invariant(), ExpectedRows | Hazard | Invariant::Threshold)
     };
+    let is_replaceable = |earlier: &Unjudged| {
+        earlier.cause == Cause::Vacuous
+            || scenario.checkpoint.are_off() && matches!(earlier.why, Why::JobFailed { .. })
+    };
     if outcome.violations().iter().all(is_about_job)
-        && outcome.unjudged().is_none_or(|earlier| earlier.cause == Cause::Vacuous)
+        && outcome.unjudged().is_none_or(is_replaceable)
         && let Some(reason) = scenario.unsimulated_reason()
     {
         let (cause, why) = (Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });

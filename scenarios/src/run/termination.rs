@@ -43,10 +43,13 @@ impl Progress {
     pub(super) fn new(setup: &Setup) -> Self {
         let seal = setup.upstream.as_ref().and_then(|upstream| upstream.seal);
         let sealed_at = seal.map_or(Instant::ZERO, |seal| seal.at);
+        let input_duration = records::duration(&setup.log).max(sealed_at.since(Instant::ZERO));
+        // Without checkpoints, a restart reads the whole input again.
+        let replay = if setup.scenario.checkpoint.are_off() { input_duration } else { Span::ZERO };
         Progress {
-            input_duration: records::duration(&setup.log).max(sealed_at.since(Instant::ZERO)),
+            input_duration,
             sealed_at,
-            lull: setup.scenario.drain_timeout(),
+            lull: setup.scenario.drain_timeout() + replay,
             ..Self::default()
         }
     }

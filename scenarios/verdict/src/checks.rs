@@ -140,6 +140,8 @@ named! {
     /// A Java job has run with safer settings than its own.
     SettingAssumed { condition: UserText } = "setting-assumed":
         "on Flink the guarantee holds only if {condition}",
+    /// A job takes no checkpoints. Its input ends, or the user allows it.
+    NoCheckpoints { effects: UserText } = "no-checkpoints": "checkpoints are off, so {effects}",
     /// The script has the shape of a known defect of Flink.
     FlinkDefect { place: Name, defect: UserText } = "flink-defect": "{place}: {defect}",
     /// The child of a spout has emitted all its tuples before the first fault.

@@ -711,6 +711,8 @@ findings! {
     HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,
         cause: UserText } = "hazard-occurred":
         "{hazard}: {component} ends with {rows:row} wrong, such as {example|one too many}. {cause}",
+    /// A job takes no checkpoints, and needs them.
+    NoCheckpoints { effects: UserText } = "no-checkpoints": "checkpoints are off, so {effects}",
     /// The new job of an upgrade starts without an error, and with wrong state.
     UpgradeHarmed { effect: Name, owner: Name, state: Name } = "upgrade-harmed":
         "`{state}` of {owner} is {effect} after the upgrade",

@@ -187,6 +187,10 @@ impl CheckpointRegistry {
         !self.pending.is_empty()
     }
 
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
     pub fn request_immediate(&mut self) {
         let is_requested = self.queue.contains(&CheckpointRequest::Immediate)
             || self.reserving == Some(CheckpointRequest::Immediate);

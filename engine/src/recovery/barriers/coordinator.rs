@@ -31,6 +31,7 @@ mod savepoints;
 
 const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::CheckpointTimeout.token();
+const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 
 /// Coordinator half of barrier checkpoints, for the current generation.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +41,8 @@ pub(crate) struct CheckpointCoordinator {
     finished_sinks: SortedSet<TaskId>,
     /// Time at which the last generation was replaced.
     replaced_at: Instant,
+    /// Source tasks that have read all their input, if checkpoints are off.
+    finished_sources: SortedSet<TaskId>,
 }
 
 impl CoordinatorRecovery for CheckpointCoordinator {
@@ -58,6 +61,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         }
         self.finished_sinks = SortedSet::new();
         self.replaced_at = env.cx.now();
+        self.finished_sources = SortedSet::new();
     }
 
     fn on_generation_started(&mut self, env: &mut Env) {
@@ -67,12 +71,18 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         let now = env.cx.now().nanos();
         self.checkpoints.restart(Instant(now.saturating_sub(cost.as_nanos())));
         let (settings, start) = (env.checkpoint_settings(), self.task_start(env));
-        self.checkpoints.flink_timer.on_start(&settings, start, || env.cx.random());
+        if !env.cluster().checkpoint.are_off() {
+            self.checkpoints.flink_timer.on_start(&settings, start, || env.cx.random());
+        }
         self.on_monitor_tick(env);
         self.schedule(env);
     }
 
     fn request_checkpoint(&mut self, env: &mut Env) {
+        if self.awaits_end_of_input(env) {
+            env.set_timer(Span::ZERO, REPLACE_TIMER);
+            return;
+        }
         self.checkpoints.request_immediate();
         self.schedule(env);
     }
@@ -115,6 +125,15 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 }
                 CoordinatorAction::Nothing
             }
+            Message::SourceFinished { generation, task } => {
+                if generation == env.generation()
+                    && env.is_running()
+                    && self.finished_sources.insert(task)
+                {
+                    self.schedule(env);
+                }
+                CoordinatorAction::Nothing
+            }
             not_to!(barriers_coordinator) => CoordinatorAction::Nothing,
         }
     }
@@ -125,6 +144,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 self.trigger_if_due(env);
                 CoordinatorAction::Nothing
             }
+            REPLACE_TIMER => CoordinatorAction::CheckpointCompleted,
             TIMEOUT_TIMER => {
                 let (was_aborted, action) =
                     self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
@@ -210,9 +230,20 @@ impl CheckpointCoordinator {
     /// Sets the timer for the next checkpoint, if it may begin.
     fn schedule(&mut self, env: &mut Env) {
         let due = self.checkpoints.next_trigger_time(&env.checkpoint_settings());
-        if let Some(due) = due.filter(|_| !self.awaits_batch(env)) {
+        if let Some(due) = due.filter(|_| !self.is_held_back(env)) {
             env.set_timer(due.since(env.cx.now()), TRIGGER_TIMER);
         }
+    }
+
+    fn is_held_back(&self, env: &Env) -> bool {
+        self.awaits_batch(env) || self.awaits_end_of_input(env) && !self.checkpoints.has_requests()
+    }
+
+    /// Whether checkpoints are off, and a source still has input.
+    fn awaits_end_of_input(&self, env: &Env) -> bool {
+        let mut sources = env.cluster().topology.spouts().flat_map(|spout| spout.tasks());
+        env.cluster().checkpoint.are_off()
+            && sources.any(|task| !self.finished_sources.contains(&task))
     }
 
     /// Whether micro-batches run one at a time and one is in progress. Even a savepoint then waits:
@@ -226,7 +257,7 @@ impl CheckpointCoordinator {
     }
 
     fn trigger_if_due(&mut self, env: &mut Env) {
-        if !env.is_running() || env.metadata().final_savepoint().is_some() || self.awaits_batch(env)
+        if !env.is_running() || env.metadata().final_savepoint().is_some() || self.is_held_back(env)
         {
             return;
         }

@@ -103,6 +103,8 @@ impl CampaignSummary<'_> {
         let tallies = &self.tallies;
         let (name, style, text) = self.headline();
         let mut out = format!("{}: {text}\n", terminal.styled(style, name));
+        let assumed = tallies.iter().find_map(|tally| tally.coverage.assumption());
+        out.extend(assumed.map(|text| terminal.line("assumed", text)));
         let mut shown = tallies.clone();
         if shown.len() > MAX_LISTED_SCENARIOS {
             shown.retain(|tally| tally.holds < tally.runs || tally.runs == 0);

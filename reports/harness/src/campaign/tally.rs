@@ -34,6 +34,10 @@ pub trait Coverage: Debug {
     fn engine(&self) -> Option<&str> {
         None
     }
+    /// Returns a setting that the runs have, and the subject may lack.
+    fn assumption(&self) -> Option<&str> {
+        None
+    }
     /// Whether a failure is a hazard of the user's job, and no broken invariant.
     fn is_hazard(&self, _signature: &Signature) -> bool {
         false

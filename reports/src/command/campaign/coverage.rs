@@ -20,6 +20,7 @@ use stormglass_verdict::finding::Invariant;
 use super::fault_matrix::FaultCoverage;
 use super::row::{RunCounts, has_no_sinks};
 use crate::page::Terminal;
+use crate::summary::checkpoints;
 
 mod page;
 
@@ -32,6 +33,8 @@ pub(super) struct JobCoverage {
     /// Whether the rows of a script are compared only with those of a run without faults.
     #[serde(skip)]
     lacks_meaning: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    assumed: Option<String>,
     /// Runs in which a state update or output was duplicated.
     with_duplicates: u64,
     /// Runs in which data was lost, as their guarantee allows.
@@ -93,6 +96,7 @@ impl JobCoverage {
     pub(super) fn new(scenario: &Scenario) -> JobCoverage {
         let declared = if scenario.generate.is_some() { declared_hard_inputs() } else { vec![] };
         JobCoverage {
+            assumed: checkpoints::assumption(scenario, checkpoints::TURN_OFF),
             lacks_meaning: scenario.lack_of_meaning().is_some(),
             hard_inputs: declared.iter().map(|input| (input.to_string(), 0)).collect(),
             within_reach: reachable_probes(scenario).iter().map(|p| p.name()).collect(),
@@ -173,6 +177,10 @@ impl Coverage for JobCoverage {
             (runs(&"rows-differ"), "with rows that differ legally"),
             (runs(&"records-removed"), "with records that a queue has removed"),
         ]
+    }
+
+    fn assumption(&self) -> Option<&str> {
+        self.assumed.as_deref()
     }
 
     fn engine(&self) -> Option<&str> {

@@ -10,6 +10,7 @@ use clap::Args;
 use stormglass_flink::hazard_search::{search_hazards, state_sizes};
 use stormglass_flink_rules::{HazardKind, flink_defects, script_hazards};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
 use stormglass_sim::units::Rate;
@@ -96,6 +97,10 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings, registry)?;
+    let off = HazardKind::NoCheckpoints.name();
+    if args.asked.iter().any(|name| name == off) {
+        settings.push(Override::new("checkpoint.interval", "0s").with_origin("--try"));
+    }
     let (scenario, _) = files::load_job(&args.file, &settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::script::is_script(&args.file);
@@ -127,7 +132,8 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
-    let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
+    let was_tried =
+        |name: &str| name == "all" || name == off || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));
     let reason = match job.lack_of_meaning {
         Some(_) => "this needs the meaning of the script",
@@ -137,6 +143,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         report.brief.push((NoteKind::Warning, text.clone()));
         report.notes.push(("passed over", text));
     }
+    report.account_for_checkpoints(&scenario, parsed);
     report.account_for_inputs(&scenario);
     let text =
         if args.json { page::json(&report) } else { page::page(&report, Terminal::of_stdout()) };

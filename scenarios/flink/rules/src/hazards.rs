@@ -6,7 +6,7 @@ use stormglass_sim::units::Names;
 use stormglass_sql::physical::facts::{
     Caveat, CaveatKind, ExpiringState, PlannedJob, PlannedSink, StateContent,
 };
-use stormglass_sql::{Explanation, Script, duration_text};
+use stormglass_sql::{Explanation, Script, duration_text, generator_rows};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 /// The cause of a hazard. The guide shows the comments of the variants.
@@ -50,6 +50,9 @@ pub enum HazardKind {
     SinkKey,
     /// Rows of different shards share the primary key by which a source is deduplicated.
     SourceKey,
+    /// Checkpoints are off: files and transactions are not committed, and a failure ends the job or
+    /// makes it read all input again.
+    NoCheckpoints,
 }
 
 /// A way in which a sink can differ from what its query means. Whether it does depends on the run.
@@ -66,6 +69,16 @@ pub struct PlanHazard {
     pub state: Option<ExpiringState>,
     /// Whether the cause is a change of a table that is looked up.
     pub is_lookup: bool,
+}
+
+/// Whether Flink reaches the end of a table that it reads.
+pub fn is_bounded(table: &TableDescription) -> bool {
+    match table.connector {
+        TableConnector::Filesystem => table.option("source.monitor-interval").is_none(),
+        TableConnector::Generator => matches!(generator_rows(table), Ok(Some(_))),
+        TableConnector::Jdbc => true,
+        _ => table.option("scan.bounded.mode").is_some_and(|mode| mode != "unbounded"),
+    }
 }
 
 /// Plans a script again, and returns the hazards of all its sinks.
@@ -272,7 +285,9 @@ impl PlanHazard {
                 "rows of different shards have the same PRIMARY KEY, and replace each other",
                 "remove 'table.exec.source.cdc-events-duplicate', or declare a table per shard",
             ),
-            Recovery => ("a replay writes rows again", "give the sink a key or transactions"),
+            Recovery | NoCheckpoints => {
+                ("a replay writes rows again", "give the sink a key or transactions")
+            }
             Ttl | NonDeterministic | ArrivalOrder => (
                 "the order of the records changes the result",
                 "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",

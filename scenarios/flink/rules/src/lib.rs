@@ -11,7 +11,9 @@ pub use crate::defects::{
     flink_defects,
 };
 pub use crate::growth::{StateGrowth, state_growth};
-pub use crate::hazards::{HazardKind, PlanHazard, explanations, script_hazards, sink_hazards};
+pub use crate::hazards::{
+    HazardKind, PlanHazard, explanations, is_bounded, script_hazards, sink_hazards,
+};
 
 mod defects;
 mod growth;

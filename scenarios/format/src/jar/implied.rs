@@ -132,7 +132,8 @@ impl ImpliedKeys<'_> {
         let tight = timeout.filter(|timeout| *timeout < TIGHT_TIMEOUT);
         let kept = tight.map(|timeout| own.unwrap_or(Span(timeout.0 / 2)));
         let interval = kept.map_or(CHECKPOINT_INTERVAL, |own| own.min(CHECKPOINT_INTERVAL));
-        keys.set("checkpoint.interval", interval);
+        let is_off = own.is_none() && self.origin.has_flink_profile();
+        keys.set("checkpoint.interval", if is_off { Span::ZERO } else { interval });
         if let Some(timeout) = timeout {
             keys.set("sink.transaction-timeout", timeout);
         }

@@ -454,6 +454,11 @@ impl SourceText {
         self.document().map_or(String::new(), |tree| to_toml(tree, ""))
     }
 
+    /// Whether the cluster has Flink's defaults, as under `--flink-config`.
+    pub(crate) fn has_flink_profile(&self) -> bool {
+        self.document().and_then(|tree| tree.find("cluster.profile")?.as_text()) == Some("flink")
+    }
+
     /// Whether the text or an override sets the key at `path`, such as `flow.batch`.
     pub fn has_key(&self, path: &str) -> bool {
         let Some(tree) = self.document() else { return false };

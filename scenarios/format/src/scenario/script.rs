@@ -1,11 +1,13 @@
 //! A Flink SQL script that a scenario names, and the keys of the scenario that it implies.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use stormglass_api::topology::Delivery;
 use stormglass_flink_host::installation::FlinkInstallation;
+use stormglass_flink_rules::is_bounded;
 use stormglass_flink_rules::options::table::{Effect, STATE_BACKEND};
 use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_sim::settings::{SettingsError, TreeNode};
@@ -148,6 +150,22 @@ impl ScenarioScript {
         }
     }
 
+    /// Whether the job never ends on Flink. A run gives each table an end.
+    pub fn is_endless(&self) -> bool {
+        let job = &self.script.job;
+        let streamed = (0..job.tables.len()).filter(|at| job.is_streamed(*at));
+        let mut tables = streamed.map(|at| &*job.tables[at].description);
+        !self.script.settings().is_batch
+            && tables.any(|table| !table.is_internal && !is_bounded(table))
+    }
+
+    /// Returns the sinks that show a row only when they commit it.
+    pub fn committing_sinks(&self) -> BTreeSet<&str> {
+        let mut outputs = self.script.outputs();
+        outputs.retain(|output| output.target.is_some_and(TableDescription::is_transactional));
+        outputs.iter().map(|output| output.sink).collect()
+    }
+
     fn checkpoint_interval(&self) -> Span {
         self.options.checkpoint_interval().unwrap_or(DEFAULT_INTERVAL).min(MAX_SCRIPT_INTERVAL)
     }
@@ -234,7 +252,11 @@ impl ScenarioScript {
             keys.at("services").child(name).set("kind", kind);
         }
         keys.set("guarantee", if is_exact { "exactly-once" } else { "at-least-once" });
-        keys.set("checkpoint.interval", self.checkpoint_interval());
+        let is_off = has_barriers && self.options.are_checkpoints_off();
+        keys.set(
+            "checkpoint.interval",
+            if is_off { Span::ZERO } else { self.checkpoint_interval() },
+        );
         if has_barriers && !self.is_hosted {
             keys.set("checkpoint.event-time", false);
         }

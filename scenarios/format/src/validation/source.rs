@@ -63,7 +63,7 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
         }
         let setup = SourceSetup { topology, component, recovery };
         let reader = service.map(|service| {
-            service.connector().source(&setup).and_then(|source| check(source, &setup))
+            service.connector().source(&setup).and_then(|source| check(scenario, source, &setup))
         });
         let reader = match reader.transpose() {
             Ok(reader) => reader,
@@ -93,6 +93,7 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
 
 /// Returns the reader if it can serve the spout under the job's recovery mechanism.
 fn check(
+    scenario: &Scenario,
     mut reader: Box<dyn SourceReader>,
     SourceSetup { component, recovery, .. }: &SourceSetup<'_>,
 ) -> Result<Box<dyn SourceReader>, String> {
@@ -101,6 +102,9 @@ fn check(
     let reason = match (reader.kind(), recovery.acking().is_some()) {
         (SourceKind::OrderedQueue | SourceKind::SharedQueue, _) if reads_again => {
             "a queue removes acknowledged records, and this recovery mechanism needs a log"
+        }
+        (SourceKind::OrderedQueue, _) if scenario.checkpoint.are_off() => {
+            "only checkpoints settle the records of a queue, and `checkpoint.interval` is 0"
         }
         (SourceKind::SharedQueue, false) => "only acking can settle the records of a shared queue",
         (SourceKind::SharedQueue, true) if component.timing.source.is_some() => {

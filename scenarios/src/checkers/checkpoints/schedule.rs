@@ -3,6 +3,7 @@
 //! * A checkpoint begins neither before nor long after the interval and the pause are over, and
 //!   only below `max-concurrent`. It ends within its timeout (`checkpoint-schedule`). Flink's
 //!   timers make up for delayed triggers, so there the interval bounds the number of checkpoints.
+//! * If checkpoints are off, none begins before the end of the input.
 //! * The generation ends when more checkpoints fail in a row than it tolerates (`tolerance`).
 //!
 //! Does not verify: that an adaptive interval is the best within its bounds (the engine's tests of
@@ -16,6 +17,7 @@ use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_format::budget::Name;
+use stormglass_inputs::records;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -35,6 +37,8 @@ const SLACK: Span = Span::millis(200);
 pub(crate) struct ScheduleChecker {
     has_barriers: bool,
     settings: CheckpointSettings,
+    /// If checkpoints are off: the duration of the input, within which none may begin.
+    off_for: Option<Span>,
     clocks: ClockRates,
     leader: ServingLeader,
     current: Schedule,
@@ -76,6 +80,7 @@ impl Checker for ScheduleChecker {
         ScheduleChecker {
             has_barriers: run.scenario.recovery.takes_checkpoints(),
             settings: run.scenario.checkpoint,
+            off_for: run.scenario.checkpoint.are_off().then(|| records::duration(&run.log)),
             clocks: ClockRates::new(run),
             leader: ServingLeader::default(),
             current: Schedule::default(),
@@ -162,7 +167,7 @@ impl Checker for ScheduleChecker {
             None => (self.settings.interval_during_backlog)
                 .is_some_and(|longer| longer.is_zero() || !has_passed(longer, last.at)),
         };
-        if is_due && !awaits_backlog && !self.is_full() && !awaits_savepoint {
+        if is_due && !awaits_backlog && !self.is_full() && !awaits_savepoint && self.off_for.is_none() {
             let waited = snapshot.now.since(last.at);
             let finding = ClusterFinding::NotTriggered { waited, interval };
             findings.report(Subject::COORDINATOR, finding.for_process(leader), [last]);
@@ -203,6 +208,11 @@ impl ScheduleChecker {
             self.settings;
         if self.is_full() {
             return Some(ClusterFinding::TooManyCheckpoints { checkpoint, most: max_concurrent });
+        }
+        if let Some(least) = self.off_for {
+            let (waited, setting) = (now.since(Instant::ZERO), Name("checkpoint.interval".into()));
+            let early = ClusterFinding::TriggeredEarly { checkpoint, waited, setting, least };
+            return (waited < least).then_some(early);
         }
         let check_wait = |setting: &str, least: Span, since: Option<Witness>| {
             let waited = now.since(since?.at);

@@ -49,7 +49,7 @@ final class Settings {
     @SuppressWarnings("deprecation")
     static List<String> assumptions(CheckpointConfig checkpoints) {
         if (!checkpoints.isCheckpointingEnabled()) {
-            return List.of("your cluster enables checkpoints");
+            return List.of();
         }
         return checkpoints.getCheckpointingMode() == CheckpointingMode.AT_LEAST_ONCE
                 ? List.of("you change the job's checkpointing mode to EXACTLY_ONCE")

@@ -25,6 +25,7 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     };
     let summary = wrap(&report.summary, terminal.width() - report.verdict.len() - 2).join("\n  ");
     let mut out = format!("{}: {summary}\n", terminal.styled(style, report.verdict));
+    out.extend(report.assumed.iter().map(|text| terminal.line("assumed", text)));
     let open = Vec::from_iter(report.findings.iter().filter(|finding| !finding.allowed));
     for finding in &open {
         out.push('\n');
@@ -102,6 +103,9 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
     };
     let cause = format!("{script}{line}{view}: {}{operator}.{confirmation}", finding.cause);
     let mut out = terminal.paragraph(&cause) + "\n";
+    if finding.case.is_null() {
+        return out + &terminal.paragraph(&finding.remedy_sentence);
+    }
     let width = finding.input.iter().map(|(table, _)| columns(table)).max().unwrap_or(0);
     // Records are not wrapped, so that they can be copied.
     for (table, text) in &finding.input {

@@ -18,6 +18,7 @@ use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use super::job::CheckedJob;
 use crate::command::result::ExitStatus;
+use crate::summary::checkpoints;
 use crate::summary::script_notes::{self, NoteKind};
 use crate::text::script::{binary, sink_title};
 use crate::text::words::{count, plural};
@@ -53,6 +54,8 @@ pub(super) struct CheckReport {
     /// `clear`, `warning`, `hazard`, `defect`, `broken` or `not judged`.
     pub(super) verdict: &'static str,
     pub(super) summary: String,
+    /// The effect of running without checkpoints, if the script does not mention them.
+    pub(super) assumed: Option<String>,
     #[serde(skip)]
     pub(super) exit: ExitStatus,
     #[serde(skip)]
@@ -69,7 +72,7 @@ pub(super) struct CheckReport {
     pub(super) state: Vec<ReportedState>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(super) struct ReportedHazard {
     pub(super) hazard: &'static str,
     pub(super) sink: String,
@@ -396,15 +399,12 @@ fn commit_text(sink: &str, finding: &CommitFinding) -> String {
     }
 }
 
-fn assumptions(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Option<String> {
+fn assumptions(sinks: &[SinkCheck]) -> Option<String> {
     let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
     let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
     let mut assumed = Vec::new();
     if !untried.is_empty() {
         assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
-    }
-    if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
-        assumed.push("the cluster enables checkpoints".into());
     }
     for check in sinks {
         if let Some(finding @ CommitFinding::UnknownLength) = &check.commits {
@@ -438,7 +438,7 @@ fn limits(sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
 }
 
 fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
-    let assumed = assumptions(parsed, sinks).map(|text| (NoteKind::Assumed, text));
+    let assumed = assumptions(sinks).map(|text| (NoteKind::Assumed, text));
     limits(sinks)
         .into_iter()
         .chain(assumed)
@@ -469,7 +469,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         }
     }
     notes.sort_by_key(|(label, _)| *label);
-    notes.extend(assumptions(parsed, sinks).map(|text| ("assumed", text)));
+    notes.extend(assumptions(sinks).map(|text| ("assumed", text)));
     for note in parsed.notes() {
         let label = match note.kind {
             ScriptNoteKind::StandIn | ScriptNoteKind::Cut => "stand-in",
@@ -569,6 +569,45 @@ fn summary(
 }
 
 impl CheckReport {
+    /// Adds the assumption of checkpoints, or the effects of having none. These need no case.
+    pub(super) fn account_for_checkpoints(&mut self, scenario: &Scenario, parsed: &ScenarioScript) {
+        let hazard = HazardKind::NoCheckpoints.name();
+        self.assumed = checkpoints::assumption(scenario, &format!("--try {hazard}"));
+        if !scenario.checkpoint.are_off() {
+            return;
+        }
+        let effects = checkpoints::effects(scenario, parsed).join(", and ");
+        let cause = format!("checkpoints are off, so {effects}");
+        let limit = "the cases restart from a checkpoint; `run` restarts without one";
+        self.brief.push((NoteKind::Limit, limit.into()));
+        self.notes.push(("limit", limit.into()));
+        let allowed = scenario.allows(hazard);
+        if allowed {
+            self.summary += &format!("; allowed: {hazard}");
+        } else if !parsed.is_endless() {
+            if std::mem::take(&mut self.is_clear) {
+                self.verdict = "warning";
+            }
+            return self.warnings.push(cause);
+        } else if self.exit == ExitStatus::Broken {
+            self.summary += &format!("; {hazard}");
+        } else {
+            self.summary = format!("{hazard}; with checkpoints, {}", self.summary);
+            (self.verdict, self.exit, self.is_clear) = ("hazard", ExitStatus::Broken, false);
+        }
+        let remedy = checkpoints::remedy(scenario);
+        self.findings.push(ReportedHazard {
+            hazard,
+            sink: Vec::from_iter(parsed.committing_sinks()).join(", "),
+            sink_title: "the job".into(),
+            allowed,
+            cause,
+            remedy: remedy.into(),
+            remedy_sentence: format!("Remedy: {remedy}."),
+            ..ReportedHazard::default()
+        });
+    }
+
     /// Withdraws the verdict if the checked job lacks an input of the user's, and names the engine.
     pub(super) fn account_for_inputs(&mut self, scenario: &Scenario) {
         if let Some(reason) = scenario.unsimulated_reason() {
@@ -611,6 +650,7 @@ impl CheckReport {
             engine: job.engine(),
             verdict: name,
             summary,
+            assumed: None,
             exit,
             is_clear: verdict == CheckVerdict::Clear,
             findings: findings.map(|found| ReportedHazard::new(job, found, allowed)).collect(),

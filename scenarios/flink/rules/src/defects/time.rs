@@ -2,7 +2,7 @@
 
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql::relation::Operator;
-use stormglass_sql::{FlinkVersion, SCRIPT_EPOCH, TableConnector};
+use stormglass_sql::{FlinkVersion, SCRIPT_EPOCH};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
@@ -15,6 +15,7 @@ use stormglass_sql_operators::stateless::Step;
 
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::{Site, pick};
+use crate::hazards::is_bounded;
 
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
@@ -172,16 +173,6 @@ fn navigates_to_no_row(site: &Site<'_>) -> bool {
             && site.can_emit(|_| true)
 }
 
-fn is_bounded(table: &Table) -> bool {
-    let option = |key| table.description.option(key);
-    match table.description.connector {
-        TableConnector::Filesystem => option("source.monitor-interval").is_none(),
-        TableConnector::Generator => option("number-of-rows").is_some(),
-        TableConnector::Jdbc => true,
-        _ => option("scan.bounded.mode").is_some_and(|mode| mode != "unbounded"),
-    }
-}
-
 /// An input that has ended counts as active, with the highest watermark.
 fn ends_event_time(site: &Site<'_>) -> bool {
     let all_tables = |side: usize, test: fn(&Table) -> bool| {
@@ -189,8 +180,8 @@ fn ends_event_time(site: &Site<'_>) -> bool {
         let mut tables = scanned.iter().map(|at| &site.script.job.tables[*at]);
         !scanned.is_empty() && tables.all(|table| table.watermark.is_some() && test(table))
     };
-    let (ended, others): (Vec<_>, Vec<_>) =
-        (0..site.part.inputs.len()).partition(|side| all_tables(*side, is_bounded));
+    let (ended, others): (Vec<_>, Vec<_>) = (0..site.part.inputs.len())
+        .partition(|side| all_tables(*side, |it| is_bounded(&it.description)));
     matches!(site.part.operator, Operator::Union | Operator::Join { .. })
         && !ended.is_empty()
         && !others.is_empty()

@@ -108,6 +108,14 @@ impl FlinkOptions {
         Some(self.value(table::CHECKPOINT_INTERVAL).positive_span()?.max(pause.unwrap_or_default()))
     }
 
+    /// Whether a stream takes no checkpoints: its interval is 0, or its known cluster sets none.
+    pub fn are_checkpoints_off(&self) -> bool {
+        (self.has_defaults || self.get(table::CHECKPOINT_INTERVAL).is_some())
+            && self.checkpoint_interval().is_none()
+            && !self.value(table::RUNTIME_MODE).is("batch")
+            && !self.is_legacy
+    }
+
     pub fn min_pause(&self) -> Option<Span> {
         self.value(table::MIN_PAUSE).positive_span()
     }

@@ -15,7 +15,7 @@ use self::JobFeature::{
 use self::OptionValues::{All, AllBut, Durations, Only};
 use self::TableUsage::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Written};
 use super::RowOrigin;
-use crate::options::table::{CHECKPOINT_INTERVAL, SAVEPOINT_PATH};
+use crate::options::table::SAVEPOINT_PATH;
 
 pub struct OptionRule<Condition> {
     /// Separated by spaces.
@@ -61,7 +61,6 @@ pub(super) const UNORDERED_LOOKUPS: &str = "Flink lets look-ups overtake each ot
 pub(super) const OTHER_STATE: &str = "Flink keeps other state, so other rows expire";
 
 pub static SETTINGS: &[OptionRule<JobFeature>] = &[
-    rule(CHECKPOINT_INTERVAL, Durations(Span::is_zero), Any, "Flink takes no checkpoints"),
     rule(SAVEPOINT_PATH, All, Any, "Flink starts from this savepoint"),
     rule(
         "execution.state-recovery.approximate-local-recovery",

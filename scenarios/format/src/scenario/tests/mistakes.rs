@@ -227,11 +227,11 @@ fn invalid_values() {
     4 | cluster.workers = 0
       |                   ^
     "#);
-    insta::assert_snapshot!(wrong("checkpoint.interval = \"0s\""), @r#"
-    mine.toml:4:23: `interval` must be greater than 0
+    insta::assert_snapshot!(wrong("checkpoint.timeout = \"0s\""), @r#"
+    mine.toml:4:22: `timeout` must be greater than 0
       |
-    4 | checkpoint.interval = "0s"
-      |                       ^^^^
+    4 | checkpoint.timeout = "0s"
+      |                      ^^^^
     help: write a duration such as "1s"
     "#);
     insta::assert_snapshot!(wrong("cluster.heartbeat-timeout = \"1s\""), @r#"

@@ -235,21 +235,23 @@ fn shows_values(template: &str, fact: &str) -> bool {
 pub fn is_about_data(violation: &Violation) -> bool {
     use Invariant as I;
     let named = Named::of(violation);
-    !matches!(violation.finding, Finding::Submitted { .. } | Finding::UpgradeHarmed { .. })
-        && (named.records.len() + named.tuples.len() + named.fingerprints.len() > 0
-            || matches!(violation.finding, Finding::VersionAltered { .. })
-            || matches!(
-                violation.invariant(),
-                I::NoLoss
-                    | I::NoDuplicate
-                    | I::StateEqualsOracle
-                    | I::OutputEqualsOracle
-                    | I::ConsistentCut
-                    | I::ExpectedRows
-                    | I::Hazard
-                    | I::ViewEqualsTables
-                    | I::PendingLimit
-            ))
+    !matches!(
+        violation.finding,
+        Finding::Submitted { .. } | Finding::UpgradeHarmed { .. } | Finding::NoCheckpoints { .. }
+    ) && (named.records.len() + named.tuples.len() + named.fingerprints.len() > 0
+        || matches!(violation.finding, Finding::VersionAltered { .. })
+        || matches!(
+            violation.invariant(),
+            I::NoLoss
+                | I::NoDuplicate
+                | I::StateEqualsOracle
+                | I::OutputEqualsOracle
+                | I::ConsistentCut
+                | I::ExpectedRows
+                | I::Hazard
+                | I::ViewEqualsTables
+                | I::PendingLimit
+        ))
 }
 
 /// The starting points from which the lives behind a violation are found.

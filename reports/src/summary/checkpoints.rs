@@ -1,0 +1,33 @@
+//! Texts on checkpoints that are off, or only assumed.
+
+use stormglass_format::scenario::{Scenario, ScenarioScript};
+
+use super::script_notes::starts_at_end;
+
+pub(crate) const TURN_OFF: &str = "--set checkpoint.interval=0s";
+
+/// Returns the effects that a script has on Flink without checkpoints, the most certain one first.
+pub(crate) fn effects(scenario: &Scenario, parsed: &ScenarioScript) -> Vec<String> {
+    let hidden = parsed.committing_sinks().into_iter().filter(|_| parsed.is_endless());
+    let of_failure = if scenario.has_default_restarts_of_flink() {
+        "a failure ends the job"
+    } else if parsed.script().sources().into_iter().any(starts_at_end) {
+        "a restart skips records"
+    } else {
+        "a restart reads all again"
+    };
+    hidden.map(|sink| format!("{sink} shows no row")).chain([of_failure.into()]).collect()
+}
+
+/// States the assumption for a script that does not mention checkpoints. `option` turns them off.
+pub(crate) fn assumption(scenario: &Scenario, option: &str) -> Option<String> {
+    let parsed = scenario.origin.script().filter(|_| scenario.assumes_checkpoints())?;
+    Some(format!("checkpoints; without them {} ({option})", effects(scenario, parsed)[0]))
+}
+
+pub(crate) fn remedy(scenario: &Scenario) -> &'static str {
+    match scenario.origin.script().is_some() || scenario.has_jar() {
+        true => "set 'execution.checkpointing.interval'",
+        false => "set `checkpoint.interval`",
+    }
+}

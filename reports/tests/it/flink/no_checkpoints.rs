@@ -1,0 +1,52 @@
+//! Scripts that do not mention checkpoints, or turn them off.
+
+use super::scripts::assert_shows;
+use crate::program::Folder;
+
+const FILE_SINK: &str = include_str!("cases/file-sink.sql");
+const FAILOVER: &str = include_str!("cases/failover.sql");
+const OFF: &str = "SET 'execution.checkpointing.interval' = '0';\n";
+const COMMANDS: [&str; 3] = ["run", "check --seeds 5", "campaign --seeds 1"];
+
+fn job(test: &str, script: &str) -> Folder {
+    let folder = Folder::new(&format!("no-checkpoints-{test}"));
+    folder.write("job.sql", script);
+    folder
+}
+
+#[test]
+fn checkpoints_are_assumed_until_a_configuration_decides() {
+    let folder = job("assumed", FILE_SINK);
+    folder.write("off.yaml", "parallelism.default: 1");
+    folder.write("on.yaml", "execution.checkpointing.interval: 5s");
+    for command in COMMANDS {
+        let run = |more: &str| folder.shell(&format!("stormglass {command} job.sql {more}"));
+        let (out, assumed) = (run("").out, "assumed  checkpoints; without them archive shows no");
+        assert!(out.lines().take(3).any(|line| line.starts_with(assumed)), "{out}");
+        assert_shows(&run("--flink-config off.yaml"), 1, &["hazard", "checkpoints are off"]);
+        let on = run("--flink-config on.yaml");
+        assert!(on.code == Some(0) && !on.out.contains(assumed), "{on:?}");
+    }
+    let tried = folder.shell("stormglass check job.sql --seeds 5 --try no-checkpoints");
+    assert_shows(&tried, 1, &["archive shows no row", "a failure ends the job"]);
+}
+
+#[test]
+fn a_file_sink_shows_rows_only_if_its_input_ends() {
+    let folder = job("files", &format!("{OFF}{FILE_SINK}"));
+    let rows = || folder.run(&["run", "job.sql", "--set", "fault=[]", "--rows", "-"]);
+    let endless = rows();
+    assert_eq!((endless.code, endless.out.as_str()), (Some(1), ""));
+    let bounded = FILE_SINK.replace("rows-per-second", "number-of-rows");
+    folder.write("job.sql", &format!("{OFF}{bounded}"));
+    let ended = rows();
+    assert_eq!((ended.code, ended.out.lines().count()), (Some(0), 20));
+}
+
+#[test]
+fn each_restart_reads_all_again() {
+    let folder = job("failover", &format!("{OFF}{FAILOVER}"));
+    assert_shows(&folder.run(&["run", "job.sql"]), 1, &["a restart reads all again"]);
+    let allowed = "stormglass run job.sql --allow no-checkpoints -v";
+    assert_shows(&folder.shell(allowed), 0, &["holds: at-least-once", "empty state"]);
+}

@@ -1,0 +1,94 @@
+//! The verdict on a job whose checkpoints are off.
+//!
+//! All checkers judge such a run, up to its commit at the end of the input. An endless job
+//! never reaches that commit, and has more to read again with each day. For it, the effects are the
+//! hazard `no-checkpoints`. For any other job they are a warning, unless it has failed for good.
+
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_flink_host::chain::job_of;
+use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
+use stormglass_flink_rules::HazardKind;
+use stormglass_format::scenario::Scenario;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
+
+use super::{Cause, RunOutcome, Verdict, Why};
+
+impl RunOutcome {
+    pub(crate) fn judge_without_checkpoints(&mut self, scenario: &Scenario, topology: &Topology) {
+        if !scenario.checkpoint.are_off() {
+            return;
+        }
+        let graph = job_of(topology).map(|job| &job.graph);
+        let is_endless = is_endless(scenario, graph);
+        let hidden = Vec::from_iter(
+            (topology.sinks().filter(|sink| commits(scenario, graph, sink)))
+                .map(|sink| sink.name.as_str()),
+        );
+        let unjudged = self.unjudged();
+        let has_failed = unjudged.is_some_and(|it| matches!(it.why, Why::JobFailed { .. }))
+            && self.errors.is_empty()
+            && scenario.has_default_restarts_of_flink();
+        let is_otherwise_right = self.verdict == Verdict::Holds
+            || unjudged.is_some_and(|unjudged| unjudged.cause == Cause::Vacuous);
+
+        let mut effects = Vec::new();
+        if !hidden.is_empty() {
+            effects.push(format!("no row of {} is visible while the job runs", hidden.join(", ")));
+        }
+        if has_failed {
+            effects.push("the first failure ends the job".into());
+        } else if self.flow.replayed > 0 {
+            let (read, records) = (self.flow.read, self.flow.read - self.flow.replayed);
+            effects.push(format!("a restart reads all again: {read} reads of {records} records"));
+        }
+        let is_hazard = (has_failed || is_endless && is_otherwise_right && !effects.is_empty())
+            && !scenario.allows(HazardKind::NoCheckpoints.name());
+        if effects.is_empty() {
+            effects.push("a failure loses all progress".into());
+        }
+        let effects = UserText(effects.join(", and "));
+        if !is_hazard {
+            return self.warnings.push(Warning::NoCheckpoints { effects });
+        }
+        let (subject, finding) = (Subject::Cluster, Finding::NoCheckpoints { effects });
+        let violation = Violation { subject, finding, at: self.ended, events: Vec::new() };
+        self.verdict = Verdict::Broken { violations: vec![violation] };
+        if is_endless && scenario.operations.is_empty() {
+            hidden.iter().for_each(|sink| self.withdraw_rows(sink));
+        }
+    }
+
+    /// Removes the rows of a sink that only the end of the run has committed.
+    fn withdraw_rows(&mut self, sink: &str) {
+        self.published.insert(sink.into(), 0);
+        for rows in self.rows.iter_mut().filter(|rows| rows.sink == sink) {
+            rows.changes.truncate(rows.inherited);
+            rows.files.iter_mut().for_each(Vec::clear);
+        }
+    }
+}
+
+fn is_endless(scenario: &Scenario, graph: Option<&JobGraph>) -> bool {
+    let chains = graph.iter().flat_map(|graph| &graph.chains);
+    let mut sources = chains.filter_map(|chain| chain.source.as_ref());
+    scenario.input.endless
+        || match scenario.origin.script() {
+            Some(parsed) => parsed.is_endless(),
+            None => sources.any(|source| source.is_truncated || !source.topics.is_empty()),
+        }
+}
+
+/// Whether the user's sink commits its rows. The stand-ins for other sinks can do so, too.
+fn commits(scenario: &Scenario, graph: Option<&JobGraph>, sink: &Component) -> bool {
+    use JobSinkKind::{Committing, KafkaExactlyOnce};
+    match (scenario.origin.script(), graph) {
+        (Some(parsed), _) => parsed.committing_sinks().contains(sink.name.as_str()),
+        (None, Some(graph)) => graph.sinks.iter().any(|own| {
+            own.name == sink.name.as_str() && matches!(own.kind, Committing | KafkaExactlyOnce)
+        }),
+        (None, None) => {
+            matches!(sink.kind, ComponentKind::Sink(delivery) if delivery.is_transactional())
+        }
+    }
+}
