@@ -72,6 +72,8 @@ pub struct Worker {
     unassigned_in: Generation,
     is_finding_leader: bool,
     is_code_loaded: bool,
+    /// Whether the worker has stopped, and only waits for its machine to go down.
+    is_shut_down: bool,
     /// Number of frames sent by this incarnation.
     frames_sent: u64,
     /// Number of tasks that are still loading files into their state. Includes tasks of older
@@ -134,6 +136,7 @@ impl Worker {
             unassigned_in: Generation(0),
             is_finding_leader: false,
             is_code_loaded: false,
+            is_shut_down: false,
             frames_sent: 0,
             restoring_tasks: 0,
             regions: Vec::new(),
@@ -267,6 +270,7 @@ impl Worker {
 
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
+            _ if self.is_shut_down => {}
             Event::Start => self.on_start(cx),
             Event::Opened { conn, .. } => self.on_opened(conn, cx),
             Event::Datagram { from, message } => match message {
@@ -516,6 +520,7 @@ impl Worker {
                 drop(self.cancel(&spared, cx));
             }
             Message::Cancel { .. } => {}
+            Message::Shutdown => self.on_shutdown(cx),
             Message::StartSources { generation } => self.on_start_sources(generation, cx),
             Message::Credit(credits) => self.on_credit(&credits, cx),
             Message::Data(data) => {

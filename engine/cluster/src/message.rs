@@ -384,6 +384,9 @@ pub enum Message {
     /// Worker to coordinator, repeatedly, if checkpoints are off: a source has read all its input.
     #[to(coordinator, coordination, barriers_coordinator)]
     SourceFinished { generation: Generation, task: TaskId },
+    /// Operator to worker, and then worker to coordinator: the worker stops in an orderly way.
+    #[to(worker, coordinator)]
+    Shutdown,
 }
 
 impl Message {

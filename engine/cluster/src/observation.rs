@@ -71,6 +71,8 @@ pub enum Suspicion {
     /// The worker did not deploy its tasks in time.
     #[text = "deployment timed out"]
     DeployTimeout,
+    /// The worker announced that it stops.
+    Shutdown,
 }
 
 /// Reason why a checkpoint was aborted (named after Flink's `CheckpointFailureReason`).

@@ -188,6 +188,10 @@ impl Leader {
                 }
             }
             Message::SourceTime { .. } => {}
+            Message::Shutdown => {
+                self.staffing.suspect(peer, Suspicion::Shutdown, env);
+                self.reconcile(env);
+            }
             Message::Load(load) => drop(self.staffing.meter.on_report(peer, (*load).clone())),
             Message::FenceRaised { generation } => self.on_fence_raised(peer, generation, env),
             to!(files) => self.files.on_message(peer, &message, env),

@@ -16,6 +16,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
+use stormglass_cluster::cluster::Recovery;
 use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
@@ -24,7 +25,7 @@ use stormglass_cluster::model::sink_output::TransactionRecords;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
-use stormglass_cluster::probes::Site;
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
@@ -60,6 +61,40 @@ impl ChangelogTask {
         client.send_to(client.nodes()[self.refusals % client.nodes().len()], request);
     }
 
+    /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
+    /// Source replicas always reload, because only one is ahead.
+    fn subscribe(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        let (task, is_replicated) = (runtime.id, env.cluster.recovery.is_active_replication());
+        if has_expired(runtime, env) {
+            env.cx.probe(Probe::TransactionExpired);
+            replace_runtime(runtime, env);
+        } else if runtime.progress.is_none()
+            && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
+            && let Some((transactions, state)) = local_changelog::load(task, env)
+        {
+            restore_state(transactions, &state, runtime, env);
+        }
+        let can_reuse_state = !is_replicated || !is_source(&runtime.role);
+        // A standby's uncommitted changes will never be committed.
+        let dirty =
+            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+        let retained =
+            runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
+                let (consumed, received) = (progress.consumed.batches, progress.next_batch);
+                let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
+                RetainedTaskState {
+                    incarnation: progress.incarnation,
+                    transactions: progress.transactions,
+                    next_batch: if skips_prefetched { received } else { consumed },
+                }
+            });
+        let standby = self.is_standby;
+        let local = env.cluster.state.backend.is_local();
+        let request = ChangelogRequest::Subscribe { retained, standby, local };
+        self.subscription = Some(request.clone());
+        self.send(task, request, env);
+    }
+
     /// Collects the task's output, and commits or schedules a commit if anything has changed.
     fn collect_output(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let is_active = runtime.is_ready() && !self.is_standby;
@@ -82,13 +117,18 @@ impl ChangelogTask {
         if interval.is_zero() {
             return self.commit(runtime, env);
         }
+        progress.opened_at.get_or_insert(env.cx.elapsed());
         self.is_timer_set = true;
         env.set_timer(runtime.id, interval, TaskTimer::Commit);
     }
 
     /// Commits the task's input, state changes and output since its last transaction.
     fn commit(&self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if has_expired(runtime, env) {
+            return env.changelog_client(runtime.id).fail_job();
+        }
         let Some(progress) = &mut runtime.progress else { return };
+        progress.opened_at = None;
         assert!(
             progress.consumed.batches >= progress.committed.batches,
             "a task's inbox offset never goes back"
@@ -142,8 +182,7 @@ impl ChangelogTask {
 }
 
 impl TaskRecovery for ChangelogTask {
-    /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
-    /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
+    /// Subscribes, after the hand-over if the task stays here. Stateless tasks need no standby.
     fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
         let task = runtime.id;
         let is_replicated = env.cluster.recovery.is_active_replication();
@@ -152,31 +191,13 @@ impl TaskRecovery for ChangelogTask {
         {
             return;
         }
-        if runtime.progress.is_none()
-            && matches!(&runtime.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-            && let Some((transactions, state)) = local_changelog::load(task, env)
-        {
-            restore_state(transactions, &state, runtime, env);
+        match (&env.cluster.recovery, &mut runtime.progress) {
+            (Recovery::Changelog(settings), Some(progress)) if !settings.hand_over.is_zero() => {
+                progress.is_handing_over = true;
+                env.set_timer(task, settings.hand_over, TaskTimer::Commit);
+            }
+            _ => self.subscribe(runtime, env),
         }
-        let can_reuse_state = !is_replicated || !is_source(&runtime.role);
-        // A standby's uncommitted changes will never be committed.
-        let dirty =
-            self.is_standby && runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
-        let retained =
-            runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
-                let (consumed, received) = (progress.consumed.batches, progress.next_batch);
-                let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
-                RetainedTaskState {
-                    incarnation: progress.incarnation,
-                    transactions: progress.transactions,
-                    next_batch: if skips_prefetched { received } else { consumed },
-                }
-            });
-        let standby = self.is_standby;
-        let local = env.cluster.state.backend.is_local();
-        let request = ChangelogRequest::Subscribe { retained, standby, local };
-        self.subscription = Some(request.clone());
-        self.send(task, request, env);
     }
 
     /// Always fails, because this mechanism reads no checkpoint files.
@@ -239,6 +260,7 @@ impl TaskRecovery for ChangelogTask {
             progress.incarnation = TaskIncarnation::default();
             progress.unconfirmed.clear();
             progress.emitted.clear();
+            progress.opened_at = None;
         }
         if is_starting {
             // Resend the unconfirmed transactions; the receiver recognizes duplicates.
@@ -285,12 +307,21 @@ impl TaskRecovery for ChangelogTask {
     ) -> TaskResult<Woken> {
         if let TaskTimer::Commit = timer {
             self.is_timer_set = false;
+            let progress = runtime.progress.as_mut();
+            let was_blocked = progress.is_some_and(|it| core::mem::take(&mut it.is_handing_over));
             match self.subscription.clone() {
+                None if was_blocked => self.subscribe(runtime, env),
                 Some(request) => self.send(runtime.id, request, env),
                 None => self.commit(runtime, env),
             }
         }
         Ok(false)
+    }
+
+    fn on_shutdown(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
+        if self.is_timer_set {
+            self.commit(runtime, env);
+        }
     }
 
     fn on_records_read(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
@@ -313,14 +344,27 @@ fn is_source(role: &Role) -> bool {
     matches!(role, Role::Source(_))
 }
 
+/// Whether the broker has aborted the task's open transaction. The task keeps that time itself,
+/// because it sends a transaction only as a whole.
+fn has_expired(runtime: &TaskRuntime, env: &Env) -> bool {
+    let opened_at = runtime.progress.as_ref().and_then(|progress| progress.opened_at);
+    opened_at.is_some_and(|at| env.cx.elapsed().since(at) > env.cluster.sink.transaction_timeout)
+}
+
+/// Drops all state of a task.
+fn replace_runtime(runtime: &mut TaskRuntime, env: &mut Env) {
+    let new = TaskRuntime::new(runtime.id, env);
+    let before = core::mem::replace(runtime, new);
+    if let (Role::Source(source), Role::Source(before)) = (&mut runtime.role, &before.role) {
+        source.inherit_pending(before);
+    }
+}
+
 /// Initializes a task from the state after `durable` transactions, replacing any older state.
 fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, env: &mut Env) {
     let (cluster, task) = (env.cluster, runtime.id);
     if runtime.progress.is_some() {
-        let before = core::mem::replace(runtime, TaskRuntime::new(task, env));
-        if let (Role::Source(source), Role::Source(before)) = (&mut runtime.role, &before.role) {
-            source.inherit_pending(before);
-        }
+        replace_runtime(runtime, env);
     }
     let component = cluster.topology.component_of(task);
     let fits = match &mut runtime.role {
@@ -356,6 +400,8 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
         committed: state.inbox_offset,
         committed_positions: state.snapshot.positions.clone(),
         unconfirmed: VecDeque::new(),
+        opened_at: None,
+        is_handing_over: false,
         bytes_per_key: 0,
         local,
     });

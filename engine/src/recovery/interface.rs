@@ -114,6 +114,8 @@ pub(crate) trait TaskRecovery: TaskRecoveryClone + fmt::Debug + Send + Sync {
     }
     /// Handles the loss of the connection to the task's topics.
     fn on_changelog_lost(&mut self, _: TaskId, _: &mut Env) {}
+    /// Called before the worker stops in an orderly way.
+    fn on_shutdown(&mut self, _: &mut TaskRuntime, _: &mut Env) {}
     /// Called when a sink has completed a step.
     fn on_sink_progress(&mut self, _: SinkProgress, _: &mut TaskRuntime, _: &mut Env) {}
     fn may_execute(&self) -> bool {

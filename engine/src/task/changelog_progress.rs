@@ -8,6 +8,7 @@ use stormglass_api::ids::Root;
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
 use stormglass_cluster::model::sink_output::TransactionRecords;
+use stormglass_sim::time::Instant;
 
 use crate::task::local_changelog::LocalChangelog;
 
@@ -30,6 +31,10 @@ pub(crate) struct ChangelogProgress {
     pub(crate) committed_positions: Vec<Root>,
     /// Transactions that are not known to be durable, in order.
     pub(crate) unconfirmed: VecDeque<Arc<TaskTransaction>>,
+    /// Time at which the open transaction began, if there is one.
+    pub(crate) opened_at: Option<Instant>,
+    /// Whether a new assignment blocks the task.
+    pub(crate) is_handing_over: bool,
     /// Estimated memory per key, in bytes.
     pub(crate) bytes_per_key: u64,
     /// Copy of the changelog on the local disk, if any.

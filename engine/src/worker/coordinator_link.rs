@@ -107,6 +107,19 @@ impl Worker {
         self.control = Some(Link::connect(leader, cx));
     }
 
+    /// Closes the tasks, and signs off so that the coordinator waits for no timeout.
+    pub(crate) fn on_shutdown(&mut self, cx: &mut Cx) {
+        self.with_tasks(cx, |tasks, env| {
+            tasks.iter_mut().for_each(|task| task.on_shutdown(env));
+            Ok(())
+        });
+        if let Some(control) = &mut self.control {
+            control.send(Message::Shutdown, cx);
+        }
+        self.cancel(&Default::default(), cx);
+        self.is_shut_down = true;
+    }
+
     pub(crate) fn register(&mut self, cx: &mut Cx) {
         let (incarnation, generation) = (cx.incarnation(), self.generation());
         // A job that has permanently lost a connection does not count as running. Neither does a

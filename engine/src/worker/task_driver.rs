@@ -51,7 +51,10 @@ impl Task {
         env: &mut Env,
     ) -> Self {
         let mut runtime = TaskRuntime::new(id, env);
-        if let Some(before) = previous.filter(TaskRuntime::is_ready) {
+        let has_state = |before: &TaskRuntime| {
+            before.is_ready() || before.progress.as_ref().is_some_and(|it| it.is_handing_over)
+        };
+        if let Some(before) = previous.filter(has_state) {
             runtime.continue_from(before, env);
         }
         let mut recovery = task_recovery(env.cluster, &runtime);
@@ -128,6 +131,10 @@ impl Task {
         if let TaskRuntime { id, role: Role::Bolt(bolt), .. } = &mut self.runtime {
             bolt.arm_timer(*id, false, env);
         }
+    }
+
+    pub(crate) fn on_shutdown(&mut self, env: &mut Env) {
+        self.recovery.on_shutdown(&mut self.runtime, env);
     }
 
     pub(crate) fn needs_memory(&self, site: Site) -> bool {

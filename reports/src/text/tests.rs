@@ -763,6 +763,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         },
         Warning::SettingAssumed { condition: UserText("your cluster enables checkpoints".into()) },
         Warning::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
+        Warning::TransactionsExpired { count: 3, timeout: Span::secs(10) },
         Warning::FlinkDefect { place: name("line 6"), defect: UserText("a defect".into()) },
         Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
         Warning::RowsTolerated {

@@ -99,7 +99,7 @@ pub(crate) use document::parse_shipped;
 pub use document::{FileReader, ScenarioBase, SourceText};
 pub use fault::action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
-    Ways, allocating_role,
+    Shutdown, Ways, allocating_role,
 };
 pub use fault::chaos::{ChaosSpec, Generator};
 pub use fault::event::{EventKind, EventSubject};
@@ -436,7 +436,7 @@ impl Scenario {
         let ack_timeouts = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;
         let window = if replays { replay.window } else { Span::ZERO };
-        failover + delay + checkpointing + ack_timeouts + window
+        failover + delay + checkpointing + ack_timeouts + window + self.changelog.hand_over * 2
     }
 
     /// Returns the supervisors that start outside the cluster, because their first operation is a

@@ -605,6 +605,14 @@ fn check_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = "write a timeout longer than the interval, a checkpoint and a failover together";
         return invalid("sink.transaction-timeout", message, help);
     }
+    let commit_interval = scenario.changelog.commit_interval;
+    if scenario.recovery == RecoveryMechanism::Changelog && timeout <= commit_interval {
+        let message = format!(
+            "transactions time out after {timeout}, before their commit: \
+            `changelog.commit-interval` is {commit_interval}"
+        );
+        return invalid("sink.transaction-timeout", message, "write a longer timeout");
+    }
     if scenario.checkpoint.are_off() && scenario.recovery != RecoveryMechanism::Checkpoints {
         let message = format!("recovery = \"{}\" cannot be turned off", scenario.recovery.name());
         return invalid("checkpoint.interval", message, "write a duration such as \"1s\"");

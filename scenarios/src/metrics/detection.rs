@@ -147,7 +147,10 @@ impl DetectionMetrics {
             let crashed = last_crash(node).filter(|time| (started..=at).contains(time));
             if let Some(since) = crashed.into_iter().chain(unreachable_since).min() {
                 self.delay.add(at.since(since).as_nanos());
-            } else if !matches!(reason, Suspicion::Reincarnated | Suspicion::TaskFailed) {
+            } else if !matches!(
+                reason,
+                Suspicion::Reincarnated | Suspicion::TaskFailed | Suspicion::Shutdown
+            ) {
                 self.false_suspicions += 1;
             }
         }

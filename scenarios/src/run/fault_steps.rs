@@ -1,10 +1,11 @@
 //! Translates a planned action into the faults of `sim`.
 
 use stormglass_format::plan::PlannedAction as Action;
-use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Ways};
+use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Shutdown, Ways};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
+    Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, PowerLoss,
+    partition,
 };
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::machine::Domain;
@@ -209,6 +210,17 @@ const fn process_of(fault: &mut Fault) -> Option<&mut NodeId> {
     }
 }
 
+/// Time from the signal that stops the workers of a machine until it is down.
+const SHUTDOWN_TIME: Span = Span::millis(100);
+
+/// Returns the machine whose orderly shutdown begins with this step of an action.
+pub(super) const fn begins_shutdown(action: &Action, step: &Fault) -> Option<MachineId> {
+    match (action, step) {
+        (Action::RollingRestart { .. }, Fault::NextPowerLoss { machine, .. }) => Some(*machine),
+        _ => None,
+    }
+}
+
 /// Returns the steps of a crash and of the restart that follows.
 fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> FaultSteps {
     let machine = node.machine;
@@ -245,11 +257,18 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
             let on = Fault::StartDomain { domain, stagger: *stagger };
             vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
         }
-        Action::RollingRestart { down, every } => {
+        Action::RollingRestart { down, every, stop } => {
             let turn = |(number, machine): (u64, MachineId)| {
                 let at = Span::nanos(every.as_nanos() * number);
-                let on = Fault::StartMachine { machine };
-                [(at, Fault::CrashMachine { machine }), (at + *down, on)]
+                let off = Fault::CrashMachine { machine };
+                let on = (at + *down, Fault::StartMachine { machine });
+                let sync = Fault::NextPowerLoss { machine, mode: PowerLoss::Everything };
+                match stop {
+                    Shutdown::Kill => vec![(at, off), on],
+                    Shutdown::Orderly => {
+                        vec![(at, sync), (at + SHUTDOWN_TIME.min(down.scale(1, 2)), off), on]
+                    }
+                }
             };
             (0..).zip(role_machines(cluster, machine)).flat_map(turn).collect()
         }

@@ -2,9 +2,10 @@
 
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
+use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
-use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole};
+use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole, Shutdown};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ColdSort;
@@ -12,7 +13,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::cluster::SimulatedCluster;
 use super::fault_steps;
-use super::fault_steps::is_repair;
+use super::fault_steps::{begins_shutdown, is_repair};
 use crate::checkers::Checkers;
 use crate::metrics::{ActiveFault, InjectedFault};
 use crate::observer::targets::TriggerContext;
@@ -192,7 +193,15 @@ impl FaultInjector {
         while let Some(due) = self.scheduled_steps.iter().position(|later| later.at <= now) {
             let ScheduledStep { plan_index, fault, .. } = self.scheduled_steps.remove(due);
             self.inject_step(cluster, plan_index, &fault);
+            let action = &cluster.setup.plan.faults[plan_index].action;
             let crashed = match fault {
+                _ if matches!(
+                    action,
+                    PlannedAction::RollingRestart { stop: Shutdown::Orderly, .. }
+                ) =>
+                {
+                    begins_shutdown(action, &fault).map(|machine| NodeId { machine, port: 0 })
+                }
                 Fault::Crash { node } => Some(node),
                 Fault::CrashMachine { machine } => Some(NodeId { machine, port: 0 }),
                 _ => None,
@@ -213,6 +222,15 @@ impl FaultInjector {
         let (now, repair) = (cluster.world.now(), is_repair(step));
         if !repair {
             cluster.report_fault(step);
+        }
+        if let Some(machine) = begins_shutdown(&cluster.setup.plan.faults[plan_index].action, step)
+        {
+            let world = &mut cluster.world;
+            for node in Vec::from_iter(world.nodes().filter(|node| node.machine == machine)) {
+                if matches!(world.process(node), Some(Node::Worker(_))) {
+                    self.states[plan_index].has_hit |= world.post(node, Message::Shutdown);
+                }
+            }
         }
         let expanded = cluster.expand_domain(step);
         // Errors are expected: a process that never ran cannot be crashed, and one that is already

@@ -24,7 +24,8 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     for condition in job_of(&cluster.setup.topology).iter().flat_map(|job| &job.graph.assumptions) {
         outcome.warnings.push(Warning::SettingAssumed { condition: UserText(condition.clone()) });
     }
-    let is_silent = host.session.job().graph.checkpoint_interval_ms.is_none();
+    let is_silent = job_of(&cluster.setup.topology)
+        .is_some_and(|job| job.graph.checkpoint_interval_ms.is_none());
     if is_silent && !scenario.is_hosted_script() && !scenario.decides_checkpoints() {
         let condition = UserText("your cluster enables checkpoints".into());
         outcome.warnings.push(Warning::SettingAssumed { condition });

@@ -9,6 +9,7 @@ use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_cluster::cluster::ReceiverSettings;
 use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
@@ -75,6 +76,11 @@ pub(super) fn of_run(
     }
     warnings.extend(coarse_scale(&setup.scenario, outcome));
     warnings.extend(known_defects(setup));
+    let count = cluster.world.probe_hits(Probe::TransactionExpired);
+    if count > 0 && setup.scenario.recovery.uses_changelogs() {
+        let timeout = setup.scenario.sink.transaction_timeout;
+        warnings.push(Warning::TransactionsExpired { count, timeout });
+    }
     let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
     warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
         (bug, 0) => Warning::BugNotReached { bug },

@@ -142,6 +142,10 @@ named! {
         "on Flink the guarantee holds only if {condition}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
     NoCheckpoints { effects: UserText } = "no-checkpoints": "checkpoints are off, so {effects}",
+    /// Transactions of tasks with changelogs have timed out.
+    TransactionsExpired { count: u64, timeout: Span } = "transactions-expired":
+        "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
+        their state and restored it from the changelog",
     /// The script has the shape of a known defect of Flink.
     FlinkDefect { place: Name, defect: UserText } = "flink-defect": "{place}: {defect}",
     /// The child of a spout has emitted all its tuples before the first fault.

@@ -133,7 +133,7 @@ fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
             let message = format!("{} times as slow is as good as stopped", factor.max);
             invalid("factor", message, format!("write at most {MAX_SLOWDOWN}"))
         }
-        Action::RollingRestart { down, every } if every.min <= down.max => {
+        Action::RollingRestart { down, every, .. } if every.min <= down.max => {
             let help = format!("write more than \"{}\"", down.max);
             invalid("every", "`every` must be longer than `down`", help)
         }

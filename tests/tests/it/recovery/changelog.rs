@@ -4,6 +4,7 @@
 use stormglass_engine::recovery::changelog::bugs::POSITION_BEHIND_STATE;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::Invariant;
 
 const HEARTBEAT_TIMEOUT: Span = Span::secs(3);
@@ -86,4 +87,37 @@ fn a_restarted_worker_has_its_state_from_an_embedded_store() {
     let outcome = setup(&scenario("word-count", &settings), 1).run();
     assert_holds(&outcome);
     assert!(outcome.probes.iter().any(|(probe, hits)| *probe == "local-state-taken" && *hits > 0));
+}
+
+#[test]
+fn an_orderly_restart_waits_for_no_timeout() {
+    let [killed, orderly] = ["kill", "orderly"].map(|stop| {
+        let restart = format!("who = 'worker', down = '8s', every = '30s', stop = '{stop}'");
+        let fault = format!("fault=[{{ at = '5s', rolling-restart = {{ {restart} }} }}]");
+        recovery_time(&["recovery=changelog", "state.bytes-per-key=1kB", &fault])
+    });
+    assert!(killed > Span::secs(2) && orderly < Span::secs(1), "{killed}, {orderly}");
+}
+
+#[test]
+fn a_transaction_expires_during_a_long_hand_over_or_pause() {
+    let restart =
+        "rolling-restart = { who = 'worker', down = '5s', every = '60s', stop = 'orderly' }";
+    let pause = "pause = { who = 'worker-of:count', for = '20s' }";
+    for (action, hand_over) in [(restart, 20), (pause, 0)] {
+        for timeout in [10, 60] {
+            let settings = [
+                "recovery=changelog",
+                "cluster.heartbeat-timeout=45s",
+                "input.words={ count = 3_000, vocabulary = 100 }",
+                &format!("changelog.hand-over={hand_over}s"),
+                &format!("sink.transaction-timeout={timeout}s"),
+                &format!("fault=[{{ at = '50%', {action} }}]"),
+            ];
+            let outcome = setup(&scenario("word-count", &settings), 1).run();
+            assert_holds(&outcome);
+            let is_expiry = |it: &Warning| matches!(it, Warning::TransactionsExpired { .. });
+            assert_eq!(outcome.warnings.iter().any(is_expiry), timeout == 10, "{action}");
+        }
+    }
 }

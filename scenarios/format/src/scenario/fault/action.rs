@@ -22,7 +22,7 @@ mod field;
 pub(crate) mod table;
 mod words;
 
-pub use words::{Among, PowerDomain, Shape, Ways, allocating_role};
+pub use words::{Among, PowerDomain, Shape, Shutdown, Ways, allocating_role};
 
 /// Part of the cluster that an action affects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

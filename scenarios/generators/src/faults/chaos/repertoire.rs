@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use stormglass_cluster::probes::Site;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{
-    Action, ActionKind, ActionSpec, Among, Medium, PowerDomain, Role, Scenario, Shape, Target,
-    Ways, allocating_role,
+    Action, ActionKind, ActionSpec, Among, Medium, PowerDomain, Role, Scenario, Shape, Shutdown,
+    Target, Ways, allocating_role,
 };
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
@@ -60,8 +60,11 @@ pub(crate) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
         }
         ActionKind::RollingRestart => {
             let roles = [Role::Worker, Role::Store, Role::Coordinator].map(Target::Any);
-            let action =
-                Action::RollingRestart { down: millis(100, 900), every: millis(1_000, 3_000) };
+            let action = Action::RollingRestart {
+                down: millis(100, 900),
+                every: millis(1_000, 3_000),
+                stop: Shutdown::Kill,
+            };
             roles.map(|target| FaultTemplate { action: action.clone(), target }).into()
         }
         ActionKind::Isolate => {

@@ -36,7 +36,7 @@ impl FaultTemplate {
 pub(super) fn time_to_heal(fault: &PlannedFault, scenario: &Scenario) -> Span {
     let cluster = &scenario.cluster;
     match &fault.action {
-        Action::RollingRestart { down, every } => {
+        Action::RollingRestart { down, every, .. } => {
             let machines = fault.target.role().map_or(1, |role| cluster.machine_count(role));
             *down + *every * u64::from(machines).saturating_sub(1)
         }

@@ -92,6 +92,22 @@ impl DescribeValue for Among {
 impl DescribeValue for Break {}
 impl DescribeValue for Tampering {}
 
+/// The way in which a machine is stopped.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a way to stop", plural = "ways to stop")]
+pub enum Shutdown {
+    /// The machine loses power.
+    Kill,
+    /// Its workers close their tasks and sign off, and its disk keeps all writes.
+    Orderly,
+}
+
+impl DescribeValue for Shutdown {
+    fn describe(&self) -> String {
+        if *self == Shutdown::Orderly { "(orderly)" } else { "" }.to_string()
+    }
+}
+
 /// Machines that share a power supply.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a failure domain", plural = "failure domains")]

@@ -68,15 +68,18 @@ macro_rules! processes {
             /// Time between the restarts of two machines.
             stagger "stagger": Each<Span> = Between::just(Span::millis(100)),
         } says "{of}, down {down}",
-        /// All machines of a role crash and restart, one after the other.
+        /// All machines of a role stop and restart, one after the other.
         RollingRestart = "rolling-restart" on Role as PowerLoss {
             /// The first process; the others of its role follow in the order of their numbers.
             who;
             /// Downtime of each machine.
             down "down": Lasting,
-            /// Time from one crash to the next; must be longer than `down`.
+            /// Time from one stop to the next; must be longer than `down`.
             every "every": Each<Span>,
-        } says ", down {down} every {every}",
+            /// With "kill", a machine loses power, and a timeout reveals that. With "orderly", its
+            /// disk keeps all writes, and its workers commit their changelogs and sign off.
+            stop "stop": Plain<Shutdown> = Shutdown::Kill,
+        } says "{stop}, down {down} every {every}",
     }};
 }
 pub(crate) use processes;
