@@ -13,7 +13,6 @@ pub mod pin;
 pub mod query_state;
 pub mod reference;
 pub mod replay;
-mod rescale;
 pub mod result;
 pub mod run;
 pub mod shrink;

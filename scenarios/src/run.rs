@@ -7,11 +7,11 @@
 //!
 //! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
 //!   `joined` learns its records; [`boot`] puts the processes of the `cluster` on machines.
-//!   The job before an `upgrade` runs first, and `state_match` decides which state is kept.
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `termination` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
 //!   `limits` ends a run that takes too much, and `overload` one that cannot keep up.
+//!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
 //!   `hosted`, `warnings` and the recovery time from `baseline`. `store_export` makes a
 //!   [`savepoint`] for another run.
@@ -53,20 +53,20 @@ mod cluster;
 mod conclusion;
 mod fault_steps;
 mod faults;
+mod hand_over;
 mod hosted;
 mod inspect;
+mod life;
 mod limits;
 mod other_jobs;
 mod overload;
 mod prepare;
 mod programs;
 pub mod savepoint;
-mod service_restarts;
 mod setup;
 mod sink_rows;
 mod termination;
 mod topology_run;
-mod upgrade;
 mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
@@ -99,21 +99,12 @@ pub struct Run {
 
 impl Run {
     /// Creates a run at time zero. If the recovery time is measured, the job also runs without
-    /// faults: now, or at the first fault. With an upgrade this first runs the old job, and the run
-    /// is that of the new.
-    pub fn new(mut setup: Setup) -> Run {
+    /// faults: now, or at the first fault.
+    pub fn new(setup: Setup) -> Run {
         let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
-        // On Flink, the run without expiry includes the job before an upgrade.
-        let whole = (expires && setup.scenario.is_hosted_script()).then(|| setup.clone());
-        if let Some(old) = upgrade::old_job(&mut setup) {
-            let old = Run::new(old);
-            let layout = old.layout().clone();
-            let (at, (outcome, savepoint)) = old.finish_at_stop();
-            upgrade::hand_over(&mut setup, layout, at, outcome, savepoint);
-        }
         let uses_checksums = setup.uses_checksums();
         let origin = (uses_checksums || expires || setup.upstream.is_some())
-            .then(|| Arc::new(whole.unwrap_or_else(|| setup.clone())));
+            .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
         if uses_checksums {
@@ -130,6 +121,7 @@ impl Run {
     /// topologies that the first one submits. Another run reads `published`.
     fn build(mut chain: Vec<Setup>, published: Option<PublishedTopic>) -> Run {
         let (limits, forks) = (Limits::new(&chain[0]), chain[0].plan.forks.clone());
+        chain[0].select_deployment(0);
         let submissions = std::mem::take(&mut chain[0].submitted);
         let rare_events: Vec<_> =
             chain.iter().flat_map(|setup| setup.plan.rare_events.clone()).collect();
@@ -334,6 +326,10 @@ impl Run {
             self.submitted.sample(&mut self.first.cluster, now);
         }
         self.submitted.submit_due(&mut self.first.cluster);
+        if self.first.is_hand_over_due() {
+            let outcome = self.check_all().unwrap_or_else(|panic| self.cut_short(Some(*panic)));
+            self.first.hand_over(outcome);
+        }
     }
 
     fn is_over(&self) -> bool {
@@ -342,6 +338,7 @@ impl Run {
             observer.submitted.iter().map(|other| &other.observer).chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
         fail_fast && observers.any(|observer| !observer.checkers.violations().is_empty())
+            || self.first.cluster.setup.old_run().is_some_and(|old| !old.facts.has_started)
             || self.is_input_broken()
             || self.submitted.are_over() && self.first.is_over()
     }
@@ -360,25 +357,6 @@ impl Run {
     pub fn finish_with_savepoint(mut self) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
         self.conclude(panicked.err())
-    }
-
-    /// Like [`Run::finish_with_savepoint`], without the timed faults after the job has stopped.
-    /// Also returns the time of the first sample after the stop.
-    fn finish_at_stop(mut self) -> (Instant, (RunOutcome, Option<Arc<Savepoint>>)) {
-        let has_stopped = |run: &Run| {
-            run.first.progress.complete_at.is_some() && run.observer().metrics.restarts.job_ended()
-        };
-        let panicked = catch_unwind(AssertUnwindSafe(|| {
-            // A trigger can pause the run at the instant of a sample, before the sample is taken.
-            let next = |run: &Run| run.next_sample.max(run.now() + Span::nanos(1));
-            while !has_stopped(&self) && self.advance(next(&self)) {}
-        }));
-        let at = if has_stopped(&self) { self.now() } else { self.next_sample };
-        self.first.faults.cancel_from(at);
-        match panicked {
-            Ok(()) => (at, self.finish_with_savepoint()),
-            Err(panic) => (at, self.conclude(Some(panic))),
-        }
     }
 
     /// Like [`Run::finish`], but calls `listen` every virtual second with the current time. If
@@ -422,17 +400,12 @@ impl Run {
     /// Builds the outcome of a run that has ended or panicked.
     fn conclude(mut self, panicked: Option<PanicPayload>) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
-        let cut_short = |run: &Run, panic: Option<Violation>| {
-            let violations = [panic.as_slice(), run.observer().checkers.violations()].concat();
-            let exceeded = run.limits.exceeded(&run.first.cluster);
-            conclusion::outcome(&run.first, violations, exceeded)
-        };
         let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.
-            None if self.first.cluster.world.exceeded().is_some() => Ok(cut_short(&self, None)),
+            None if self.first.cluster.world.exceeded().is_some() => Ok(self.cut_short(None)),
             None if self.is_input_broken() => {
-                let mut outcome = cut_short(&self, None);
+                let mut outcome = self.cut_short(None);
                 self.submitted.merge_violations(&self.first.cluster, &mut outcome);
                 Ok(outcome)
             }
@@ -456,15 +429,27 @@ impl Run {
             let (at, events) = (self.now(), Vec::new());
             judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));
         }
-        let outcome = judged.unwrap_or_else(|panic| cut_short(&self, Some(*panic)));
+        let mut outcome = judged.unwrap_or_else(|panic| self.cut_short(Some(*panic)));
+        if self.first.cluster.setup.next_hand_over().is_some() {
+            self.first.hand_over(outcome);
+            outcome = self.cut_short(None);
+        }
         (outcome, savepoint::store_export::final_savepoint(&self.first.cluster))
+    }
+
+    /// Builds an outcome without the final checks.
+    fn cut_short(&self, panic: Option<Violation>) -> RunOutcome {
+        let violations = [panic.as_slice(), self.observer().checkers.violations()].concat();
+        conclusion::outcome(&self.first, violations, self.limits.exceeded(&self.first.cluster))
     }
 
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
     fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let judged = catch_unwind(AssertUnwindSafe(|| {
+            let deployment = self.first.cluster.setup.deployment();
             let without_expiry = || {
-                let setup = self.origin.as_deref().and_then(sink_rows::without_expiry);
+                let life = self.origin.as_ref().map(|life| life.until_deployment(deployment));
+                let setup = life.as_ref().and_then(sink_rows::without_expiry);
                 setup.map_or_else(Vec::new, |setup| {
                     let start = if setup.lasting_job.is_some() { Run::new } else { Run::start };
                     start(setup).finish().results

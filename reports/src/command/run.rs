@@ -12,6 +12,7 @@ use stormglass_generators::DrawScenario;
 use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
+use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeEntry, TreeNode};
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
@@ -57,10 +58,9 @@ pub struct RunArgs {
     pub case: Option<PathBuf>,
     /// Stop with a savepoint halfway through the input and resume with a different parallelism;
     /// may be repeated
-    #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with_all = ["plan", "case", "json"])]
-    #[arg(conflicts_with_all = ["exports", "html"])]
+    #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with = "plan", value_parser = tasks_of)]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
-    pub rescale: Vec<super::rescale::ComponentTasks>,
+    pub rescale: Vec<(String, u64)>,
     /// Print the result as JSON
     #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
@@ -74,13 +74,32 @@ pub struct RunArgs {
     pub outputs: OutputArgs,
 }
 
+fn tasks_of(text: &str) -> Result<(String, u64), &'static str> {
+    const HELP: &str = "write the component and its number of tasks: count=7";
+    let (component, tasks) = text.split_once('=').ok_or(HELP)?;
+    Ok((component.trim().into(), tasks.trim().parse().map_err(|_| HELP)?))
+}
+
+/// Loads the scenario, to whose operations `--rescale` adds an upgrade.
+fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Files), Diagnostic> {
+    let (scenario, files) = files::load_job(&args.scenario, &args.settings, registry)?;
+    if args.rescale.is_empty() {
+        return Ok((scenario, files));
+    }
+    let tasks = args.rescale.iter().map(|(component, tasks)| TreeEntry::new(component, *tasks));
+    let mut upgrade = TreeNode::default();
+    upgrade.set("at", "50%");
+    upgrade.set("upgrade.parallelism", TreeNode::table(tasks.collect()));
+    let operations = scenario.operations.iter().map(SettingsValue::write).chain([upgrade]);
+    let setting = Override::new("operation", SettingsTree::List(operations.collect()));
+    let settings = [&args.settings[..], &[setting.with_origin("--rescale")]].concat();
+    files::load_job(&args.scenario, &settings, registry)
+}
+
 /// # Errors
 /// If the arguments, or a file that they name, are invalid.
 pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    if !args.rescale.is_empty() {
-        return Ok(super::rescale::run(args, registry)?);
-    }
-    let (scenario, files) = match files::load_job(&args.scenario, &args.settings, registry) {
+    let (scenario, files) = match load_job(args, registry) {
         Ok(loaded) => loaded,
         Err(problem) => return Ok(explain_script(args, problem)?),
     };
@@ -190,7 +209,8 @@ pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
     };
     let is_shown = |it: &&Override| !is_input(it) && it.origin.as_deref() != Some("--flink");
     words.extend(shell::options("set", args.settings.iter().filter(is_shown)));
-    words.extend(shell::options("rescale", &args.rescale));
+    let rescale = args.rescale.iter().map(|(component, tasks)| format!("{component}={tasks}"));
+    words.extend(shell::options("rescale", rescale));
     words.extend(shell::options("bug", &args.bugs));
     words
 }

@@ -113,7 +113,7 @@ pub use fault::trigger::{
 pub use fault::{FaultSpec, TriggerSpec};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
-pub use operation::{Operation, OperationSpec};
+pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
 pub use overrides::{Alternative, Override};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use script::{

@@ -42,6 +42,10 @@ pub(super) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, Unk
 
 /// Switches off what a run does not need if only its timing is used.
 pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut TopologyRun) {
+    // A hand-over needs the verdict on the old job.
+    if cluster.setup.upgrade.is_some() {
+        return;
+    }
     inspector.is_off = true;
     let observer = cluster.world.watcher_mut();
     (observer.rows, observer.buffered, observer.metrics.recorder) = (None, None, None);
@@ -59,6 +63,7 @@ pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRe
         return Err(UnknownRecovery::BaselineRestarts);
     }
     if !run.progress.has_finished(&run.cluster)
+        || run.cluster.setup.next_hand_over().is_some()
         || run.suspected_overload().is_some_and(|overload| !overload.is_tolerable())
     {
         return Err(UnknownRecovery::BaselineUnfinished);

@@ -6,6 +6,7 @@ use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::deployments::{Deployments, InheritedMetadata};
 use stormglass_cluster::connector::{BoundConnector, ServiceSetup};
 use stormglass_cluster::model::checkpoint::InitialSavepoint;
 use stormglass_cluster::model::file_names::path_of;
@@ -30,6 +31,7 @@ use stormglass_sim::world::World;
 use stormglass_verdict::layout::ClusterLayout;
 
 mod engine_settings;
+pub(super) mod service_restarts;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +39,13 @@ mod tests;
 const REGISTERS: u16 = 4;
 /// Maximum pause of a client between two operations.
 const CLIENT_PAUSE: Span = Span::millis(200);
+
+/// The place of a deployment in the life of its job.
+pub(crate) struct DeploymentSetup {
+    pub origin: Option<Arc<InitialSavepoint>>,
+    pub deployments: Deployments,
+    pub inherited: InheritedMetadata,
+}
 
 /// Builds a world that contains the whole cluster, at time zero. Clients are active for the
 /// duration of the input. The job starts from `origin`, if given.
@@ -69,7 +78,9 @@ pub fn add_to_world<W: Watcher<Node>>(
     world: &mut World<Node, W>,
 ) {
     add_machines(layout, scenario, plan.seed, world);
-    boot(layout, scenario, topology, log, plan, origin, world);
+    let (deployments, inherited) = (Deployments::single(topology), InheritedMetadata::default());
+    let deployment = DeploymentSetup { origin, deployments, inherited };
+    boot(layout, scenario, topology, log, plan, deployment, world);
 }
 
 pub(crate) fn add_machines<W: Watcher<Node>>(
@@ -104,29 +115,33 @@ pub(crate) fn add_machines<W: Watcher<Node>>(
     }
 }
 
+/// Starts the processes of a deployment. The first one also starts stores and services.
 pub(crate) fn boot<W: Watcher<Node>>(
     layout: &ClusterLayout,
     scenario: &Scenario,
     topology: &Arc<Topology>,
     log: &InputLog,
     plan: &Plan,
-    origin: Option<Arc<InitialSavepoint>>,
+    DeploymentSetup { origin, deployments, inherited }: DeploymentSetup,
     world: &mut World<Node, W>,
 ) {
+    let is_first = inherited.deployment == 0;
     let cluster = engine_settings::cluster(layout, scenario, topology, log, plan.seed);
     let retention = records::retention(&scenario.input, plan.seed);
-    let cluster = Arc::new(Cluster { origin, retention, ..cluster });
+    let cluster = Arc::new(Cluster { origin, deployments, inherited, retention, ..cluster });
     for (machine, file, data) in input_files(layout, scenario, &cluster) {
-        world.put_file(machine, file, data);
+        if is_first || layout.worker_machines().contains(&machine.0) {
+            world.put_file(machine, file, data);
+        }
     }
     for &node in &cluster.coordinators {
         let coordinator = Coordinator::new(Arc::clone(&cluster));
         world.boot(node, Node::Coordinator(Box::new(coordinator)));
     }
-    for &node in &cluster.stores {
+    for &node in cluster.stores.iter().filter(|_| is_first) {
         world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
     }
-    for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services) {
+    for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services).filter(|_| is_first) {
         for (member, &node) in (0..).zip(nodes) {
             let (cluster, seed) = (&cluster, plan.seed);
             let setup = ServiceSetup { cluster, service, member, input: log, seed };
@@ -145,7 +160,7 @@ pub(crate) fn boot<W: Watcher<Node>>(
         let supervisor = Supervisor::new(Arc::clone(&cluster), begins);
         world.boot(node, Node::Supervisor(supervisor));
     }
-    for (index, node) in (0..).zip(layout.nodes(Role::Writer)) {
+    for (index, node) in (0..).zip(layout.nodes(Role::Writer)).filter(|_| is_first) {
         let (cluster, place) = (Arc::clone(&cluster), (index, layout.writers));
         let topics =
             scenario.topic_places().filter(|place| place.medium == Some(Medium::GrowingFiles));

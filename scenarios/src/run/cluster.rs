@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_cluster::cluster::deployments::InheritedMetadata;
 use stormglass_cluster::model::file_names::path_of;
 use stormglass_cluster::model::files::{FileRef, checksum};
 use stormglass_engine::coordinator::metadata::Metadata;
@@ -22,7 +23,7 @@ use crate::checkers::checker::RunDescription;
 use crate::observer::RunObserver;
 use crate::outcome::RestartFacts;
 use crate::outcome::rows::SinkRows;
-use crate::run::boot::{self, network_spec};
+use crate::run::boot::{self, DeploymentSetup, network_spec};
 use crate::trace::recorder::TraceRecorder;
 
 /// The reason why a job is in a world.
@@ -79,54 +80,12 @@ impl SimulatedCluster {
         fault_owners: Vec<String>,
     ) -> Self {
         let own_faults = setup.plan.faults.len() - fault_owners.len();
-        let duration = setup.input_duration();
-        let Between { min, max } = setup.scenario.phases.fault_window(duration);
-        let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
-        let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = &setup;
-        let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));
-        let executed = planted.as_ref().unwrap_or(topology);
-        let mut description = RunDescription::new(scenario, executed, log, &layout, plan);
-        description.uncompacted.clone_from(&setup.published);
-        let faults = &plan.faults[..own_faults];
-        let mut observer = RunObserver::new(&description, &layout, faults, fault_phase);
-        observer.is_judging = !setup.lacks_input();
-        observer.control_events = record.control_events.then(Vec::new);
-        observer.rows = setup.row_recorder(
-            layout.shared_topics.published.map(|join| topology.component(join.sink).name.as_str()),
-        );
-        if record.history {
-            observer.start_recording(record.brief_history);
-        }
-        if record.trace && matches!(role, JobRole::First) && observer.is_judging {
-            let recorder =
-                TraceRecorder::new(topology, log, savepoint.is_some(), setup.focus.clone());
-            observer.trace = Some(Box::new(recorder));
-            observer.checkers.keep_expectations();
-        }
-        if record.snapshots {
-            observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
-        }
-        if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
-            host.replace_job(job);
-        }
-        let origin = savepoint.as_ref().map(|savepoint| {
-            let snapshot = savepoint.checkers_for(&description.dataflow);
-            observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
-            observer.checkers.audit.auditor.inherit(&savepoint.auditor);
-            observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
-            observer.host.iter_mut().for_each(|host| host.inherit(&savepoint.session));
-            savepoint.origin(topology)
-        });
-        if record.hard_inputs {
-            observer.checkers.audit.auditor.count_hard_inputs();
-        }
+        let Setup { scenario, plan, bugs, record, .. } = &setup;
+        let observer = new_observer(&setup, &layout, role, own_faults);
         let mut world = World::new(plan.seed, network_spec(scenario), observer);
         if role == JobRole::First {
             boot::add_machines(&layout, scenario, plan.seed, &mut world);
-            if setup.upgrade.is_none() {
-                let log = own_input(&setup, &layout);
-                boot::boot(&layout, scenario, topology, &log, plan, origin, &mut world);
-            }
+            deploy(&setup, &layout, InheritedMetadata::default(), &mut world);
         }
         if record.causes {
             world.record_causality();
@@ -149,12 +108,22 @@ impl SimulatedCluster {
         }
     }
 
-    /// Starts all processes of a job that is not the first, or that follows an upgrade.
+    /// Starts all processes of a job that is not the first.
     pub(super) fn boot(&mut self) {
-        let Setup { scenario, topology, plan, .. } = &*self.setup;
-        let log = own_input(&self.setup, &self.layout);
-        let origin = self.setup.savepoint.as_ref().map(|savepoint| savepoint.origin(topology));
-        boot::boot(&self.layout, scenario, topology, &log, plan, origin, &mut self.world);
+        self.deploy(InheritedMetadata::default());
+    }
+
+    pub(super) fn deploy(&mut self, inherited: InheritedMetadata) {
+        deploy(&self.setup, &self.layout, inherited, &mut self.world);
+    }
+
+    /// Watches the next deployment from now on.
+    pub(super) fn replace_job(&mut self, setup: Setup) {
+        let new = new_observer(&setup, &self.layout, self.role, self.own_faults);
+        let old = std::mem::replace(self.world.watcher_mut(), new);
+        let start = &setup.old_run().expect("a deployment has ended").start;
+        self.world.watcher_mut().succeed(old, start);
+        self.setup = Arc::new(setup);
     }
 
     /// Returns the name of a fault's target, as `SCENARIO/TARGET` for a fault of another job.
@@ -257,6 +226,66 @@ impl SimulatedCluster {
     pub(super) fn rows(&self) -> Vec<SinkRows> {
         self.world.watcher().rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows())
     }
+}
+
+fn new_observer(
+    setup: &Setup,
+    layout: &ClusterLayout,
+    role: JobRole,
+    own_faults: usize,
+) -> RunObserver {
+    let duration = setup.input_duration();
+    let Between { min, max } = setup.scenario.phases.fault_window(duration);
+    let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
+    let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = setup;
+    let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));
+    let executed = planted.as_ref().unwrap_or(topology);
+    let mut description = RunDescription::new(scenario, executed, log, layout, plan);
+    description.uncompacted.clone_from(&setup.published);
+    let faults = &plan.faults[..own_faults];
+    let mut observer = RunObserver::new(&description, layout, faults, fault_phase);
+    observer.is_judging = !setup.lacks_input();
+    observer.control_events = record.control_events.then(Vec::new);
+    observer.rows = setup.row_recorder(
+        layout.shared_topics.published.map(|join| topology.component(join.sink).name.as_str()),
+    );
+    if record.history {
+        observer.start_recording(record.brief_history);
+    }
+    if record.trace && matches!(role, JobRole::First) && observer.is_judging {
+        let recorder = TraceRecorder::new(topology, log, savepoint.is_some(), setup.focus.clone());
+        observer.trace = Some(Box::new(recorder));
+        observer.checkers.keep_expectations();
+    }
+    if record.snapshots {
+        observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
+    }
+    if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
+        host.replace_job(job);
+    }
+    if let Some(savepoint) = savepoint {
+        let snapshot = savepoint.checkers_for(&description.dataflow);
+        observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
+        observer.checkers.audit.auditor.inherit(&savepoint.auditor);
+        observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
+        observer.host.iter_mut().for_each(|host| host.inherit(&savepoint.session));
+    }
+    if record.hard_inputs {
+        observer.checkers.audit.auditor.count_hard_inputs();
+    }
+    observer
+}
+
+fn deploy(
+    setup: &Setup,
+    layout: &ClusterLayout,
+    inherited: InheritedMetadata,
+    world: &mut World<Node, RunObserver>,
+) {
+    let Setup { scenario, topology, plan, savepoint, .. } = setup;
+    let origin = savepoint.as_ref().map(|savepoint| savepoint.origin(topology));
+    let deployment = DeploymentSetup { origin, deployments: setup.deployments(), inherited };
+    boot::boot(layout, scenario, topology, &own_input(setup, layout), plan, deployment, world);
 }
 
 /// Returns the input that the job's own processes hold, without a topic on another job's brokers.

@@ -105,7 +105,10 @@ fn allowance(setup: &Setup) -> Work {
     let Setup { scenario, topology, log, plan, submitted, upstream, .. } = setup;
     let bytes: u64 = log.partitions.iter().map(|partition| partition.bytes()).sum();
     let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
-    let busy_nanos = records::duration(log).as_nanos().max(last_fault.nanos());
+    let hand_overs = plan.operations.iter().filter_map(|planned| planned.operation.hand_over());
+    let downtime = hand_overs.map(|how| how.downtime.as_nanos()).fold(0, u64::saturating_add);
+    let busy_nanos =
+        records::duration(log).as_nanos().max(last_fault.nanos()).saturating_add(downtime);
     // The drain timeout counts twice.
     let seconds = busy_nanos / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;
     let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());

@@ -156,12 +156,12 @@ impl Setup {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
-        let mut upgrade = None;
-        if scenario.operations.iter().any(|spec| spec.operation.is_upgrade()) {
-            let upgraded = scenario.topology_with(registry, loaded.as_ref())?;
-            let from = std::mem::replace(&mut topology, upgraded);
-            upgrade = Some(UpgradeSetup { from, old_run: None });
-        }
+        let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref(), &topology)?;
+        let upgrade = topologies.last().cloned().map(|last| {
+            topologies.insert(0, std::mem::replace(&mut topology, last));
+            let operations = plan.operations.clone();
+            UpgradeSetup { topologies, operations, index: 0, old_run: None }
+        });
         Ok(Setup {
             scenario,
             topology,

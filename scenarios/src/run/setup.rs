@@ -7,18 +7,22 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_cluster::cluster::deployments::{DeployedJob, Deployments};
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_flink_host::job::LoadedJob;
-use stormglass_format::plan::Plan;
-use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
+use stormglass_format::plan::{Plan, PlannedOperation};
+use stormglass_format::scenario::{
+    Guarantee, HandOver, InputSource, JobIdentity, Metric, Scenario, StopMode,
+};
 use stormglass_inputs::records;
 use stormglass_inputs::rows::ExpectedRows;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Warning;
 
+use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
-use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts};
+use crate::run::hand_over::OldRun;
 use crate::run::savepoint::Savepoint;
 use crate::trace::Focus;
 
@@ -55,7 +59,8 @@ pub struct Setup {
     pub savepoint: Option<Arc<Savepoint>>,
     /// With `rescaled-from`: the run that took the savepoint. It is repeated to obtain its rows.
     pub predecessor: Option<Arc<Setup>>,
-    /// With the operation `upgrade`: the old job. `topology` is the new one.
+    /// With the operation `upgrade`: all deployments. `topology` is that of the last, or within a
+    /// run that of the current one.
     pub upgrade: Option<UpgradeSetup>,
     /// The job that runs in place of a script on Flink, to find the rows that expiry changes.
     pub lasting_job: Option<Arc<LoadedJob>>,
@@ -63,22 +68,22 @@ pub struct Setup {
     pub submitted: Vec<Submission>,
 }
 
-/// The job before an upgrade.
+/// The deployments of a job that is upgraded.
 #[derive(Clone, Debug)]
 pub struct UpgradeSetup {
-    pub(super) from: Arc<Topology>,
-    /// `None` until the old job has run.
+    pub(super) topologies: Vec<Arc<Topology>>,
+    /// The operations of all deployments. Each upgrade ends one.
+    pub(super) operations: Vec<PlannedOperation>,
+    /// Index of the current deployment.
+    pub(super) index: usize,
+    /// The deployments before it.
     pub(super) old_run: Option<Arc<OldRun>>,
 }
 
-/// The run of the job before an upgrade.
-#[derive(Debug)]
-pub(super) struct OldRun {
-    /// The outcome, whose verdict holds only if the new job starts.
-    pub outcome: RunOutcome,
-    pub facts: UpgradeFacts,
-    /// Plan indices of the faults that were injected before the job stopped.
-    pub spent_faults: Vec<usize>,
+impl UpgradeSetup {
+    fn hand_overs(&self) -> impl Iterator<Item = HandOver> {
+        self.operations.iter().filter_map(|planned| planned.operation.hand_over())
+    }
 }
 
 /// Selects the optional parts of an outcome. No option changes the run or its digest.
@@ -202,13 +207,37 @@ impl Setup {
         self.topic.as_ref().map_or(self.upstream.is_some(), |topic| !topic.held)
     }
 
+    /// Returns the index of the current deployment.
+    pub(super) fn deployment(&self) -> usize {
+        self.upgrade.as_ref().map_or(0, |life| life.index)
+    }
+
+    /// Returns the step to the next deployment, if there is one.
+    pub(super) fn next_hand_over(&self) -> Option<HandOver> {
+        let life = self.upgrade.as_ref().filter(|life| life.index + 1 < life.topologies.len())?;
+        life.hand_overs().nth(life.index)
+    }
+
+    pub(super) fn deployments(&self) -> Deployments {
+        let Some(life) = &self.upgrade else { return Deployments::single(&self.topology) };
+        let jobs = life.topologies.iter().enumerate().map(|(index, topology)| {
+            let earlier = life.hand_overs().take(index);
+            DeployedJob {
+                topology: Arc::clone(topology),
+                job_id: earlier.filter(|how| how.job_id == JobIdentity::New).count() as u16,
+                drains: life.hand_overs().nth(index).is_some_and(|how| how.stop == StopMode::Drain),
+            }
+        });
+        Deployments(jobs.collect())
+    }
+
     pub(super) fn old_run(&self) -> Option<&OldRun> {
         self.upgrade.as_ref()?.old_run.as_deref()
     }
 
     /// Whether the job cannot run, because it lacks its input or the savepoint of an upgrade.
     pub(super) fn cannot_start(&self) -> bool {
-        self.lacks_input() || self.upgrade.is_some() && self.savepoint.is_none()
+        self.lacks_input() || self.old_run().is_some_and(|old| !old.facts.has_started)
     }
 
     /// Whether this job or one before it has faults or rare events.

@@ -124,6 +124,12 @@ pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
     let record = RecordOptions { tables: true, ..RecordOptions::default() };
     let mut setup =
         Setup { topology: Arc::new(lasting), record, fail_fast: false, ..origin.clone() };
+    for topology in setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies) {
+        let lasting = JobOracle::of(topology).map(|oracle| oracle.without_expiry(topology));
+        if let Some(lasting) = lasting {
+            *topology = Arc::new(lasting);
+        }
+    }
     Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
     Some(setup)
 }

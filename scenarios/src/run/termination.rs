@@ -29,6 +29,8 @@ pub(super) struct Progress {
     pub lull: Span,
     /// Time of the first sample at which all work was done.
     pub complete_at: Option<Instant>,
+    /// Time of the first sample at which the job had ended, if another deployment follows.
+    pub stopped_at: Option<Instant>,
     progress: u64,
     /// Time at which `progress` last rose.
     pub advanced_at: Instant,
@@ -92,6 +94,18 @@ impl Progress {
         }
     }
 
+    /// Notes whether the job has ended for an upgrade. The downtime then postpones all deadlines.
+    pub(super) fn sample_stop(&mut self, cluster: &SimulatedCluster, faults: &mut FaultInjector) {
+        if self.stopped_at.is_none()
+            && let Some(how) = cluster.setup.next_hand_over()
+            && self.has_finished(cluster)
+            && cluster.metadata().any(|metadata| metadata.is_stopped())
+        {
+            self.stopped_at = Some(cluster.world.now());
+            faults.healed_at = faults.healed_at.max(cluster.world.now() + how.downtime);
+        }
+    }
+
     /// Clears the lag of a finished job whose queues have removed records. No source reads those,
     /// so its last recovery would never end.
     pub(super) fn discount_dead_letters(&self, cluster: &mut SimulatedCluster) {
@@ -109,6 +123,11 @@ impl Progress {
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
     pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
+        if cluster.setup.next_hand_over().is_some() && self.has_finished(cluster) {
+            let requested = cluster.setup.plan.operations.last().map_or(now, |upgrade| upgrade.at);
+            let deadline = self.deadline(faults).max(requested.max(self.advanced_at) + self.lull);
+            return observer.checkers.has_fatal_error() || now >= deadline;
+        }
         if let Some(at) = observer.checkers.aborted_at() {
             return observer.checkers.has_fatal_error() || now >= at + grace_period(cluster);
         }

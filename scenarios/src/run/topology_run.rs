@@ -2,12 +2,13 @@
 
 use stormglass_sim::time::Instant;
 
+use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::inspect::load::ResourceSampler;
 use super::inspect::{Inspector, load};
 use super::other_jobs::topic_sealer::TopicSealer;
-use super::service_restarts::ServiceRestarter;
+use super::setup::Setup;
 use super::termination::Progress;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
@@ -32,13 +33,8 @@ pub(super) struct TopologyRun {
 
 impl TopologyRun {
     pub(super) fn new(cluster: SimulatedCluster, sealer: TopicSealer) -> Self {
-        let mut faults = FaultInjector::new(&cluster.setup.plan, cluster.own_faults);
-        if let Some(old) = cluster.setup.old_run() {
-            faults.cancel_from(Instant::FAR);
-            faults.healed_at = old.facts.at;
-        }
         TopologyRun {
-            faults,
+            faults: FaultInjector::new(&cluster.setup.plan, cluster.own_faults),
             sealer,
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
@@ -52,6 +48,19 @@ impl TopologyRun {
         }
     }
 
+    /// Renews the parts that belong to one deployment.
+    pub(super) fn replace_job(&mut self, setup: Setup) {
+        self.progress = Progress::new(&setup);
+        self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
+        (self.inspector, self.resources, self.event_times) = Default::default();
+        if self.overload.proved().is_some() {
+            self.overload = OverloadTrial::Untried;
+        }
+        self.faults.healed_at = self.faults.healed_at.max(self.cluster.world.now());
+        self.cluster.replace_job(setup);
+        self.inspector.on_boot(&self.cluster);
+    }
+
     /// Injects the faults whose triggers have fired, and returns whether there are any.
     pub(super) fn inject_fired(&mut self) -> bool {
         let fired = std::mem::take(&mut self.cluster.world.watcher_mut().fired);
@@ -62,16 +71,6 @@ impl TopologyRun {
     /// Does the periodic work of all parts. Their order affects the digest.
     pub(super) fn sample(&mut self, now: Instant) {
         let TopologyRun { cluster, faults, services, inspector, progress, .. } = self;
-        if let Some(start) = cluster.setup.old_run().map(|old| old.facts.at)
-            && now <= start
-        {
-            cluster.world.watcher_mut().metrics.sample(now, &[]);
-            if now == start {
-                cluster.world.watcher_mut().metrics.started_at = now;
-                cluster.boot();
-            }
-            return;
-        }
         let is_judged = cluster.world.watcher().is_judging;
         if is_judged {
             progress.end_rare_events(cluster, faults, now);
@@ -93,6 +92,7 @@ impl TopologyRun {
         progress.discount_dead_letters(cluster);
         cluster.world.watcher_mut().metrics.sample(now, &deaths);
         progress.sample_completion(cluster, now);
+        progress.sample_stop(cluster, faults);
         if progress.is_overdue(cluster, faults) {
             if self.resources.while_stuck.is_saturated() || is_loading_state(cluster) {
                 progress.on_busy(now, faults);

@@ -8,7 +8,7 @@ use stormglass_sim::settings::{
     settings,
 };
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Between, Share};
+use stormglass_sim::units::{Between, Names, Share};
 
 use super::document::{exactly_one, with_variants};
 use super::topology::TopologySettings;
@@ -53,9 +53,22 @@ pub enum Operation {
     Savepoint {},
     /// Stops the job with a savepoint. The rest of the input is not processed.
     StopWithSavepoint {},
-    /// Stops the job with a savepoint, and starts a changed job from it on a new cluster. State is
-    /// matched by the names of components and states. Absent keys stay as they are in `topology`.
+    /// Ends the job, and deploys it again against the same services, changed or not. State is
+    /// matched by the names of components and states. Absent keys of the job stay as they are.
     Upgrade {
+        /// The way in which the old job ends. If absent, "savepoint".
+        #[setting(default)]
+        stop: Option<StopMode>,
+        /// The state with which the new job starts. If absent, "savepoint", or "checkpoint" after a
+        /// cancel.
+        #[setting(default)]
+        from: Option<StartFrom>,
+        /// Id of the new job. If absent, "new".
+        #[setting(default)]
+        job_id: Option<JobIdentity>,
+        /// Time between the end of the old job and the start of the new cluster. If absent, none.
+        #[setting(default)]
+        downtime: Option<Span>,
         /// Name of another registered topology, which does not inherit the settings.
         #[setting(default)]
         name: Option<String>,
@@ -96,6 +109,71 @@ pub enum Operation {
     Activate {},
     /// Kills the topology: it ends without a savepoint, and its resources are released.
     Kill {},
+}
+
+/// The way in which a deployment ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a way to stop", plural = "ways")]
+pub enum StopMode {
+    /// With a savepoint, whose outputs are committed.
+    Savepoint,
+    /// With a savepoint, after the final watermark has closed all windows.
+    Drain,
+    /// At once. Checkpoints are retained, and transactions stay open.
+    Cancel,
+}
+
+/// The state with which a deployment starts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a starting point", plural = "starting points")]
+pub enum StartFrom {
+    /// The latest savepoint.
+    Savepoint,
+    /// The latest retained checkpoint.
+    Checkpoint,
+    /// No state, and the offsets of the last commit.
+    Offsets,
+    /// No state, and the beginning of the input.
+    Nothing,
+}
+
+/// The job id of a deployment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a job id", plural = "job ids")]
+pub enum JobIdentity {
+    /// An id that no earlier deployment had.
+    New,
+    /// The id of the previous deployment.
+    Same,
+}
+
+/// The step from one deployment to the next: an upgrade with its defaults filled in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct HandOver {
+    pub stop: StopMode,
+    pub from: StartFrom,
+    pub job_id: JobIdentity,
+    pub downtime: Span,
+    /// Whether more than the parallelism may change.
+    pub changes_job: bool,
+    pub ignores_unclaimed: bool,
+}
+
+impl HandOver {
+    fn describe(self) -> String {
+        let stop = match self.stop {
+            StopMode::Savepoint => "",
+            StopMode::Drain => "drain and ",
+            StopMode::Cancel => "cancel and ",
+        };
+        let from = match self.from {
+            StartFrom::Savepoint => "a savepoint",
+            StartFrom::Checkpoint => "a checkpoint",
+            StartFrom::Offsets => "committed offsets",
+            StartFrom::Nothing => "nothing",
+        };
+        format!("{stop}upgrade from {from}")
+    }
 }
 
 /// An operation while the job runs: `at` sets the time, and one of the other keys sets the request.
@@ -153,6 +231,39 @@ impl Operation {
         matches!(self, Operation::Upgrade { .. })
     }
 
+    /// Returns `None` unless this is an upgrade.
+    pub fn hand_over(&self) -> Option<HandOver> {
+        let Operation::Upgrade {
+            stop,
+            from,
+            job_id,
+            downtime,
+            name,
+            settings,
+            sql,
+            query,
+            jar,
+            ignore_unclaimed_state,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        let stop = stop.unwrap_or(StopMode::Savepoint);
+        Some(HandOver {
+            stop,
+            from: from.unwrap_or(match stop {
+                StopMode::Savepoint | StopMode::Drain => StartFrom::Savepoint,
+                StopMode::Cancel => StartFrom::Checkpoint,
+            }),
+            job_id: job_id.unwrap_or(JobIdentity::New),
+            downtime: downtime.unwrap_or_default(),
+            changes_job: [name, sql, query, jar].iter().any(|key| key.is_some())
+                || !settings.is_absent(),
+            ignores_unclaimed: *ignore_unclaimed_state,
+        })
+    }
+
     /// Returns the jar to which a job is upgraded.
     pub fn new_jar(&self) -> Option<&str> {
         match self {
@@ -183,7 +294,9 @@ impl Operation {
             Operation::Join { who } => format!("{who} joins"),
             Operation::Savepoint {} => "savepoint".to_string(),
             Operation::StopWithSavepoint {} => "stop with savepoint".to_string(),
-            Operation::Upgrade { .. } => "upgrade from a savepoint".to_string(),
+            Operation::Upgrade { .. } => {
+                self.hand_over().map(HandOver::describe).unwrap_or_default()
+            }
             Operation::Transfer {} => "leadership to another coordinator".to_string(),
             Operation::Deactivate {} => "deactivate".to_string(),
             Operation::Activate {} => "activate".to_string(),

@@ -64,7 +64,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             let message = "there is no other coordinator that could lead";
             invalid("", message, "raise `cluster.coordinators`")
         }
-        Operation::StopWithSavepoint {} | Operation::Upgrade { .. } if !is_last(scenario, spec) => {
+        Operation::StopWithSavepoint {} if !is_last(scenario, spec) => {
             let message = "other operations may come after the job has stopped";
             invalid("", message, "move it behind all other operations")
         }
@@ -72,13 +72,17 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             let changes_job =
                 name.is_some() || sql.is_some() || query.is_some() || !settings.is_absent();
             let has_sql = sql.is_some() || scenario.topology.sql.is_some() && name.is_none();
-            if scenario.operations.iter().filter(|spec| spec.operation.is_upgrade()).count() > 1 {
-                invalid("", "a run has at most one upgrade", "remove the others")
+            let earlier =
+                scenario.operations.iter().take_while(|other| !std::ptr::eq(*other, spec));
+            let mut earlier = earlier.filter(|other| other.operation.is_upgrade());
+            if !earlier.all(|other| always_precedes(scenario, other, spec)) {
+                let help = "list them in order, at times of one kind that do not overlap";
+                invalid("", "the upgrade may come before an earlier one in the list", help)
             } else if !scenario.rescaled_from.is_empty() {
                 let help = "write `upgrade.parallelism` instead of `rescaled-from`";
                 invalid("", "the job already starts from a savepoint", help)
             } else if !scenario.submissions.is_empty() {
-                let message = "the new job starts on a new cluster, without submitted topologies";
+                let message = "an upgrade replaces the workers that submitted topologies share";
                 invalid("", message, "remove `submit`")
             } else if changes_job && scenario.topology.script.is_some() {
                 let help = "compare two scripts with `stormglass upgrade old.sql new.sql`";

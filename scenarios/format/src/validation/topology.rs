@@ -27,26 +27,27 @@ pub struct PlanCache(RefCell<Vec<(Scenario, TopologyBuilder)>>);
 type Planner<'a> = dyn Fn(&Scenario, Option<&Script>) -> Result<TopologyBuilder, Diagnostic> + 'a;
 
 impl Scenario {
-    /// Builds the topology with the scenario's settings and parallelism. With an upgrade, this is
-    /// the new topology, to which the outcome of a run refers.
+    /// Builds the topology with the scenario's settings and parallelism. With upgrades, this is
+    /// the last topology, to which the outcome of a run refers.
     ///
     /// # Errors
     /// If the topology or a component is unknown, a topology setting is invalid, or the parallelism
     /// does not fit.
     pub fn topology(&self, registry: &Registry) -> Result<Arc<Topology>, Diagnostic> {
-        self.topology_with(registry, None)
+        self.last_topology(registry, None, &|job, loaded| job.builder(registry, loaded))
     }
 
-    /// Like [`Scenario::topology`], with the result of [`Script::with_initial_rows`].
+    /// Builds the topology after each upgrade, with the result of [`Script::with_initial_rows`].
     ///
     /// # Errors
     /// As [`Scenario::topology`].
-    pub fn topology_with(
+    pub fn upgraded_topologies(
         &self,
         registry: &Registry,
         loaded: Option<&Script>,
-    ) -> Result<Arc<Topology>, Diagnostic> {
-        self.last_topology(registry, loaded, &|job, loaded| job.builder(registry, loaded))
+        initial: &Topology,
+    ) -> Result<Vec<Arc<Topology>>, Diagnostic> {
+        self.build_upgrades(registry, loaded, initial, &|job, loaded| job.builder(registry, loaded))
     }
 
     /// Like [`Scenario::topology`], but plans the same SQL only once. Do not run the result: its
@@ -96,22 +97,36 @@ impl Scenario {
         plan: &Planner<'_>,
     ) -> Result<Arc<Topology>, Diagnostic> {
         let initial = self.build_topology(registry, plan(self, loaded)?)?;
-        let Some(index) = self.operations.iter().position(|spec| spec.operation.is_upgrade())
-        else {
-            return Ok(initial);
-        };
-        let upgraded = self.after(&self.operations[index].operation, plan);
-        upgraded.and_then(|new| new.build_topology(registry, plan(&new, loaded)?)).map_err(
-            |problem| {
-                let path = format!("operation.{}.upgrade", index + 1);
+        Ok(self.build_upgrades(registry, loaded, &initial, plan)?.pop().unwrap_or(initial))
+    }
+
+    fn build_upgrades(
+        &self,
+        registry: &Registry,
+        loaded: Option<&Script>,
+        initial: &Topology,
+        plan: &Planner<'_>,
+    ) -> Result<Vec<Arc<Topology>>, Diagnostic> {
+        let (mut upgraded, mut topologies) = (None::<Scenario>, Vec::new());
+        let numbered = (1..).zip(&self.operations);
+        for (number, spec) in numbered.filter(|(_, spec)| spec.operation.is_upgrade()) {
+            let locate = |problem: Diagnostic| {
                 let message = format!("after the upgrade: {}", problem.message);
                 Diagnostic {
                     help: problem.help,
                     is_unjudged: problem.is_unjudged,
-                    ..self.origin.error_at_value(&path, message)
+                    ..self.origin.error_at_value(&format!("operation.{number}.upgrade"), message)
                 }
-            },
-        )
+            };
+            let old = upgraded.as_ref().unwrap_or(self);
+            let new = old.after(&spec.operation, plan).map_err(locate)?;
+            let builder = plan(&new, loaded).map_err(locate)?;
+            let topology = new.build_topology(registry, builder).map_err(locate)?;
+            check_lasting_services(initial, &topology).map_err(locate)?;
+            topologies.push(topology);
+            upgraded = Some(new);
+        }
+        Ok(topologies)
     }
 
     /// Returns the scenario of the job that an upgrade starts.
@@ -177,7 +192,7 @@ impl Scenario {
         }
     }
 
-    /// Like [`Scenario::topology_with`], but before any upgrade.
+    /// Builds the topology before any upgrade, with the result of [`Script::with_initial_rows`].
     ///
     /// # Errors
     /// As [`Scenario::topology`].
@@ -396,6 +411,24 @@ fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagn
                 let help = format!("raise topology.parallelism.{component}");
                 return Err(scenario.origin.error_at_value(&path, message).help(help));
             }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that an upgraded job finds its input queues and Cassandra tables, which go by the ids of
+/// components.
+fn check_lasting_services(initial: &Topology, upgraded: &Topology) -> Result<(), Diagnostic> {
+    for component in upgraded.components() {
+        let Some(service) = component.service.map(|id| upgraded.service(id)) else { continue };
+        let goes_by_id = service.kind == "cassandra"
+            || service.kind == "rabbitmq" && component.inputs.is_empty();
+        if goes_by_id && initial.find(&component.name).is_none_or(|old| old.id != component.id) {
+            let message = format!(
+                "`{}` has another position in the job, and the simulated `{}` knows it by that",
+                component.name, service.name
+            );
+            return Err(Diagnostic::new("", message).help("keep the names of all components"));
         }
     }
     Ok(())

@@ -24,7 +24,7 @@ use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
     self, Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation,
-    RecoveryMechanism, Role, Scenario, StateBackend,
+    RecoveryMechanism, Role, Scenario, StateBackend, StopMode,
 };
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
@@ -250,6 +250,9 @@ pub(super) fn script(
             }
             Operation::Activate {} => ClientOperation::Command(Command::Activate { active: true }),
             Operation::Kill {} => ClientOperation::Command(Command::Kill),
+            Operation::Upgrade { stop: Some(StopMode::Cancel), .. } => {
+                ClientOperation::Command(Command::Cancel)
+            }
             Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
             Operation::StopWithSavepoint {} | Operation::Upgrade { .. } => {
                 ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)

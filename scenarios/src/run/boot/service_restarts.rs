@@ -8,8 +8,8 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::pending::CrashLoop;
 
-use super::cluster::SimulatedCluster;
-use super::faults::FaultInjector;
+use crate::run::cluster::SimulatedCluster;
+use crate::run::faults::FaultInjector;
 
 /// Roles that the machines' init systems keep running. Workers are restarted by their supervisors.
 const SERVICES: [Role; 8] = [
@@ -36,7 +36,7 @@ struct ServiceExits {
 
 /// The init systems of all machines.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ServiceRestarter {
+pub(crate) struct ServiceRestarter {
     /// Services that exited by themselves, with the time of their restart.
     pending_restarts: Vec<(Instant, NodeId)>,
     /// The world's count of process starts and ends when all services were last seen up.
@@ -46,7 +46,7 @@ pub(super) struct ServiceRestarter {
 
 impl ServiceRestarter {
     /// Finds services that have exited, and restarts those whose delay has passed.
-    pub(super) fn restart_services(
+    pub(crate) fn restart_services(
         &mut self,
         cluster: &mut SimulatedCluster,
         faults: &FaultInjector,
@@ -81,7 +81,7 @@ impl ServiceRestarter {
 
     /// Returns the services that keep the run from finishing, if a majority of one role or of one
     /// named service keeps exiting.
-    pub(super) fn failing_services(
+    pub(crate) fn failing_services(
         &self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
