@@ -108,6 +108,11 @@ impl BarrierChecker {
         let exactly_once = run.scenario.barriers.mode == Guarantee::ExactlyOnce;
         let mut oracle = Oracle::new(Arc::clone(&dataflow), log.clone());
         oracle.saves_rows = run.scenario.state.backend == StateBackend::Remote;
+        let mut stops =
+            run.scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
+        if stops.any(|how| how.stop == stormglass_format::scenario::StopMode::Drain) {
+            oracle.allow_drain();
+        }
         if !exactly_once {
             // The oracle requires exactly-once processing.
             oracle.disable();
