@@ -22,6 +22,7 @@ pub(crate) mod checkpoints;
 mod claim;
 pub mod failure;
 mod json;
+mod life;
 mod recovery;
 pub(crate) mod report;
 mod script;
@@ -58,7 +59,7 @@ impl Report<'_> {
     }
 
     fn has_run(&self) -> bool {
-        self.outcome.upgrade.as_ref().is_none_or(|upgrade| upgrade.has_started)
+        self.outcome.upgrades.last().is_none_or(|upgrade| upgrade.has_started)
     }
 
     fn full_page(&self) -> String {
@@ -109,7 +110,7 @@ impl Report<'_> {
         let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
         match verdict {
             Verdict::Holds if warnings.iter().any(is_upgrade_damage) => {
-                (Style::Yellow, "the upgrade leaves wrong state, which is allowed".into())
+                (Style::Yellow, self.allowed_upgrade_damage())
             }
             Verdict::Holds => (Style::Green, self.claim()),
             Verdict::Broken { violations } if self.misses_thresholds() => {
@@ -254,31 +255,6 @@ impl Report<'_> {
             table.row([words::instant(*at), operation.describe()]);
         }
         self.table_section(&format!("Operations: {}", operations.len()), &table)
-    }
-
-    /// Renders the old job of an upgrade, and the effect on each state.
-    fn upgrade_section(&self) -> String {
-        let Some(upgrade) = &self.outcome.upgrade else { return String::new() };
-        let line = |label: &str, text: &str| labelled(label, text, 2, 14, self.terminal);
-        let end = upgrade.savepoint.map_or("no savepoint".to_string(), |id| {
-            format!("stopped with savepoint {id} at {}", words::instant(upgrade.at))
-        });
-        let records = plural(upgrade.records, "record");
-        let late = count(upgrade.late);
-        let restarts = plural(upgrade.restarts, "restart");
-        let old = format!("{}; {records}, {late} late, {restarts}; {end}", upgrade.verdict);
-        let new = match upgrade.has_started {
-            true => "started then; the sections below are about it",
-            false => "not started; the sections below are about the old job",
-        };
-        let mut out = self.heading("Upgrade") + &line("old job", &old) + &line("new job", new);
-        for (index, state) in upgrade.states.iter().enumerate() {
-            let reason = words::unless_empty(": ", &state.reason, "");
-            let effect = state.effect.name();
-            let text = format!("`{}` of {}: {effect}{reason}", state.state, state.component);
-            out += &line(if index == 0 { "states" } else { "" }, &text);
-        }
-        out
     }
 
     fn submitted_section(&self) -> String {

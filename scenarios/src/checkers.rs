@@ -16,7 +16,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, Root};
+use stormglass_api::ids::{CheckpointId, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
@@ -52,6 +52,7 @@ pub(crate) mod control_plane;
 pub(crate) mod data_plane;
 pub mod delivery_guarantee;
 mod serving_leader;
+pub(crate) mod succession;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod whole_input;
@@ -64,9 +65,11 @@ use delivery_guarantee::Recovery;
 use delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 use delivery_guarantee::mechanism::StoredRows;
 use stormglass_reference::event_time::LateEntry;
+use stormglass_reference::expected_outputs::SinkOutput;
 use stormglass_verdict::finding::{Finding, Subject, Violation, Witness};
 use stormglass_verdict::pending::{Pending, UnfinishedRun};
 use stormglass_verdict::report::{CheckedEvent, Findings};
+use succession::Succession;
 
 #[inline(always)]
 const fn reads<C: Checker>(kind: Frequent) -> bool {
@@ -94,6 +97,9 @@ macro_rules! checkers {
 
             fn new(run: &RunDescription) -> Self {
                 Common { $($name: <$checker>::new(run),)+ }
+            }
+            fn succeed(&mut self, old: Self, start: &Succession) {
+                $(self.$name.succeed(old.$name, start);)+
             }
             #[inline]
             fn on_executed(
@@ -198,6 +204,7 @@ pub(crate) struct Checkers {
     late: LateReports,
     injected: FaultEffects,
     findings: Findings,
+    defers_commits: bool,
     /// Unfinished work at the end of a run that could not make progress for a legitimate reason.
     standstill: Option<UnfinishedRun>,
     /// Proof that the input kept the run from finishing, if any.
@@ -217,6 +224,7 @@ impl Checkers {
             late: LateReports::default(),
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
             findings: Findings::default(),
+            defers_commits: false,
             standstill: None,
             input_excuse: None,
             input_blocked: None,
@@ -234,6 +242,41 @@ impl Checkers {
         // The replays of the earlier run are unknown.
         self.whole_input.exact = None;
         self.common.databases.inherit(log, snapshot.positions());
+    }
+
+    /// Takes over what the checkers of the deployment before know about services and faults.
+    pub(crate) fn succeed(&mut self, old: Checkers, start: &Succession) {
+        self.common.succeed(old.common, start);
+        self.recovery.barriers_mut().succeed(old.recovery.barriers().clone(), start);
+        (self.whole_input.exact, self.injected) = (None, old.injected);
+        if !start.mixes_results {
+            self.late = old.late;
+        }
+        self.common.on_fault(&self.injected);
+        self.recovery.on_fault(&self.injected);
+    }
+
+    /// Processes a report on a transaction of an earlier deployment, and returns the outputs that
+    /// become visible. `renumbered` is the same report with `heir` in place of the old task.
+    pub(crate) fn on_earlier_transaction(
+        &mut self,
+        deployment: usize,
+        witness: Witness,
+        heir: TaskId,
+        renumbered: Observation,
+    ) -> Vec<SinkOutput> {
+        if !matches!(renumbered, Observation::PreCommitted { .. }) {
+            let event = Witness { observation: renumbered, ..witness };
+            self.common.old_transactions.on_observation(&mut self.findings.begin_event(event));
+        }
+        let checker = self.recovery.barriers_mut();
+        checker.on_earlier_transaction(deployment, heir, witness, &mut self.findings)
+    }
+
+    /// Leaves the open transactions of a cancelled job to the checkers of its next deployment.
+    pub(crate) fn defer_commits(&mut self) {
+        self.defers_commits = true;
+        self.recovery.barriers_mut().defers_commits = true;
     }
 
     /// Processes an observation that `node` reported at true time `at`.
@@ -415,7 +458,7 @@ impl Checkers {
 
     /// Runs the checks that need the whole run.
     pub(crate) fn finish(&mut self) {
-        if let Some(at) = self.aborted_at() {
+        if let Some(at) = self.aborted_at().filter(|_| !self.defers_commits) {
             self.recovery.on_abandoned(at, self.findings.now);
         }
         self.common.finish(&mut self.findings);

@@ -85,8 +85,11 @@ pub(crate) struct Metrics {
     to_read: u64,
     /// Sum of the offsets at the start of the run, including those of a savepoint.
     initial_offset_sum: u64,
-    /// Time at which the job starts: zero, unless it follows an upgrade.
-    pub(crate) started_at: Instant,
+    /// Highest read positions of the earlier deployments, by spout and partition.
+    earlier_offsets: Vec<u64>,
+    /// Time at which this deployment read its first record.
+    pub(crate) reading_at: Option<Instant>,
+    pub(crate) after_upgrade: Option<initial_backlog::InitialCatchUp>,
     /// Next offset to read in the newest generation, by spout and partition.
     positions: Vec<u64>,
     /// Offsets committed at the broker, if the job commits them there.
@@ -150,7 +153,9 @@ impl Metrics {
             to_read: spouts * log.len() - start_offsets.iter().sum::<u64>(),
             max_offsets: start_offsets.clone(),
             initial_offset_sum: start_offsets.iter().sum(),
-            started_at: Instant::ZERO,
+            earlier_offsets: start_offsets.clone(),
+            reading_at: None,
+            after_upgrade: run.has_upgrades().then(|| initial_backlog::InitialCatchUp::new(run)),
             arrived: vec![0; log.partitions.len()],
             next_arrival: Instant::ZERO,
             lag: None,
@@ -163,7 +168,7 @@ impl Metrics {
             hops: 0,
             backlog: BacklogTracker::new(topology.tasks(), first_arrival(&log), last_arrival)
                 .with_initial(run.scenario.input.backlog),
-            catch_up: initial_backlog::InitialCatchUp::new(run),
+            catch_up: run.scenario.input.backlog.map(|_| initial_backlog::InitialCatchUp::new(run)),
             last_new_read: Instant::ZERO,
             useful: WorkTracker::new(&topology, fault_phase),
             latency: Histogram::default(),
@@ -204,7 +209,9 @@ impl Metrics {
             self.useful.on_executed(task, inputs);
             if let Some(arrival) = self.arrival(root) {
                 self.backlog.on_executed(now, task, arrival);
-                self.catch_up.iter_mut().for_each(|catch_up| catch_up.on_executed(now, arrival));
+                for catch_up in self.catch_up.iter_mut().chain(&mut self.after_upgrade) {
+                    catch_up.on_executed(now, arrival);
+                }
             }
             self.restarts.on_executed(now, batch.iter().filter_map(root_of));
             if self.timeliness.is_some() {
@@ -263,6 +270,7 @@ impl Metrics {
         is_current: bool,
     ) {
         self.records_read += records;
+        self.reading_at.get_or_insert(now);
         let index = self.offset_index(task, first);
         let next = first.offset() + records;
         if let Some(recorder) = &mut self.recorder {
@@ -299,7 +307,13 @@ impl Metrics {
     }
 
     /// Records outputs that have become visible to readers.
-    fn on_visible(&mut self, now: Instant, task: TaskId, roots: &[Root], is_transaction: bool) {
+    pub(crate) fn on_visible(
+        &mut self,
+        now: Instant,
+        task: TaskId,
+        roots: &[Root],
+        is_transaction: bool,
+    ) {
         let sink = self.topology.component_of(task).id;
         self.published[usize::from(sink.0)] += roots.len() as u64;
         // A separate loop lets the CPU overlap the cache misses on these old records.
@@ -436,6 +450,38 @@ impl Metrics {
         self.positions.clone_from(&positions);
         self.lag = None;
         self.retained.push(savepoint, CheckpointKind::Savepoint, positions);
+    }
+
+    /// Continues the measurements of the deployment before.
+    pub(crate) fn succeed(&mut self, old: Metrics, now: Instant) {
+        self.after_upgrade.iter_mut().for_each(|catch_up| catch_up.start_at(now));
+        let (furthest, partitions) = (Vec::from_iter(old.furthest_offsets()), self.arrived.len());
+        for (spout, offsets) in
+            self.topology.spouts().zip(self.earlier_offsets.chunks_mut(partitions))
+        {
+            let mut before = old.topology.spouts().zip(furthest.chunks(partitions));
+            if let Some((_, read)) = before.find(|(old, _)| old.partitions == spout.partitions) {
+                offsets.copy_from_slice(read);
+            }
+        }
+        for (sink, outputs) in old.published() {
+            let Some(sink) = self.topology.find(&sink) else { continue };
+            self.published[usize::from(sink.id.0)] = outputs;
+        }
+        self.initial_offset_sum = self.start_offsets.iter().sum();
+        (self.records_read, self.hops) = (old.records_read, old.hops);
+        (self.last_new_read, self.refused) = (old.last_new_read, old.refused);
+        (self.latency, self.max_lag, self.catch_up) = (old.latency, old.max_lag, old.catch_up);
+        (self.lag_samples, self.normal_lag) = (old.lag_samples, old.normal_lag);
+        (self.checkpoints, self.checkpoint_time) = (old.checkpoints, old.checkpoint_time);
+        (self.recorder, self.timeliness) = (old.recorder, old.timeliness);
+        let components = self.topology.components().len();
+        self.timeliness.iter_mut().for_each(|timeliness| timeliness.grow_to(components));
+    }
+
+    /// Returns the highest read positions of all deployments.
+    fn furthest_offsets(&self) -> impl Iterator<Item = u64> {
+        self.max_offsets.iter().zip(&self.earlier_offsets).map(|(own, earlier)| *own.max(earlier))
     }
 
     pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault, protocols: &ProtocolTracker) {
@@ -603,10 +649,10 @@ impl Metrics {
     }
 
     pub(crate) fn flow_facts(&self, kernel_events: u64, late: u64) -> FlowFacts {
-        let new = self.max_offsets.iter().sum::<u64>() - self.initial_offset_sum;
+        let new = self.furthest_offsets().sum::<u64>() - self.initial_offset_sum;
         // Several spouts may read the same record; count it once.
         let records = new * self.log.len() / self.to_read.max(1);
-        let reading = self.last_new_read.since(first_arrival(&self.log).max(self.started_at));
+        let reading = self.last_new_read.since(first_arrival(&self.log));
         FlowFacts {
             read: self.records_read,
             records,

@@ -37,6 +37,7 @@ use crate::protocol_state::ProtocolTracker;
 use crate::trace::recorder::TraceRecorder;
 
 mod dedup;
+mod deployments;
 pub(crate) mod queue_reader;
 mod sums;
 pub(crate) mod targets;
@@ -76,6 +77,8 @@ pub(crate) struct RunObserver {
     pub(crate) protocols: ProtocolTracker,
     layout: ClusterLayout,
     topology: Arc<Topology>,
+    /// The topologies of the earlier deployments.
+    earlier: Vec<Arc<Topology>>,
     /// Tasks that have uploaded files for a pending checkpoint.
     uploads: SortedSet<(CheckpointId, TaskId)>,
     /// Checkpoint events of the last handler for which the driver must inspect the disks.
@@ -178,6 +181,7 @@ impl RunObserver {
             protocols: ProtocolTracker::new(topology, acking),
             layout: layout.clone(),
             topology: Arc::clone(topology),
+            earlier: Vec::new(),
             uploads: SortedSet::new(),
             storage_events: Vec::new(),
             fired: Vec::new(),
@@ -422,6 +426,9 @@ impl Watcher<Node> for RunObserver {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_observation(at, observation);
         }
+        if let Some(deployment) = self.earlier_deployment(observation) {
+            return self.on_earlier(deployment, at, observation);
+        }
         self.count += 1;
         if let Some(buffered) = &mut self.buffered {
             buffered.push((at, *observation));
@@ -490,7 +497,11 @@ impl Watcher<Node> for RunObserver {
             Some(Observation::Executed { .. }) if can_batch && self.can_defer_ends => {
                 self.on_executed_with_ends(at, observations)
             }
-            Some(Observation::Staged { .. }) if can_batch => self.on_staged(at, observations),
+            Some(first @ Observation::Staged { .. })
+                if can_batch && self.earlier_deployment(first).is_none() =>
+            {
+                self.on_staged(at, observations)
+            }
             Some(Observation::GroupCut { .. }) if can_batch && self.is_judging => {
                 self.checkers.on_snapshots(at.time, at.node, observations);
             }

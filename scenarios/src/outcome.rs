@@ -85,9 +85,9 @@ pub struct RunOutcome {
     /// The topologies that were submitted to the running cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub submitted: Vec<SubmittedFacts>,
-    /// The upgrade, if there is one. Restarts and measurements are then those of the new job.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub upgrade: Option<UpgradeFacts>,
+    /// The steps between deployments. Load, resources and leaders are those of the last deployment.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub upgrades: Vec<UpgradeFacts>,
     /// The faults of the plan, in order.
     pub faults: Vec<FaultOutcome>,
     pub restarts: Vec<RestartFacts>,
@@ -360,6 +360,8 @@ named! {
     /// The job before an upgrade did not stop, or its savepoint is unreadable.
     NoSavepoint = "no-savepoint":
         "the job was not upgraded, because it did not stop with a readable savepoint",
+    /// The retained checkpoint is unreadable, or has tuples in flight.
+    NoCheckpoint { why: Name } = "no-checkpoint": "the job was not upgraded, because {why}",
     /// The new job cannot restore the savepoint.
     UpgradeRefused { effect: Name, component: Name, reason: Name } = "upgrade-refused":
         "the upgrade is {effect} because of `{component}`: {reason}",

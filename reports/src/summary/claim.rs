@@ -60,8 +60,8 @@ impl Report<'_> {
 
     fn checked_records(&self) -> String {
         let verb = if self.has_unchecked_end() { "read" } else { "checked" };
-        let RunOutcome { flow, input, upgrade, .. } = self.outcome;
-        let reached = flow.records + upgrade.as_ref().map_or(0, |old| old.records);
+        let RunOutcome { flow, input, .. } = self.outcome;
+        let reached = flow.records;
         match removed_records(self.outcome) {
             Some(removal) => {
                 let others = reached.min(input.records.saturating_sub(input.removed));

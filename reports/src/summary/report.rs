@@ -47,7 +47,7 @@ impl<'a> Report<'a> {
 
     pub fn names(&self) -> Names<'_> {
         // The components of an upgrade belong to two scripts.
-        let script = self.scenario.origin.script().filter(|_| self.outcome.upgrade.is_none());
+        let script = self.scenario.origin.script().filter(|_| self.outcome.upgrades.is_empty());
         Names {
             trace: self.outcome.trace.as_deref(),
             script,

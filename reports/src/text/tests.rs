@@ -650,6 +650,7 @@ fn every_reason_has_its_sentence() {
         },
         Why::OldJobUnjudged { verdict: Name("not judged".into()) },
         Why::NoSavepoint,
+        Why::NoCheckpoint { why: Name("it is gone".into()) },
         Why::UpgradeRefused {
             effect: Name("refused at task start".into()),
             component: Name("count".into()),
@@ -823,6 +824,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             component: name("count"),
             state: name("total"),
         },
+        Warning::OpenFileChanged { sink: name("archive") },
+        Warning::FailoverBehindSavepoint { sink: name("archive") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];
     assert_all(Warning::NAMES, warnings.iter().map(Warning::name));

@@ -239,7 +239,7 @@ impl Oracle {
         if let Some(reversed) = &mut self.reversed {
             reversed.dataflow = Arc::clone(&self.dataflow);
         }
-        self.is_disabled = from.is_disabled;
+        self.is_disabled |= from.is_disabled;
         self.is_upgraded = from.is_upgraded;
         for (component, rows) in
             self.dataflow.topology.components().iter().zip(&from.operator_state)

@@ -124,9 +124,14 @@ impl ExpectedOutputs {
     }
     /// Returns the task, number of missing outputs, and checkpoint of the first open transaction.
     pub fn pending(&self) -> Option<(TaskId, u64, CheckpointId)> {
-        let open = self.open.first()?;
-        let (task, _, checkpoint) = open.key;
-        Some((task, open.missing(), checkpoint))
+        self.all_pending().next()
+    }
+    pub fn all_pending(&self) -> impl Iterator<Item = (TaskId, u64, CheckpointId)> {
+        self.open.iter().map(|open| (open.key.0, open.missing(), open.key.2))
+    }
+    /// Forgets the transactions that nobody has to commit.
+    pub fn retain(&mut self, is_due: &dyn Fn(TaskId, CheckpointId) -> bool) {
+        self.open.retain(|&Transaction { key: (task, _, id), .. }| is_due(task, id));
     }
     /// Reports the outputs that are still not visible at the end of the run.
     pub fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {

@@ -27,6 +27,7 @@ use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::checkpoints::files::FileDefect;
+use super::succession::Succession;
 use crate::outcome::Why;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,6 +87,10 @@ impl RunDescription {
             rebalance_times: rebalances.map(|spec| spec.at).collect(),
             scenario: Arc::clone(scenario),
         }
+    }
+
+    pub(crate) fn has_upgrades(&self) -> bool {
+        self.scenario.operations.iter().any(|spec| spec.operation.is_upgrade())
     }
 }
 
@@ -318,6 +323,13 @@ pub(crate) trait Checker {
     const READS: &[Frequent] = &[];
 
     fn new(run: &RunDescription) -> Self;
+
+    /// Takes over what the checker of the deployment before knows about lasting services.
+    fn succeed(&mut self, _old: Self, _start: &Succession)
+    where
+        Self: Sized,
+    {
+    }
 
     /// Handles an infrequent observation, or one of those in [`Checker::READS`].
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>);

@@ -99,6 +99,23 @@ macro_rules! mechanisms {
     };
 }
 
+impl Recovery {
+    /// Returns the checker of a job that can be deployed several times.
+    pub(crate) fn barriers(&self) -> &barriers::BarrierChecker {
+        match self {
+            Recovery::Checkpoints(checker) | Recovery::MicroBatches(checker) => checker,
+            _ => unreachable!("an upgrade needs checkpoints"),
+        }
+    }
+
+    pub(super) fn barriers_mut(&mut self) -> &mut barriers::BarrierChecker {
+        match self {
+            Recovery::Checkpoints(checker) | Recovery::MicroBatches(checker) => checker,
+            _ => unreachable!("an upgrade needs checkpoints"),
+        }
+    }
+}
+
 mechanisms! {
     Checkpoints: barriers::BarrierChecker,
     MicroBatches: barriers::BarrierChecker,

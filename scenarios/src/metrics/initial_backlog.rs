@@ -1,4 +1,4 @@
-//! Measures the time that a job needs to catch up with `input.backlog`.
+//! Measures the time that a job needs to catch up with `input.backlog`, or after an upgrade.
 //!
 //! The job is behind until each task has executed the backlog. That period extends to each late
 //! execution of a record that has arrived within it. A later outage is no part of it.
@@ -13,13 +13,14 @@ use crate::checkers::checker::RunDescription;
 pub(crate) struct InitialCatchUp {
     /// Longest delay of a record that waits in no queue.
     usual_delay: Span,
+    backlog_end: Instant,
     pub(crate) behind_until: Instant,
+    /// The latest arrival of an executed record.
+    newest: Instant,
 }
 
 impl InitialCatchUp {
-    /// Returns `None` for a job that starts without a backlog.
-    pub(super) fn new(run: &RunDescription) -> Option<Self> {
-        run.scenario.input.backlog?;
+    pub(super) fn new(run: &RunDescription) -> Self {
         let flow = run.scenario.simulated_flow();
         let poll = match run.scenario.recovery {
             RecoveryMechanism::MicroBatches => {
@@ -30,11 +31,23 @@ impl InitialCatchUp {
         let components = run.dataflow.topology.components().iter();
         let hops = components.map(|component| flow.flush + component.longest_time());
         let usual_delay = hops.fold(poll * 2, |sum, hop| sum + hop);
-        Some(InitialCatchUp { usual_delay, behind_until: InitialBacklog::END })
+        let end = InitialBacklog::END;
+        InitialCatchUp { usual_delay, backlog_end: end, behind_until: end, newest: Instant::ZERO }
+    }
+
+    /// Takes all records up to this time for the backlog.
+    pub(super) fn start_at(&mut self, at: Instant) {
+        (self.backlog_end, self.behind_until) = (at, at);
+    }
+
+    /// Returns `None` while the job can still be behind.
+    pub(crate) fn caught_up_at(&self, is_complete: bool) -> Option<Instant> {
+        (is_complete || self.newest > self.behind_until).then_some(self.behind_until)
     }
 
     pub(super) fn on_executed(&mut self, now: Instant, arrival: Instant) {
-        let is_late = arrival <= InitialBacklog::END || now.since(arrival) > self.usual_delay;
+        self.newest = self.newest.max(arrival);
+        let is_late = arrival <= self.backlog_end || now.since(arrival) > self.usual_delay;
         if is_late && arrival <= self.behind_until {
             self.behind_until = self.behind_until.max(now);
         }

@@ -139,6 +139,15 @@ impl Timeliness {
         }
     }
 
+    /// Makes room for the components that an upgrade adds.
+    pub(super) fn grow_to(&mut self, components: usize) {
+        for baseline in self.baseline.iter_mut().map(Arc::make_mut).chain([&mut self.recorded]) {
+            for envelopes in [&mut baseline.executions, &mut baseline.outputs] {
+                envelopes.resize(components.max(envelopes.len()), Envelope::default());
+            }
+        }
+    }
+
     pub(crate) fn into_baseline(self) -> Baseline {
         self.recorded
     }

@@ -1,22 +1,36 @@
 //! Facts about an upgrade: the old job, and the effect on each state.
 
 use serde::{Serialize, Serializer};
+use stormglass_format::scenario::{HandOver, JobIdentity, StartFrom, StopMode};
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Names;
 
-/// The operation `upgrade` of a run.
+use super::RunOutcome;
+
+/// One operation `upgrade`: the end of a deployment, and the start of the next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UpgradeFacts {
-    /// Time at which the old job had ended, and the new one was submitted.
+    pub stop: StopMode,
+    pub from: StartFrom,
+    pub job_id: JobIdentity,
+    #[serde(rename = "stopped_ns", serialize_with = "super::instant")]
+    pub stopped_at: Instant,
+    /// Time at which the new job was submitted.
     #[serde(rename = "at_ns", serialize_with = "super::instant")]
     pub at: Instant,
-    /// Number of the savepoint; `None` if the old job did not stop with one.
+    /// Time at which it read its first record.
+    #[serde(rename = "reading_ns", serialize_with = "super::optional_instant")]
+    pub reading_at: Option<Instant>,
+    /// Time at which its tasks had caught up.
+    #[serde(rename = "caught_up_ns", serialize_with = "super::optional_instant")]
+    pub caught_up_at: Option<Instant>,
+    /// Number of the savepoint or checkpoint whose state or offsets it starts from.
     pub savepoint: Option<u32>,
     /// Verdict on the old job, with its reason.
     pub verdict: String,
-    /// Number of records that the old job read.
+    /// Number of records that the old job was the first to read.
     pub records: u64,
-    /// Number of records that came too late for the old job.
+    /// Number of records that were known as late when it ended.
     pub late: u64,
     pub restarts: u64,
     pub has_started: bool,
@@ -61,9 +75,51 @@ pub enum UpgradeEffect {
     Mixed,
     /// Restored, and not used by a jar that may ask for it with other input.
     Unknown,
+    /// Set back to an earlier position, from which it catches up.
+    Rewound,
+    /// A sink gets outputs again that it has committed.
+    Repeated,
+    /// A drain has fired timers that would have waited for more records.
+    #[name = "ended early"]
+    EndedEarly,
+}
+
+impl UpgradeFacts {
+    /// Returns the facts about an old job with this outcome, before a new one starts.
+    pub(crate) fn new(how: HandOver, stopped_at: Instant, at: Instant, old: &RunOutcome) -> Self {
+        let before = |count: fn(&UpgradeFacts) -> u64| old.upgrades.iter().map(count).sum::<u64>();
+        UpgradeFacts {
+            stop: how.stop,
+            from: how.from,
+            job_id: how.job_id,
+            stopped_at,
+            at,
+            reading_at: None,
+            caught_up_at: None,
+            savepoint: None,
+            verdict: old.verdict.summary(),
+            records: old.flow.records.saturating_sub(before(|facts| facts.records)),
+            late: old.flow.late,
+            restarts: old.restarts.len() as u64 - before(|facts| facts.restarts),
+            has_started: false,
+            states: Vec::new(),
+        }
+    }
+}
+
+impl UpgradedState {
+    pub(crate) fn new(component: &str, state: &str, effect: UpgradeEffect, reason: String) -> Self {
+        UpgradedState { component: component.into(), state: state.into(), effect, reason }
+    }
 }
 
 impl UpgradeEffect {
+    /// Whether results are wrong without any error.
+    pub const fn is_damage(self) -> bool {
+        use UpgradeEffect::{CountedTwice, EndedEarly, Lost, Mixed, Repeated, Replayed};
+        matches!(self, Lost | Replayed | CountedTwice | Mixed | Repeated | EndedEarly)
+    }
+
     pub const fn is_refusal(self) -> bool {
         matches!(self, UpgradeEffect::RefusedAtSubmission | UpgradeEffect::RefusedAtTaskStart)
     }

@@ -15,7 +15,7 @@ use super::cluster::SimulatedCluster;
 use super::inspect::{self, load, loss_proofs};
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, hosted, programs, sink_rows, upgrade, warnings};
+use super::{baseline, hand_over, hosted, programs, sink_rows, warnings};
 use crate::outcome::overload::Overload;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
@@ -46,6 +46,9 @@ pub(super) fn final_checks(
     let held = pending.and_then(|pending| inspect::held_by_alignment(cluster, pending));
     let lost_topic = pending.and_then(|_| loss_proofs::topic_loss_proofs(cluster, faults));
     let observer = cluster.world.watcher_mut();
+    if cluster.setup.next_hand_over().is_some() && observer.checkers.killed_at().is_some() {
+        observer.checkers.defer_commits();
+    }
     if let Some(why) = held {
         observer.checkers.input_blocked = Some(why);
     } else if let Some(pending) = pending.filter(|_| overload.is_none()) {
@@ -86,7 +89,8 @@ pub(super) fn outcome(
     for (fault, state) in resolved.faults.iter_mut().zip(&faults.states) {
         fault.resolved.clone_from(&state.resolved);
     }
-    let restarts = cluster.restarts();
+    let earlier = cluster.setup.old_run().map_or(&[][..], |old| &old.outcome.restarts);
+    let restarts = [earlier, &cluster.restarts()].concat();
     let (recoveries, recovery_time) = baseline::recoveries(run, &restarts);
     let (late, late_records) = observer.checkers.late_records();
     let mut outcome = RunOutcome {
@@ -112,7 +116,7 @@ pub(super) fn outcome(
         },
         topic: cluster.setup.topic.clone(),
         submitted: Vec::new(),
-        upgrade: None,
+        upgrades: Vec::new(),
         faults: faults.outcomes(cluster),
         restarts,
         recoveries,
@@ -153,11 +157,9 @@ pub(super) fn outcome(
             .map(|(recorder, expected)| Arc::new(recorder.finish(expected))),
     };
     discount_internal_records(&cluster.setup, &mut outcome);
-    if let Some(old) = cluster.setup.old_run() {
-        upgrade::merge(old, &mut outcome);
-        if outcome.verdict != Verdict::Holds {
-            return outcome;
-        }
+    hand_over::merge(cluster, &mut outcome);
+    if outcome.verdict != Verdict::Holds {
+        return outcome;
     }
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
     if let Some(shortfall) = outcome.shortfall.filter(|shortfall| !shortfall.is_tolerable) {
@@ -190,7 +192,7 @@ pub(super) fn outcome(
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
     } else if outcome.is_vacuous() {
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
-    } else {
+    } else if cluster.setup.next_hand_over().is_none() {
         outcome.check_thresholds(&scenario.thresholds);
     }
     if matches!(&outcome.verdict, Verdict::CouldNotJudge(why) if why.cause != Cause::Overloaded) {
@@ -208,8 +210,10 @@ pub(super) fn outcome(
     }
     programs::judge(cluster, &mut outcome);
     hosted::judge(cluster, &mut outcome);
-    upgrade::report_damage(scenario, &mut outcome);
-    outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);
+    hand_over::report_damage(cluster, &mut outcome);
+    if cluster.setup.next_hand_over().is_none() {
+        outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);
+    }
     require_audit(scenario, &mut outcome);
     outcome
 }
@@ -224,7 +228,7 @@ fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
     let discount = |total: &mut u64| *total = total.saturating_sub(internal as u64);
     discount(&mut outcome.input.records);
     // With a savepoint, an earlier job has read them.
-    if setup.savepoint.is_none() {
+    if setup.savepoint.is_none() || setup.upgrade.is_some() {
         discount(&mut outcome.flow.records);
         discount(&mut outcome.flow.read);
     }

@@ -44,9 +44,10 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
 
 /// Marks the states of an upgrade as kept that the new job has asked for while it ran.
 fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut RunOutcome) {
-    let Some(facts) = outcome.upgrade.as_mut().filter(|facts| facts.has_started) else { return };
+    let Some(facts) = outcome.upgrades.last_mut().filter(|facts| facts.has_started) else { return };
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
-    if facts.states.iter().any(|state| is_open(state.effect))
+    if host.session.has_changed_job()
+        && facts.states.iter().any(|state| is_open(state.effect))
         && let Some(job) = job_of(&cluster.setup.topology)
     {
         match host.session.match_states(job) {

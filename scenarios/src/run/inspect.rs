@@ -478,7 +478,9 @@ pub(super) fn inspect_database(
         let rows = if !is_complete {
             Err(Skipped::Unfinished)
         } else {
-            let rows: Vec<Witness> = process.rows().into_iter().map(witness).collect();
+            let renumbered = |row| cluster.world.watcher().renumbered(row);
+            let rows =
+                Vec::from_iter(process.rows().into_iter().filter_map(renumbered).map(witness));
             let damaged_until =
                 cluster.world.died_at(node).filter(|_| faults.may_have_lost_data(cluster, node));
             if rows.is_empty() {

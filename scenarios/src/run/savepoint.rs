@@ -1,8 +1,8 @@
 //! A savepoint as a value that one run produces and another run starts from.
 //!
-//! The value is self-contained: it holds the state of every task and of the checkers. The next run
-//! publishes to a new receiver, and its output is checked together with the output before the
-//! savepoint.
+//! The value is self-contained: it holds the state of every task and of the checkers. A later
+//! deployment in the same world starts from such a value, too. Another run publishes to a new
+//! receiver, and its output is checked together with the output before the savepoint.
 //!
 //! A retained checkpoint works too: its files are merged, and the new run owns the copy. A
 //! checkpoint with in-flight data is rejected, because that data belongs to the channels between
@@ -31,6 +31,8 @@ use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 use crate::outcome::rows::SinkRows;
 
+pub(super) mod old_run;
+pub(super) mod start_effects;
 pub(super) mod state_match;
 pub(super) mod store_export;
 
@@ -40,9 +42,11 @@ pub struct Savepoint {
     /// The completed checkpoint, with all task snapshots inline.
     completed: Arc<CompletedCheckpoint>,
     /// The topology that took the savepoint.
-    topology: Arc<Topology>,
+    pub(super) topology: Arc<Topology>,
     /// Whether the next job differs in more than its parallelism. Its states have been compared.
     pub(super) is_for_changed_job: bool,
+    /// Whether it has only the offsets of its checkpoint.
+    pub(super) has_only_offsets: bool,
     file_count: usize,
     /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
@@ -96,6 +100,7 @@ impl Savepoint {
             completed: Arc::new(completed),
             topology: Arc::clone(topology),
             is_for_changed_job: false,
+            has_only_offsets: false,
             file_count,
             log: log.clone(),
             checkers,
@@ -175,8 +180,10 @@ impl Savepoint {
         let tasks = |component: &Component| {
             component.first_task.0 - 1..component.first_task.0 - 1 + component.parallelism
         };
-        let saved =
-            topology.components().iter().map(|component| counterpart(&self.topology, component));
+        let saved = topology.components().iter().map(|component| {
+            counterpart(&self.topology, component)
+                .filter(|saved| !self.has_only_offsets || saved.inputs.is_empty())
+        });
         Arc::new(InitialSavepoint {
             completed: Arc::clone(&self.completed),
             component_ranges: saved.map(|saved| saved.map_or(0..0, tasks)).collect(),

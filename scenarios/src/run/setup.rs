@@ -22,8 +22,8 @@ use stormglass_verdict::checks::Warning;
 
 use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
-use crate::run::hand_over::OldRun;
 use crate::run::savepoint::Savepoint;
+use crate::run::savepoint::old_run::OldRun;
 use crate::trace::Focus;
 
 /// Number of records from which a run compares results by their checksums.
@@ -304,7 +304,10 @@ impl Setup {
 
     /// Whether the recorded rows of `sink` are complete, including those from before the savepoint.
     pub(super) fn has_all_rows(&self, sink: &str) -> bool {
-        let inherited = self.savepoint.as_ref().filter(|_| self.predecessor.is_none());
+        let inherited = self
+            .savepoint
+            .as_ref()
+            .filter(|_| self.predecessor.is_none() && self.upgrade.is_none());
         self.keeps_all_rows(sink)
             && inherited.is_none_or(|savepoint| savepoint.check_has_rows(sink).is_ok())
     }

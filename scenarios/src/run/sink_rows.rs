@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::deployments::first_generation;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
@@ -32,16 +33,20 @@ pub(super) fn compare_with_whole_input(
     cluster: &mut SimulatedCluster,
     without_expiry: &dyn Fn() -> Vec<ResultFacts>,
 ) {
-    let Setup { topology, plan, savepoint, .. } = &*cluster.setup;
+    let Setup { topology, plan, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
     let restarted = cluster.restarts().last().map(RestartFacts::decided);
+    let restarted = restarted.or(cluster.setup.old_run().map(|old| old.facts.at));
     let rows_since_restart = |sink: &Component| {
         let own = visible.iter().flatten().filter(|rows| rows.sink == sink.name);
         let changes = own.flat_map(|rows| &rows.changes);
         let recent = changes.filter(|change| Some(change.at) >= restarted);
         recent.map(|change| change.row.values.to_vec()).collect()
     };
+    // Each start but the first counts as a restart.
+    let is_continued = cluster.setup.savepoint.is_some() || cluster.setup.deployment() > 0;
+    let first = u64::from(first_generation(cluster.setup.deployment()).0);
     let clock = clock_range(cluster);
     let elapsed = match moves_clock(&cluster.setup) {
         true => Span(u64::MAX),
@@ -53,8 +58,7 @@ pub(super) fn compare_with_whole_input(
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
     observer.checkers.compare_tables(&RunEnd {
         seed: plan.seed,
-        // A start from a savepoint counts as a restart.
-        restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
+        restarts: generations.saturating_sub(first).max(is_continued.into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         clock,
         elapsed,
@@ -72,7 +76,7 @@ pub(super) fn add_files(cluster: &SimulatedCluster, progress: &Progress, outcome
     let Some(parsed) = setup.scenario.origin.script() else { return };
     let (job, is_finished) = (&parsed.script().job, progress.complete_at.is_some());
     for rows in &mut outcome.rows {
-        if setup.savepoint.is_none() && setup.has_all_rows(&rows.sink) {
+        if setup.savepoint.is_none() && setup.deployment() == 0 && setup.has_all_rows(&rows.sink) {
             outcome.warnings.extend(log.add_files(
                 rows,
                 job,
@@ -101,12 +105,13 @@ fn moves_clock(setup: &Setup) -> bool {
 /// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, if another
 /// job has set the clocks, or if a savepoint has readings of another run.
 fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
-    let Setup { scenario, savepoint, .. } = &*cluster.setup;
+    let Setup { scenario, savepoint, upgrade, .. } = &*cluster.setup;
+    let has_one_clock = savepoint.is_none() || upgrade.is_some();
     let elapsed = cluster.world.now().since(Instant::ZERO);
     let lead = scenario.clock.offset + elapsed.scale(scenario.clock.drift.0.into(), 1_000_000);
     let first = scenario.clock_epoch().as_millis();
     let range = ClockRange { first, last: first + (elapsed + lead).as_millis() + 1 };
-    (!moves_clock(&cluster.setup) && savepoint.is_none() && cluster.role == JobRole::First)
+    (!moves_clock(&cluster.setup) && has_one_clock && cluster.role == JobRole::First)
         .then_some(range)
 }
 
@@ -137,8 +142,9 @@ pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
 /// Returns the reason not to judge a script that has run to its end without a row for any sink.
 pub(super) fn lack_of_rows(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Why> {
     let Setup { scenario, topology, expected, savepoint, .. } = &*cluster.setup;
-    let is_whole_run =
-        savepoint.is_none() && outcome.skipped(CheckKind::WholeInput) != Some(&Skipped::Unfinished);
+    let is_whole_run = savepoint.is_none()
+        && cluster.setup.next_hand_over().is_none()
+        && outcome.skipped(CheckKind::WholeInput) != Some(&Skipped::Unfinished);
     let is_silent = outcome.published.values().all(|rows| *rows == 0);
     let sink = Name(topology.sinks().next()?.name.to_string());
     (scenario.origin.script().is_some() && is_whole_run && is_silent && expected.is_empty()).then(
@@ -198,7 +204,10 @@ fn row_difference(
     outcome: &RunOutcome,
 ) -> Result<Option<RowDifference>, Skipped> {
     let recorder = cluster.world.watcher().rows.as_ref().expect("expected rows are recorded");
-    if progress.complete_at.is_none() || recorder.is_stopped {
+    if progress.complete_at.is_none()
+        || recorder.is_stopped
+        || cluster.setup.next_hand_over().is_some()
+    {
         return Err(Skipped::Unfinished);
     }
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");

@@ -96,8 +96,8 @@ named! {
         "a spout or bolt fails in the other order: {error}",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
     InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
-    /// An upgrade has changed the job.
-    Upgraded = "upgraded": "two different jobs have each processed a part of the input",
+    /// An upgrade has changed or drained the job, or left its state behind.
+    Upgraded = "upgraded": "after the upgrade, the results are not those of one job and one input",
     /// The input has too many records for a naive evaluation, and nothing suggests wrong rows.
     LargeInput { records: u64 } = "large-input":
         "the input is large, so the plan was checked on its first {records:record}; `--audit all` \
@@ -225,6 +225,14 @@ named! {
     /// An upgrade has lost or repeated the effects of records.
     UpgradeDamage { effect: Name, component: Name, state: Name } = "upgrade-damage":
         "{effect} after the upgrade: `{state}` of {component}",
+    /// A job starts from a savepoint that has the name and length of an open file.
+    OpenFileChanged { sink: Name } = "open-file-changed":
+        "the open file of {sink} can have changed since the savepoint: Flink then fails to start, \
+        or commits a torn row; roll files at each checkpoint, or stop with the savepoint",
+    /// A job starts from a savepoint that a restart has restored. Flink takes the last checkpoint.
+    FailoverBehindSavepoint { sink: Name } = "failover-behind-savepoint":
+        "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \
+        then get the rows before the savepoint twice, or lose them; take a new savepoint",
     /// A planted bug acted, and no invariant was broken.
     BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
         "the planted bug {bug} was reached {times:time}, and broke no invariant",

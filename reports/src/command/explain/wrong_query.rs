@@ -25,7 +25,8 @@ pub(super) struct WrongQuery {
 impl WrongQuery {
     /// Returns `None` unless the rows of a SQL job are wrong. Those of an upgrade have two queries.
     pub(super) fn find(report: &Report<'_>) -> Option<WrongQuery> {
-        let oracle = JobOracle::of(report.topology).filter(|_| report.outcome.upgrade.is_none())?;
+        let oracle =
+            JobOracle::of(report.topology).filter(|_| report.outcome.upgrades.is_empty())?;
         if report.scenario.origin.script().is_some_and(|parsed| parsed.unplanned.is_some()) {
             return None;
         }

@@ -1,6 +1,6 @@
 //! Cluster dimensions that every generated job is combined with.
 
-use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::StateBackend;
 
@@ -8,6 +8,8 @@ use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
 };
 use super::{connectors, faults, keys};
+
+mod life;
 
 /// A name, the alternatives, and the jobs to which they apply.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
@@ -55,6 +57,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         }),
     ],
     &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, takes_faults)],
+    &[("life", life::LIFE, |draft| may_restart(draft) && life::is_possible(draft))],
     &[
         ("restart", RESTART, takes_faults),
         ("limits", LIMITS, may_restart),
@@ -462,11 +465,8 @@ fn use_one_executor(draft: &mut Draft<'_>) {
 }
 
 fn rescale(draft: &mut Draft<'_>) {
-    // The boundaries of a range are for one number of tasks.
     let is_scalable = |component: &Component| {
-        let has_range =
-            component.inputs.iter().any(|input| matches!(input.grouping, Grouping::Range { .. }));
-        (component.has_state() || component.inputs.is_empty()) && !has_range
+        (component.has_state() || component.inputs.is_empty()) && life::is_scalable(component)
     };
     for component in components(draft, is_scalable) {
         let tasks = draft.between(1, 4);

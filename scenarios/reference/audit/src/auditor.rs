@@ -295,6 +295,11 @@ impl Auditor {
         }
     }
 
+    /// Keeps the inputs behind all states that were saved so far.
+    pub fn pin_states(&mut self) {
+        self.operators.iter_mut().flatten().for_each(|operator| operator.versions.pin_all());
+    }
+
     /// Forgets the inputs that only checkpoints before `oldest` need.
     pub fn forget_before(&mut self, oldest: CheckpointId) {
         for OperatorAudit { instances, versions, .. } in self.operators.iter_mut().flatten() {

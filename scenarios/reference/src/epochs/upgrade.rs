@@ -2,13 +2,35 @@
 
 use std::sync::Arc;
 
+use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::InputLog;
 use stormglass_api::state::cell::{Cell, CellKind};
-use stormglass_api::topology::Component;
+use stormglass_api::topology::{Component, SourceKind};
 use stormglass_api::value::Value;
 
 use super::{Oracle, OracleSnapshot};
 use crate::dataflow::Dataflow;
+
+impl Oracle {
+    /// Notes the records that queues have removed under the deployment before: dead letters, and
+    /// those that its checkpoints have covered beyond the start of this one.
+    pub fn take_over_queues(&mut self, old: &Oracle) {
+        for spout in self.dataflow.topology.spouts() {
+            let reads_queue = |other: &&Component| {
+                spout.source.kind != SourceKind::Log && other.name == spout.name
+            };
+            let Some(before) = old.dataflow.topology.spouts().find(reads_queue) else { continue };
+            let (from, to) = (usize::from(before.id.0), usize::from(spout.id.0));
+            self.removed[to].extend(&old.removed[from]);
+            for partition in spout.partitions.clone() {
+                let at = usize::from(partition);
+                let covered = self.positions[to][at]..old.positions[from][at];
+                self.removed[to]
+                    .extend(covered.map(|offset| Root::new(Partition(partition), offset)));
+            }
+        }
+    }
+}
 
 impl OracleSnapshot {
     /// Converts the snapshot for a changed job. `saved` has the old version of each component.

@@ -29,6 +29,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::lookups::TablePromises;
 use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
+use crate::checkers::succession::Succession;
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]
@@ -126,6 +127,15 @@ impl Checker for TableUpdateChecker {
             replaced: BTreeMap::new(),
             batches: BTreeMap::new(),
         }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        *self = Self {
+            dataflow: Arc::clone(&self.dataflow),
+            services: self.services.clone(),
+            promises: self.promises.clone(),
+            ..old
+        };
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

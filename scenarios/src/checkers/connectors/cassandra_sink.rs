@@ -20,6 +20,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, RunDescription};
+use crate::checkers::succession::Succession;
 
 #[derive(Clone, Debug)]
 pub(crate) struct TableOutputChecker {
@@ -69,6 +70,10 @@ impl Checker for TableOutputChecker {
             tombstones: BTreeMap::new(),
             deletions: BTreeSet::new(),
         }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        self.acknowledged = old.acknowledged;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

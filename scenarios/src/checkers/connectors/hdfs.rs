@@ -21,6 +21,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, RunDescription};
+use crate::checkers::succession::Succession;
 
 /// Tracks the lease and length of each partition's folder.
 #[derive(Clone, Debug)]
@@ -52,6 +53,10 @@ impl Checker for GrowingFilesChecker {
             renames: run.scenario.files.rename,
             records_per_file: run.scenario.files.records.into(),
         }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        *self = old;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -19,6 +19,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use crate::checkers::checker::{
     Checker, ClusterSnapshot, FaultEffects, ReplicaStatus, RunDescription, ServiceAddresses,
 };
+use crate::checkers::succession::Succession;
 
 const BROKER: Subject = Subject::Role(Role::Broker);
 /// Time without faults and commits in which all replicas of a partition must get in sync.
@@ -83,6 +84,10 @@ impl Checker for BrokerChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.is_data_destroyed = effects.data_destroyed;
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        *self = Self { services: self.services.clone(), ..old };
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

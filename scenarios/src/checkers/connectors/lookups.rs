@@ -40,6 +40,7 @@ use super::cassandra_sink::output_number;
 use crate::checkers::checker::{
     Checker, ClusterSnapshot, FaultEffects, RunDescription, ServiceAddresses,
 };
+use crate::checkers::succession::Succession;
 
 /// Checker of `acknowledged-rows` and `replicas-agree`.
 #[derive(Clone, Debug)]
@@ -159,6 +160,15 @@ impl Checker for TableChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.is_data_destroyed = effects.data_destroyed;
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        *self = Self {
+            dataflow: Arc::clone(&self.dataflow),
+            services: self.services.clone(),
+            promises: self.promises.clone(),
+            ..old
+        };
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -20,6 +20,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::succession::{Renumbering, Succession};
 
 #[derive(Clone, Debug)]
 pub(crate) struct OldTransactionChecker {
@@ -67,6 +68,18 @@ impl Checker for OldTransactionChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.is_data_destroyed = effects.data_destroyed;
+    }
+
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        // A job without state need not know the transactions of the one before it.
+        if start.restored.is_none() {
+            return;
+        }
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        for ((task, generation, checkpoint), witness) in old.prepared {
+            self.prepared
+                .extend(numbers.task(task).map(|heir| ((heir, generation, checkpoint), witness)));
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -23,6 +23,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, RunDescription};
+use crate::checkers::succession::Succession;
 
 /// Compares the tables of each database with a sink's copy.
 #[derive(Clone, Debug)]
@@ -96,6 +97,12 @@ impl Checker for DatabaseViewChecker {
             Some(View { writers, partitions, tables, copy: BTreeMap::new(), versions })
         });
         DatabaseViewChecker { receiver: run.receiver, views: views.collect() }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        for (view, old) in self.views.iter_mut().zip(old.views) {
+            (view.copy, view.versions) = (old.copy, old.versions);
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

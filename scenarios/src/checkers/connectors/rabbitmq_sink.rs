@@ -21,6 +21,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, Frequent, RunDescription, ServiceAddresses};
+use crate::checkers::succession::Succession;
 
 /// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
@@ -80,6 +81,15 @@ impl Checker for OutputQueueChecker {
                 *self.readings.entry((root, source.id, child)).or_default() += 1;
             }
         }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        *self = Self {
+            dataflow: Arc::clone(&self.dataflow),
+            services: self.services.clone(),
+            sinks: self.sinks.clone(),
+            ..old
+        };
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -25,6 +25,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
+use crate::checkers::succession::{Renumbering, Succession};
 
 /// A queue: its spout, and its partition unless the spout's partitions share it.
 type QueueId = (ComponentId, Option<Partition>);
@@ -72,6 +73,19 @@ impl Checker for InputQueueChecker {
         }
         let (dataflow, services) = (Arc::clone(&run.dataflow), run.services.clone());
         InputQueueChecker { dataflow, services, log: run.log.clone(), queues }
+    }
+
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        for (id, mut queue) in old.queues {
+            queue
+                .unacked
+                .values_mut()
+                .for_each(|task| *task = numbers.task(*task).unwrap_or(*task));
+            if let Some(own) = self.queues.get_mut(&id) {
+                *own = queue;
+            }
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -4,8 +4,10 @@
 //! final rows still follow its records.
 
 use std::any::Any;
+use std::sync::Arc;
 
 use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::{BoundConnector, ServiceChecker};
 use stormglass_format::budget::Name;
 use stormglass_sim::node::NodeId;
@@ -13,9 +15,11 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
+use crate::checkers::succession::Succession;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ServiceRules {
+    topology: Arc<Topology>,
     addresses: ServiceAddresses,
     checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
 }
@@ -47,7 +51,20 @@ impl Checker for ServiceRules {
         let checkers = services.filter_map(|(id, service)| {
             Some((id, Name(service.name.to_string()), service.connector().checker(topology, id)?))
         });
-        ServiceRules { addresses: run.services.clone(), checkers: checkers.collect() }
+        ServiceRules {
+            topology: Arc::clone(topology),
+            addresses: run.services.clone(),
+            checkers: checkers.collect(),
+        }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        for (_, name, mut checker) in old.checkers {
+            if let Some((.., own)) = self.checkers.iter_mut().find(|(_, other, _)| *other == name) {
+                checker.on_deployment(&self.topology);
+                *own = checker;
+            }
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

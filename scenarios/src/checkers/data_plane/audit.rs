@@ -132,6 +132,9 @@ impl AuditCheck {
                 }
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
+                if kind.is_savepoint() {
+                    self.auditor.pin_states();
+                }
                 // One more than is retained: a stateful bolt goes back to it until it commits.
                 if let Some(oldest) = self.retained.oldest_if_full() {
                     self.auditor.forget_before(oldest);

@@ -30,6 +30,7 @@ use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
+use crate::checkers::succession::Succession;
 use crate::outcome::{ErrorFacts, Unjudged, Why};
 
 const BROKER: Subject = Subject::Role(Role::Broker);
@@ -116,6 +117,10 @@ impl Checker for PoisonInputChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         (self.trim_requested, self.clock_ppm) = (effects.trimmed, effects.clock_ppm);
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        (self.truncated, self.starts) = (old.truncated, old.starts);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

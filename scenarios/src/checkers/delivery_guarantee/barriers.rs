@@ -8,7 +8,8 @@
 //!   `expiry` transaction timeouts.
 //! * `restore` checks which checkpoints complete and which are restored.
 //! * `retained` rolls the checkers back when the engine falls back to an older checkpoint.
-//! * `snapshot` carries the checkers' state from one run to the next.
+//! * `snapshot` carries the checkers' state over a savepoint, and `deployments` their knowledge of
+//!   the services.
 //!
 //! Memory use is proportional to the uncommitted work, plus one bit per record, component and child
 //! number. Clones share this memory. An observation only appends to a flat queue; the work is done
@@ -44,6 +45,7 @@ use crate::checkers::checker::{FaultEffects, RunDescription};
 use crate::outcome::{DuplicateFacts, Why};
 
 mod committed;
+mod deployments;
 pub(crate) mod direct;
 pub(crate) mod expiry;
 pub(crate) mod lineage;
@@ -56,12 +58,13 @@ mod sums;
 mod tests;
 
 use committed::CommittedRows;
+use deployments::EarlierDeployment;
 use direct::DirectSinkChecker;
 use expiry::{ExpiryCause, ExpiryChecker};
 use lineage::Lineage;
 use restore::RestoreChecker;
 use retained::RetainedStates;
-use snapshot::{CheckerSnapshot, SnapshotUnavailable, Snapshots};
+use snapshot::{CheckerSnapshot, SnapshotUnavailable, Snapshots, StartPoints};
 use staging::{PublishResult, Staging};
 
 #[derive(Clone, Debug)]
@@ -87,6 +90,11 @@ pub(crate) struct BarrierChecker {
     /// The destruction of the receiver's log by a fault, if it happened.
     destroyed_log: Option<DestroyedCopy>,
     is_stopped: bool,
+    /// Kept only if another deployment can follow.
+    pub(crate) start_points: Option<Box<StartPoints>>,
+    /// Whether a later deployment checks that the covered outputs become visible.
+    pub(crate) defers_commits: bool,
+    earlier: Vec<EarlierDeployment>,
 }
 
 impl BarrierChecker {
@@ -132,6 +140,9 @@ impl BarrierChecker {
             committed: CommittedRows::default(),
             destroyed_log: None,
             is_stopped: false,
+            start_points: run.has_upgrades().then(Box::default),
+            defers_commits: false,
+            earlier: Vec::new(),
             dataflow,
             log,
             guarantee: run.scenario.guarantee,
@@ -149,6 +160,7 @@ impl BarrierChecker {
         if !self.restores.on_granted(&self.dataflow, event) {
             self.oracle.disable();
         }
+        self.start_points.iter_mut().for_each(|points| points.on_restart());
         self.history.on_granted(generation);
         self.oracle.on_granted(&self.history, self.saves_event_time);
         self.direct.on_granted(&self.dataflow, &self.history, &self.oracle.removed);
@@ -173,6 +185,9 @@ impl BarrierChecker {
         self.mark_expired_lost();
         self.retained.save(checkpoint, kind, &self.lineage, &self.oracle);
         self.snapshots.save(checkpoint, kind, &self.lineage, &self.oracle);
+        if let Some(points) = &mut self.start_points {
+            points.save(checkpoint, kind, &self.lineage, &self.oracle);
+        }
     }
 
     /// Counts and compares the writes of non-transactional sinks that a completed checkpoint
@@ -245,39 +260,49 @@ impl BarrierChecker {
         }
     }
 
-    /// Checks a transaction that has become visible atomically.
-    fn on_published(
+    /// Returns the outputs of a commit, unless it was reported before.
+    fn take_published(
         &mut self,
         transaction: TransactionKey,
         records: u32,
         commit: CommitNumber,
         event: &mut CheckedEvent<'_>,
-    ) {
-        let (task, generation, checkpoint) = transaction;
-        let subject = || self.dataflow.subject(task);
+    ) -> Option<Vec<SinkOutput>> {
+        let (task, _, checkpoint) = transaction;
         let result = self.staging.publish(transaction, records, commit);
         if commit == CommitNumber::WHOLE
             || self.staging.uncommitted().all(|other| other != transaction)
         {
             self.expiry.on_finished(transaction);
         }
-        let outputs = match result {
-            PublishResult::AlreadyVisible => return,
-            PublishResult::Committed(outputs) => outputs,
+        match result {
+            PublishResult::AlreadyVisible => None,
+            PublishResult::Committed(outputs) => Some(outputs),
             PublishResult::CountMismatch(staged) => {
                 let (outputs, staged) = (records.into(), staged as u64);
                 let finding = Finding::PublishedUnstaged { task, outputs, staged, checkpoint };
-                return event.report(subject(), finding, []);
+                event.report(self.dataflow.subject(task), finding, []);
+                None
             }
-        };
-        self.committed.on_published(&self.dataflow, task, &outputs, event.at);
+        }
+    }
+
+    /// Checks a transaction that has become visible atomically.
+    fn on_published(
+        &mut self,
+        transaction: TransactionKey,
+        outputs: &[SinkOutput],
+        event: &mut CheckedEvent<'_>,
+    ) {
+        let (task, generation, checkpoint) = transaction;
+        self.committed.on_published(&self.dataflow, task, outputs, event.at);
         let root = outputs.first().map(|(root, ..)| *root);
         let covering = match self.restores.check_publish(transaction) {
             Ok(covering) => Some(covering),
             Err(savepoint) => {
                 let finding =
                     Finding::PublishedEarly { task, root, generation, checkpoint, savepoint };
-                event.report(subject(), finding, self.restores.last_completion);
+                event.report(self.dataflow.subject(task), finding, self.restores.last_completion);
                 savepoint
             }
         };
@@ -286,16 +311,16 @@ impl BarrierChecker {
             // The outputs will be published again, which the final verdict reports.
             return;
         }
-        self.count_outputs(transaction, &outputs, event);
+        self.count_outputs(transaction, outputs, event);
         let Some(covering) = covering else {
-            return self.oracle.outputs.on_published_early(transaction, &outputs);
+            return self.oracle.outputs.on_published_early(transaction, outputs);
         };
         let transaction = (task, generation, covering);
-        self.snapshots.on_published(transaction, &outputs);
-        if self.oracle.outputs.close_if_equal(transaction, &outputs) {
+        self.snapshots.on_published(transaction, outputs);
+        if self.oracle.outputs.close_if_equal(transaction, outputs) {
             return;
         }
-        for output in outputs {
+        for &output in outputs {
             let mismatch = self.oracle.outputs.check_output(transaction, output);
             if let Some(finding) = mismatch.filter(|_| !self.oracle.is_disabled) {
                 event.report(self.dataflow.subject(task), finding, []);
@@ -334,6 +359,21 @@ impl BarrierChecker {
     fn unpublished(&self) -> Option<TransactionKey> {
         let covered = |transaction: &TransactionKey| self.restores.covering(*transaction).is_some();
         self.staging.uncommitted().filter(|_| !self.exactly_once).find(covered)
+    }
+
+    /// Reports the records and outputs that completed checkpoints cover, and that have no effect.
+    fn check_commits(&mut self, findings: &mut Findings) {
+        self.expiry.finish(&self.dataflow, findings.now, findings);
+        if self.retained.all_lost {
+            return;
+        }
+        let mut covered = self.oracle.covered();
+        // Like records in flight, those that a queue has removed need no effect.
+        covered.in_flight.extend(self.oracle.removed.iter().flatten());
+        self.lineage.finish(&covered, findings);
+        if !self.oracle.is_disabled {
+            self.oracle.outputs.finish(&self.dataflow, findings);
+        }
     }
 
     /// Returns input that completed checkpoints do not cover, if there is any.
@@ -432,7 +472,10 @@ impl RecoveryChecker for BarrierChecker {
                 self.expiry.on_finished((task, generation, id));
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {
-                self.on_published((task, generation, checkpoint), records, commit, event);
+                let key = (task, generation, checkpoint);
+                if let Some(outputs) = self.take_published(key, records, commit, event) {
+                    self.on_published(key, &outputs, event);
+                }
             }
             Observation::TransactionExpired { .. } | Observation::TransactionLost { .. } => {
                 self.expiry.on_observation(**event, &mut self.staging);
@@ -494,9 +537,12 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
+        if !self.defers_commits {
+            let topology = &self.dataflow.topology;
+            self.earlier.iter_mut().for_each(|earlier| earlier.finish(topology, findings));
+            self.check_commits(findings);
+        }
         let BarrierChecker { dataflow, oracle, .. } = self;
-        let now = findings.now;
-        self.expiry.finish(dataflow, now, findings);
         if self.retained.all_lost {
             // Faults destroyed all checkpoints. The final verdict reports the loss.
             for check in
@@ -506,10 +552,6 @@ impl RecoveryChecker for BarrierChecker {
             }
             return findings.record_order_check(&dataflow.topology, Err(Skipped::CheckpointsLost));
         }
-        let mut covered = oracle.covered();
-        // Like records in flight, those that a queue has removed need no effect.
-        covered.in_flight.extend(oracle.removed.iter().flatten());
-        self.lineage.finish(&covered, findings);
         findings.record_guarantee_checks(self.guarantee);
         let oracle_status = match (oracle.is_disabled, self.exactly_once) {
             (false, _) => Ok(()),
@@ -520,8 +562,7 @@ impl RecoveryChecker for BarrierChecker {
         findings.record_check(CheckKind::State, oracle_status.clone());
         findings.record_check(CheckKind::Outputs, oracle_status.clone());
         let order_check = oracle_status.and_then(|()| {
-            self.oracle.outputs.finish(&self.dataflow, findings);
-            if self.uncovered().is_some() {
+            if self.uncovered().is_some() || self.defers_commits {
                 return Err(Skipped::Unfinished);
             }
             self.direct.finish(&self.dataflow, &self.oracle.removed, &self.oracle.late, findings);
@@ -549,11 +590,14 @@ impl RecoveryChecker for BarrierChecker {
             let (task, outputs, checkpoint) = self.oracle.outputs.pending()?;
             Some(Pending::Outputs { task, outputs: Some(outputs), checkpoint })
         };
-        self.uncovered().filter(|_| !self.is_stopped).or_else(outputs).or_else(|| {
-            let (task, _, checkpoint) =
-                self.unpublished().or_else(|| self.expiry.awaiting_commit())?;
-            Some(Pending::Outputs { task, outputs: None, checkpoint })
-        })
+        let earlier = || self.earlier.iter().find_map(|old| old.pending(&self.dataflow.topology));
+        self.uncovered().filter(|_| !self.is_stopped).or_else(outputs).or_else(earlier).or_else(
+            || {
+                let (task, _, checkpoint) =
+                    self.unpublished().or_else(|| self.expiry.awaiting_commit())?;
+                Some(Pending::Outputs { task, outputs: None, checkpoint })
+            },
+        )
     }
 
     fn committed_offset(&self, partition: Partition) -> u64 {
@@ -580,7 +624,11 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn duplicates(&self) -> DuplicateFacts {
-        let counted = self.lineage.duplicates();
+        let mut counted = self.lineage.duplicates();
+        for earlier in self.earlier.iter().map(|old| old.checker.lineage.duplicates()) {
+            counted.updates += earlier.updates;
+            counted.outputs += earlier.outputs;
+        }
         let extra_writes = match self.oracle.is_disabled {
             true => 0,
             false => self.direct.sums.duplicates() + self.direct.stale_rows().count() as u64,
@@ -656,10 +704,13 @@ impl RecoveryChecker for BarrierChecker {
 
     fn has_finished(&self) -> bool {
         // An enabled oracle knows the outputs that are not visible yet.
-        self.uncovered().is_none() && (!self.oracle.is_disabled || self.pending().is_none())
+        !self.defers_commits
+            && self.uncovered().is_none()
+            && (!self.oracle.is_disabled || self.pending().is_none())
     }
 
     fn on_output_log_destroyed(&mut self, log: &DestroyedCopy) {
+        self.earlier.iter_mut().for_each(|old| old.checker.on_output_log_destroyed(log));
         let service = self.direct.services.service_of(log.node);
         let dataflow = &self.dataflow;
         let is_there = |task: TaskId| {
@@ -680,6 +731,7 @@ impl RecoveryChecker for BarrierChecker {
     /// Transactions at the receiver are not lost: without a coordinator, they just stay
     /// uncommitted.
     fn on_abandoned(&mut self, since: Instant, now: Instant) {
+        self.earlier.iter_mut().for_each(|old| old.checker.on_abandoned(since, now));
         self.expiry.expire_all(..=now, |_| true, ExpiryCause::Abandoned, &mut self.staging);
         self.expiry.excuse_timeouts(since);
         self.mark_expired_lost();
@@ -704,11 +756,12 @@ impl RecoveryChecker for BarrierChecker {
         let log = self.destroyed_log.clone().filter(|_| outputs > 0);
         let destroyed =
             log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
-        destroyed.or_else(|| self.expiry.undecided.clone())
+        let earlier = || self.earlier.iter().find_map(|old| old.checker.lost_outputs());
+        destroyed.or_else(|| self.expiry.undecided.clone()).or_else(earlier)
     }
 
     fn final_snapshot(&self) -> Option<CheckerSnapshot> {
-        self.is_stopped.then(|| CheckerSnapshot::new(&self.lineage, &self.oracle))
+        self.is_stopped.then(|| self.last_snapshot())
     }
 
     fn snapshot_at(

@@ -20,6 +20,7 @@ use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
+use stormglass_reference::expected_outputs::SinkOutput;
 use stormglass_sim::hash;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
@@ -164,15 +165,29 @@ impl RowRecorder {
         for sink in self.sinks.iter_mut().flatten().filter(|sink| sink.limit == usize::MAX) {
             let same = earlier.iter().filter(|rows| rows.sink == sink.rows.sink);
             let changes: Vec<VisibleChange> = same.flat_map(|rows| rows.changes.clone()).collect();
-            for change in changes {
-                if let Some(key) = change.key.filter(|_| sink.delivery == Delivery::Aggregating) {
-                    let sum = change.row.values.last().and_then(Value::as_int);
-                    sink.earlier_sums.insert(key, sum.filter(|_| change.kind.adds()).unwrap_or(0));
-                }
-                sink.push(change);
-            }
+            changes.into_iter().for_each(|change| sink.push(change));
+            sink.close_sums();
             sink.rows.inherited = sink.rows.changes.len();
         }
+    }
+
+    /// Continues the tables of the deployment before.
+    pub(crate) fn succeed(&mut self, old: RowRecorder) {
+        for mut old in old.sinks.into_iter().flatten() {
+            let mut sinks = self.sinks.iter_mut().flatten();
+            let Some(new) = sinks.find(|new| new.rows.sink == old.rows.sink) else { continue };
+            old.rows.fields = std::mem::take(&mut new.rows.fields);
+            let (inputs, upsert_key) = (std::mem::take(&mut new.inputs), new.upsert_key.take());
+            let SinkRecorder { delivery, target, limit, .. } = *new;
+            *new = SinkRecorder { delivery, target, limit, inputs, upsert_key, ..old };
+            new.close_sums();
+        }
+    }
+
+    /// Adds outputs that an earlier deployment has written, and that become visible only now.
+    pub(crate) fn on_earlier_commit(&mut self, at: Instant, heir: TaskId, outputs: &[SinkOutput]) {
+        let Some(sink) = self.sink(heir) else { return };
+        outputs.iter().for_each(|&(root, child, print)| sink.append(at, (print, root, child)));
     }
 
     /// Returns the changes so far, ordered by sink name.
@@ -347,6 +362,15 @@ impl SinkRecorder {
             encodings: BTreeMap::new(),
             pending_writes: BTreeMap::new(),
             timestamps: BTreeMap::new(),
+        }
+    }
+
+    /// Makes later sums add to the visible ones.
+    fn close_sums(&mut self) {
+        for (key, at) in self.latest.iter().filter(|_| self.delivery == Delivery::Aggregating) {
+            let VisibleChange { kind, row, .. } = &self.rows.changes[*at];
+            let sum = row.values.last().and_then(Value::as_int);
+            self.earlier_sums.insert(*key, sum.filter(|_| kind.adds()).unwrap_or(0));
         }
     }
 

@@ -10,7 +10,7 @@ use stormglass_flink_host::protocol::{StateFate, StateMatch};
 use crate::outcome::{UpgradeEffect, UpgradedState};
 
 /// Name under which the positions of a spout are listed.
-const OFFSETS: &str = "offsets";
+pub(super) const OFFSETS: &str = "offsets";
 
 /// Returns the component of `topology` with the name and kind of `other`. Spouts must also read the
 /// same topic. For the readers of a jar the topic suffices: Flink does not match state by names.
@@ -161,7 +161,7 @@ fn key_fields<'a>(topology: &'a Topology, component: &Component) -> Vec<&'a str>
 }
 
 /// Returns the states of a bolt, without the watermark that the engine stores.
-fn cells(component: &Component) -> impl Iterator<Item = &Cell> {
+pub(super) fn cells(component: &Component) -> impl Iterator<Item = &Cell> {
     component.cells.iter().chain(&component.operator_cells).filter(|cell| cell.name != WATERMARKS)
 }
 

@@ -2,15 +2,23 @@
 
 use std::sync::Arc;
 
-use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
-use stormglass_cluster::model::files::FileRef;
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition, Root};
+use stormglass_api::operators::audit::KeySample;
+use stormglass_audit::auditor::Auditor;
+use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_cluster::model::files::{FileRef, SnapshotHandle};
+use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::problem::Diagnostic;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::epochs::reader_task;
+use stormglass_sim::time::Span;
 
 use crate::checkers::delivery_guarantee::barriers::snapshot::{
     CheckerSnapshot, SnapshotUnavailable,
 };
 use crate::run::cluster::SimulatedCluster;
+use crate::run::savepoint::old_run::SpoutOffsets;
 use crate::run::savepoint::{Savepoint, not_restorable};
 use crate::run::setup::Setup;
 
@@ -49,6 +57,57 @@ pub(crate) fn final_savepoint(cluster: &SimulatedCluster) -> Option<Arc<Savepoin
     let sinks = rows.iter().map(|rows| rows.sink.clone());
     *complete_sinks = sinks.filter(|sink| cluster.setup.has_all_rows(sink)).collect();
     Some(savepoint)
+}
+
+/// Exports a checkpoint or savepoint that a job has kept beyond its end.
+pub(crate) fn kept(
+    cluster: &SimulatedCluster,
+    checkpoint: CheckpointId,
+    snapshot: CheckerSnapshot,
+) -> Result<Arc<Savepoint>, Diagnostic> {
+    let mut all = cluster.metadata().flat_map(|it| it.savepoints().iter().chain(it.retained()));
+    let completed = all.find(|completed| completed.checkpoint == checkpoint);
+    export(cluster, completed.ok_or_else(|| not_restorable(checkpoint, "it is gone"))?, snapshot)
+}
+
+/// Returns the start of a job at the offsets that a checkpoint has committed, without any state.
+pub(crate) fn at_offsets(
+    Setup { topology, log, .. }: &Setup,
+    checkpoint: CheckpointId,
+    committed: &SpoutOffsets,
+) -> Result<Arc<Savepoint>, Diagnostic> {
+    let (mut parts, mut offsets) = (Vec::new(), Vec::new());
+    for component in topology.components() {
+        let partitions =
+            0..if component.inputs.is_empty() { log.partitions.len() as u16 } else { 0 };
+        let next = |at: u16| match component.partitions.contains(&at) {
+            true => committed.get(component, at),
+            false => log.partitions[usize::from(at)].len(),
+        };
+        offsets.push(Vec::from_iter(partitions.clone().map(next)));
+        for task in component.tasks() {
+            let own = partitions
+                .clone()
+                .filter(|at| reader_task(component, usize::from(*at)) == Some(task));
+            let positions = own.map(|at| Root::new(Partition(at), next(at))).collect();
+            let inline = Some(Snapshot { positions, ..Snapshot::default() }.encode());
+            let (pause, files) = (Span::ZERO, Vec::new());
+            parts.push(Arc::new(SnapshotHandle { task, state_size: 0, pause, inline, files }));
+        }
+    }
+    let completed = CompletedCheckpoint {
+        checkpoint,
+        kind: CheckpointKind::Savepoint,
+        generation: Generation(0),
+        attempt: Attempt(0),
+        parts,
+        running_time: Span::ZERO,
+    };
+    let job = Arc::new(Dataflow::new(Arc::clone(topology)));
+    let checkers = CheckerSnapshot::at_offsets(&job, log, offsets);
+    let auditor = Auditor::new(Arc::clone(topology), KeySample::All, |_| None);
+    let start = Savepoint::new(&completed, topology, log, checkers, auditor, |_| None)?;
+    Ok(Arc::new(Savepoint { has_only_offsets: true, ..start }))
 }
 
 fn export(

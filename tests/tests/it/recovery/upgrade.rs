@@ -84,7 +84,7 @@ fn setup(topology: &str, upgrade: &str, settings: &[&str], seed: u64) -> Setup {
 }
 
 fn effects(outcome: &RunOutcome) -> String {
-    let states = outcome.upgrade.iter().flat_map(|upgrade| &upgrade.states);
+    let states = outcome.upgrades.iter().flat_map(|upgrade| &upgrade.states);
     states
         .map(|state| format!("{} {}", state.state, state.effect.name()))
         .collect::<Vec<_>>()
@@ -108,7 +108,7 @@ fn the_rows_show_the_reported_effects() {
         for backend in ["state.backend=file", "state.backend=log", "state.backend=remote"] {
             let upgrade = format!("name = '{name}', ignore-unclaimed-state = true");
             let outcome = setup(RUST, &upgrade, &[backend, "allow-hazards=['upgrade']"], 1).run();
-            let before = outcome.rows[0].inherited as i64;
+            let before = outcome.upgrades[0].records as i64;
             assert!((190..210).contains(&before));
             assert_eq!(effects(&outcome), expected);
             assert_eq!(last_count(&outcome), 400 + added + times * before, "{name}");
@@ -186,7 +186,7 @@ fn a_planted_bug_is_found_in_either_job() {
         setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").unwrap()];
         let outcome = setup.run();
         assert!(!outcome.violations().is_empty());
-        assert_eq!(outcome.upgrade.unwrap().has_started, is_new);
+        assert_eq!(outcome.upgrades[0].has_started, is_new);
     }
 }
 

@@ -100,8 +100,8 @@ impl<'a> JarUpgrade<'a> {
     fn judge(run: Report<'a>) -> Self {
         use ExitStatus::{Broken, Holds};
         let outcome = run.outcome;
-        let states = outcome.upgrade.as_ref().map_or(&[][..], |facts| &facts.states[..]);
-        let has_started = outcome.upgrade.as_ref().is_some_and(|facts| facts.has_started);
+        let states = outcome.upgrades.last().map_or(&[][..], |facts| &facts.states[..]);
+        let has_started = outcome.upgrades.last().is_some_and(|facts| facts.has_started);
         let has = |effect| states.iter().any(|state| state.effect == effect);
         let (_, on_run) = run.verdict_sentence();
         let (verdict, exit, sentence) = match outcome.unjudged().map(|unjudged| &unjudged.why) {

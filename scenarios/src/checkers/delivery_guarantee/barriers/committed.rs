@@ -17,6 +17,7 @@ use stormglass_verdict::finding::Finding;
 use stormglass_verdict::report::Findings;
 
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
+use crate::checkers::succession::Renumbering;
 
 #[derive(Clone, Debug)]
 struct Commit {
@@ -56,6 +57,11 @@ impl CommittedRows {
             let fingerprints = outputs.iter().map(|(.., print)| *print).collect();
             self.0.push(Commit { sink: sink.id, at, fingerprints });
         }
+    }
+
+    pub(super) fn renumbered(self, numbers: Renumbering<'_>) -> Self {
+        let convert = |old: Commit| Some(Commit { sink: numbers.component(old.sink)?, ..old });
+        CommittedRows(self.0.into_iter().filter_map(convert).collect())
     }
 
     fn committed_after(&self, sink: &Component, time: Option<Instant>) -> Vec<u64> {

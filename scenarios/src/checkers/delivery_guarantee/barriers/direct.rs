@@ -38,6 +38,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{RunDescription, ServiceAddresses};
 use crate::checkers::delivery_guarantee::message_counts::MessageCounts;
+use crate::checkers::succession::Renumbering;
 
 /// Fingerprint of an output's key.
 type Key = u64;
@@ -74,6 +75,8 @@ pub(crate) struct DirectSinkChecker {
     /// The records that a task has reported as late, in any attempt.
     pub(super) reported_late: BTreeSet<(TaskId, Root)>,
     exactly_once: bool,
+    /// The last generation whose writes no replay repeats, because another job has followed it.
+    pub(super) unrepeated_until: Option<Generation>,
     /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
     /// a partition of an endless input becomes idle.
     has_timers: bool,
@@ -166,6 +169,35 @@ impl DirectSinkChecker {
                 self.roll_back(TaskId(task as u16), write, dataflow);
             }
         }
+    }
+
+    /// Rolls back the writes of a deployment that follow its last checkpoint.
+    pub(super) fn on_ended(&mut self, dataflow: &Dataflow) {
+        for (task, writes) in (0..=u16::MAX).map(TaskId).zip(std::mem::take(&mut self.written)) {
+            writes.into_iter().for_each(|write| self.roll_back(task, write, dataflow));
+        }
+    }
+
+    /// Takes over the tables of the deployment before. Its last write of a key remains the expected
+    /// one until this deployment writes that key.
+    pub(super) fn succeed(&mut self, old: DirectSinkChecker, numbers: Renumbering<'_>) {
+        self.rows = numbers.rows(old.rows);
+        self.expected = numbers.rows(old.expected);
+        self.deletions = numbers.rows(old.deletions);
+        for (node, rows) in old.since_restart {
+            self.since_restart.insert(node, numbers.rows(rows));
+        }
+        for ((sink, key, print), root) in old.rolled_back {
+            let sink = numbers.component(ComponentId(sink));
+            self.rolled_back.extend(sink.map(|sink| ((sink.0, key, print), root)));
+        }
+        for (task, root) in old.reported_late {
+            self.reported_late.extend(numbers.task(task).map(|task| (task, root)));
+        }
+        (self.tombstones, self.restarted) = (old.tombstones, old.restarted);
+        (self.removed_before, self.unrepeated_until) = (old.removed_before, old.unrepeated_until);
+        (self.messages, self.extra_messages) = (old.messages, old.extra_messages);
+        self.duplicates = old.duplicates;
     }
 
     /// Records a visible write that no checkpoint will ever cover.
@@ -529,6 +561,7 @@ impl DirectSinkChecker {
         };
         let stale = self.stale_rows().find(|&(key, row)| {
             self.exactly_once
+                && Some(row.generation) > self.unrepeated_until
                 && !self.was_late_only_before(dataflow, key, row, late)
                 && !uncovered.contains(&(*key, row.fingerprint))
                 && !self.depends_on_removed(dataflow, key, row, removed)

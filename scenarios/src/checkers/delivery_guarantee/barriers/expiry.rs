@@ -192,6 +192,17 @@ impl ExpiryChecker {
         }
     }
 
+    /// Forgets the expired transactions that nobody has to commit.
+    pub(super) fn retain(&mut self, is_due: &dyn Fn(TaskId, CheckpointId) -> bool) {
+        self.expired.retain(|&ExpiredTransaction { key: (task, _, id), .. }| is_due(task, id));
+    }
+
+    /// Returns the task, number and checkpoint of the covered outputs that will never be visible.
+    pub(super) fn lost(&self) -> impl Iterator<Item = (TaskId, u64, CheckpointId)> {
+        let lost = self.expired.iter().filter(|expired| expired.is_lost);
+        lost.map(|expired| (expired.key.0, expired.outputs.len() as u64, expired.key.2))
+    }
+
     /// Returns the number of outputs of completed checkpoints that were destroyed with a log.
     pub(crate) fn destroyed_outputs(&self) -> u64 {
         let lost = self.expired.iter().filter(|expired| expired.is_lost);

@@ -200,6 +200,18 @@ impl Lineage {
         }
     }
 
+    /// Exempts the covered records from reaching a sink, because another deployment accounts for
+    /// their outputs.
+    pub(super) fn exempt_at_sinks(&mut self, covered: &CoveredInput<'_>) {
+        for sink in self.dataflow.topology.sinks() {
+            let exempt = &mut Arc::make_mut(&mut self.effects)[index_of(sink)].exempt;
+            for partition in (0..exempt.0.len() as u16).map(Partition) {
+                let before = 0..covered.end(&self.dataflow, sink.id, partition);
+                before.for_each(|offset| exempt.insert(Root::new(partition, offset)));
+            }
+        }
+    }
+
     /// Rolls back to an earlier checkpoint after all later ones were lost. Published outputs stay
     /// visible and may be published once more, because the record of their commit was lost with the
     /// checkpoint.

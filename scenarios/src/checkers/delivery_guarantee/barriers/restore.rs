@@ -131,6 +131,12 @@ impl RestoreChecker {
         })
     }
 
+    pub(super) fn on_start_from(&mut self, restore: Option<CheckpointId>) {
+        if let Some(start) = self.completed.iter_mut().find(|c| Some(c.checkpoint) == restore) {
+            start.may_publish = true;
+        }
+    }
+
     /// Handles the grant of a newer generation. Returns false if it does not restore the newest
     /// checkpoint.
     pub(crate) fn on_granted(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) -> bool {
@@ -138,9 +144,7 @@ impl RestoreChecker {
             return true;
         };
         let restored = vec![0; usize::from(dataflow.topology.tasks()) / 64 + 1];
-        if let Some(start) = self.completed.iter_mut().find(|c| Some(c.checkpoint) == restore) {
-            start.may_publish = true;
-        }
+        self.on_start_from(restore);
         self.grants.push(Grant { generation, restore, witness: **event, restored });
         if self.is_unrecoverable {
             return false;

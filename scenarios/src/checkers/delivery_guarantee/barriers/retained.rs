@@ -72,6 +72,16 @@ impl RetainedStates {
         }
     }
 
+    pub(super) fn replace_start(
+        &mut self,
+        start: CheckpointId,
+        lineage: &Lineage,
+        oracle: &Oracle,
+    ) {
+        self.states.remove(start);
+        self.save(start, CheckpointKind::Savepoint, lineage, oracle);
+    }
+
     /// Drops the checkpoint `gone`, and returns the state at the newest remaining checkpoint, if
     /// any.
     pub(crate) fn fall_back(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {

@@ -29,6 +29,22 @@ impl CheckerSnapshot {
         CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.snapshot() }
     }
 
+    /// Returns the state of a job that starts at these offsets, by component, with nothing else.
+    pub(crate) fn at_offsets(job: &Arc<Dataflow>, log: &InputLog, offsets: Vec<Vec<u64>>) -> Self {
+        let mut oracle = Oracle::new(Arc::clone(job), log.clone()).snapshot();
+        oracle.positions = offsets;
+        let (partitions, saved) = (log.partitions.len(), vec![None; oracle.positions.len()]);
+        let exactly_once = true; // A restore does not take it over.
+        let empty = Lineage::new(Arc::clone(job), partitions, exactly_once);
+        let lineage = empty.upgraded(job, partitions, &saved, &oracle.positions);
+        CheckerSnapshot { lineage, oracle }
+    }
+
+    /// The offset to read next, by component and partition.
+    pub(crate) fn offsets(&self) -> &[Vec<u64>] {
+        &self.oracle.positions
+    }
+
     /// Converts the snapshot for a changed job. `saved` has the old version of each component.
     pub(crate) fn upgraded(
         &self,
@@ -55,6 +71,47 @@ impl CheckerSnapshot {
     /// The offset to read next in each partition, for one spout after the other.
     pub(crate) fn spout_positions(&self) -> Vec<u64> {
         self.oracle.positions.concat()
+    }
+}
+
+/// The points before the last checkpoint from which a later deployment can start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StartPoints {
+    pub(crate) savepoint: Option<(CheckpointId, CheckerSnapshot)>,
+    /// The last periodic checkpoint and its offsets, by component. A savepoint commits none.
+    pub(crate) committed: Option<(CheckpointId, Vec<Vec<u64>>)>,
+    /// The offsets of the last checkpoint or savepoint whose outputs were to be committed.
+    pub(crate) published: Vec<Vec<u64>>,
+    /// Whether the job has restarted between its savepoint and the next checkpoint.
+    pub(crate) has_restarted_behind_savepoint: bool,
+    is_savepoint_last: bool,
+}
+
+impl StartPoints {
+    pub(super) fn save(
+        &mut self,
+        checkpoint: CheckpointId,
+        kind: CheckpointKind,
+        lineage: &Lineage,
+        oracle: &Oracle,
+    ) {
+        self.is_savepoint_last = kind.is_savepoint();
+        if kind.is_savepoint() {
+            self.savepoint = Some((checkpoint, CheckerSnapshot::new(lineage, oracle)));
+            self.has_restarted_behind_savepoint = false;
+        } else {
+            self.committed = Some((checkpoint, oracle.positions.clone()));
+        }
+        if kind.notifies_tasks() {
+            self.published.clone_from(&oracle.positions);
+        }
+    }
+
+    pub(super) fn on_restart(&mut self) {
+        if let Some((_, saved)) = self.savepoint.as_ref().filter(|_| self.is_savepoint_last) {
+            self.has_restarted_behind_savepoint |= self.published != saved.offsets();
+            self.published = saved.offsets().to_vec();
+        }
     }
 }
 

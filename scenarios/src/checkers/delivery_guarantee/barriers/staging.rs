@@ -61,6 +61,13 @@ impl Staging {
         self.uncommitted.iter().map(|(key, _)| *key)
     }
 
+    /// Returns the number of outputs of each transaction that is not visible.
+    pub(super) fn sizes(&self) -> impl Iterator<Item = (TransactionKey, u64)> {
+        let open = self.uncommitted.iter();
+        let open = open.filter(|(key, _)| !self.visible.contains(&(*key, CommitNumber::WHOLE)));
+        open.map(|(key, outputs)| (*key, outputs.len() as u64))
+    }
+
     /// Commits a transaction that should have `records` outputs, or a part of that size.
     pub(crate) fn publish(
         &mut self,

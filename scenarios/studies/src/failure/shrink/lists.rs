@@ -1,6 +1,7 @@
 //! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
 //! and settings.
 
+use stormglass_format::scenario::Operation;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::Invariant;
@@ -41,6 +42,28 @@ const PROTECTED_TOPIC_KEYS: [&str; 9] =
     ["rate", "for", "csv", "jsonl", "rows", "generator", "words.count", "topic", "partitions"];
 /// Tables whose keys depend on each other, and which are therefore removed as a whole.
 const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
+
+/// Returns the candidates in which the operation at `index`, if it is an upgrade, has one key less.
+fn with_simpler_upgrade(best: &Candidate, index: usize) -> Vec<Candidate> {
+    let without = |key: usize| {
+        let mut next = best.clone();
+        let Operation::Upgrade { stop, from, job_id, downtime, parallelism, .. } =
+            &mut next.plan.operations[index].operation
+        else {
+            return None;
+        };
+        match key {
+            0 => parallelism.clear(),
+            1 => *downtime = None,
+            2 => *job_id = None,
+            3 => *from = None,
+            4 => *stop = None,
+            _ => _ = parallelism.remove(&parallelism.keys().nth(key - 5)?.clone()),
+        }
+        Some(next)
+    };
+    (0..).map_while(without).filter(|next| next.plan.operations != best.plan.operations).collect()
+}
 
 impl Shrinker<'_> {
     /// Tries quick guesses before delta debugging: no faults, the last few that took effect before
@@ -100,6 +123,16 @@ impl Shrinker<'_> {
                 next
             },
         );
+        for index in 0..self.search.best.plan.operations.len() {
+            loop {
+                let simpler = with_simpler_upgrade(&self.search.best, index);
+                let before = self.search.accepted;
+                self.search.accept_first(simpler);
+                if self.search.accepted == before {
+                    break;
+                }
+            }
+        }
     }
 
     /// Removes elements from the list that `field` selects.

@@ -1,0 +1,64 @@
+//! The deployments of a job, and what each upgrade does to its state.
+
+use stormglass_format::scenario::{StartFrom, StopMode};
+use stormglass_scenarios::outcome::{UpgradeEffect, UpgradeFacts};
+
+use super::Report;
+use crate::page::labelled;
+use crate::text::words::{count, instant, plural, unless_empty};
+
+fn old_job(upgrade: &UpgradeFacts) -> String {
+    let (records, restarts) =
+        (plural(upgrade.records, "record"), plural(upgrade.restarts, "restart"));
+    let end = match upgrade.stop {
+        _ if !upgrade.has_started => "ended",
+        StopMode::Savepoint => "stopped with a savepoint",
+        StopMode::Drain => "drained",
+        StopMode::Cancel => "cancelled",
+    };
+    let (late, at) = (count(upgrade.late), instant(upgrade.stopped_at));
+    format!("{}; {records}, {late} late, {restarts}; {end} at {at}", upgrade.verdict)
+}
+
+fn new_job(upgrade: &UpgradeFacts) -> String {
+    let from = match (upgrade.savepoint, upgrade.from) {
+        _ if !upgrade.has_started => return "not started".to_string(),
+        (None, StartFrom::Nothing) => "nothing".to_string(),
+        (None, _) => "nothing, as no checkpoint had completed".to_string(),
+        (Some(id), StartFrom::Offsets) => format!("the offsets of checkpoint {id}"),
+        (Some(id), from) => format!("{} {id}", from.name()),
+    };
+    let (at, id) = (instant(upgrade.at), upgrade.job_id.name());
+    let mut text = format!("started at {at} from {from}; {id} job id");
+    text.extend(upgrade.reading_at.map(|at| format!("; reading at {}", instant(at))));
+    text.extend(upgrade.caught_up_at.map(|at| format!(", caught up at {}", instant(at))));
+    text
+}
+
+impl Report<'_> {
+    pub(super) fn upgrade_section(&self) -> String {
+        let line = |label: &str, text: &str| labelled(label, text, 2, 14, self.terminal);
+        let (upgrades, mut out) = (&self.outcome.upgrades, String::new());
+        for (number, upgrade) in (1..).zip(upgrades) {
+            let title =
+                if upgrades.len() == 1 { "Upgrade".into() } else { format!("Upgrade {number}") };
+            out += &self.heading(&title);
+            out += &(line("old job", &old_job(upgrade)) + &line("new job", &new_job(upgrade)));
+            for (index, state) in upgrade.states.iter().enumerate() {
+                let (effect, reason) = (state.effect.name(), unless_empty(": ", &state.reason, ""));
+                let text = format!("`{}` of {}: {effect}{reason}", state.state, state.component);
+                out += &line(if index == 0 { "states" } else { "" }, &text);
+            }
+        }
+        out
+    }
+
+    /// Returns the first line for a run whose upgrades do damage that is allowed.
+    pub(super) fn allowed_upgrade_damage(&self) -> String {
+        let states = self.outcome.upgrades.iter().flat_map(|upgrade| &upgrade.states);
+        let mut damage = states.map(|state| state.effect).filter(|effect| effect.is_damage());
+        let only_repeats = damage.all(|effect| effect == UpgradeEffect::Repeated);
+        let harm = if only_repeats { "repeats outputs" } else { "leaves wrong state" };
+        format!("the upgrade {harm}, which is allowed")
+    }
+}

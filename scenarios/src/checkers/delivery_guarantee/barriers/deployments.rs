@@ -1,0 +1,176 @@
+//! Follows the transactions that a deployment leaves to later ones.
+//!
+//! The checker of the old deployment judges their commits. A transaction is *due* if all later
+//! starts have restored a checkpoint that covers it: it must become visible (`no-loss`). A start
+//! from offsets skips its records without committing it, which is counted as a loss of that start.
+
+use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::topology::Topology;
+use stormglass_cluster::observation::Observation;
+use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_verdict::finding::{FindingTopology, Witness};
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::Findings;
+
+use super::BarrierChecker;
+use super::snapshot::CheckerSnapshot;
+use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
+use crate::checkers::succession::{Renumbering, Succession};
+
+#[derive(Clone, Debug)]
+pub(super) struct EarlierDeployment {
+    pub(super) checker: BarrierChecker,
+    owner: FindingTopology,
+    /// The oldest checkpoint that a later deployment has restored.
+    restored: Option<CheckpointId>,
+    /// The oldest checkpoint at whose offsets a later deployment has started.
+    resumed: Option<CheckpointId>,
+}
+
+/// Outputs of a completed checkpoint that no later deployment commits or computes again.
+#[derive(Clone, Debug)]
+pub(crate) struct SkippedOutputs {
+    pub(crate) deployment: usize,
+    pub(crate) sink: String,
+    pub(crate) outputs: u64,
+}
+
+impl EarlierDeployment {
+    /// Returns the task of `new` that must commit the outputs of a checkpoint, if they are due.
+    fn committer(&self, task: TaskId, checkpoint: CheckpointId, new: &Topology) -> Option<TaskId> {
+        let heir = Renumbering { old: &self.owner.topology, new }.task(task);
+        heir.filter(|_| Some(checkpoint) <= self.restored)
+    }
+
+    /// Returns the task, number and checkpoint of the covered outputs that are not visible yet.
+    fn unpublished(&self) -> Vec<(TaskId, u64, CheckpointId)> {
+        let BarrierChecker { oracle, staging, restores, exactly_once, .. } = &self.checker;
+        if *exactly_once {
+            return oracle.outputs.all_pending().collect();
+        }
+        let sizes = staging.sizes();
+        sizes.filter_map(|(key, outputs)| Some((key.0, outputs, restores.covering(key)?))).collect()
+    }
+
+    pub(super) fn pending(&self, new: &Topology) -> Option<Pending> {
+        self.unpublished().into_iter().find_map(|(task, outputs, checkpoint)| {
+            let task = self.committer(task, checkpoint, new)?;
+            Some(Pending::Outputs { task, outputs: Some(outputs), checkpoint })
+        })
+    }
+
+    /// Reports the due outputs that are not visible.
+    pub(super) fn finish(&mut self, new: &Topology, findings: &mut Findings) {
+        if !self.checker.defers_commits {
+            return;
+        }
+        let mut checker = self.checker.clone();
+        let is_due = |task, checkpoint| self.committer(task, checkpoint, new).is_some();
+        let last = checker.restores.last_completed();
+        let mut sinks = self.owner.topology.sinks();
+        if !sinks.all(|sink| last.is_none_or(|last| is_due(sink.first_task, last))) {
+            checker.lineage.exempt_at_sinks(&checker.oracle.covered());
+        }
+        checker.oracle.outputs.retain(&is_due);
+        checker.expiry.retain(&is_due);
+        let mut own = Findings::default();
+        own.now = findings.now;
+        checker.check_commits(&mut own);
+        self.checker.expiry.undecided = checker.expiry.undecided;
+        self.pass_on(&own, findings);
+    }
+
+    fn pass_on(&self, own: &Findings, findings: &mut Findings) {
+        own.violations().iter().for_each(|found| findings.raise(self.owner.attach(found.clone())));
+    }
+}
+
+impl BarrierChecker {
+    /// Takes over what the deployment before has left in the services.
+    pub(crate) fn succeed(&mut self, mut old: BarrierChecker, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        self.oracle.is_upgraded |= start.mixes_results || old.oracle.is_upgraded;
+        self.oracle.take_over_queues(&old.oracle);
+        self.lineage.exempt_at_sinks(&self.oracle.covered());
+        if let Some(checkpoint) = start.resumed {
+            self.retained.replace_start(checkpoint, &self.lineage, &self.oracle);
+        }
+        let mut direct = std::mem::take(&mut old.direct);
+        old.direct.services = direct.services.clone();
+        direct.on_ended(&old.dataflow);
+        if start.mixes_results || old.oracle.is_upgraded && start.restored < old.last_completed() {
+            direct.unrepeated_until = Some(old.history.generation());
+        }
+        self.direct.succeed(direct, numbers);
+        self.committed = std::mem::take(&mut old.committed).renumbered(numbers);
+        self.destroyed_log.clone_from(&old.destroyed_log);
+        self.earlier = std::mem::take(&mut old.earlier);
+        let Succession { restored, resumed, .. } = *start;
+        let owner = start.old.clone();
+        self.earlier.push(EarlierDeployment { checker: old, owner, restored, resumed });
+        for earlier in &mut self.earlier {
+            earlier.restored = earlier.restored.min(restored);
+            earlier.resumed = earlier.resumed.min(resumed);
+            earlier.checker.restores.on_start_from(restored);
+        }
+    }
+
+    /// Checks a report on a transaction of an earlier deployment, and returns the outputs that
+    /// become visible. `heir` is the task that has replaced its writer.
+    pub(crate) fn on_earlier_transaction(
+        &mut self,
+        deployment: usize,
+        heir: TaskId,
+        witness: Witness,
+        findings: &mut Findings,
+    ) -> Vec<SinkOutput> {
+        let (earlier, mut own) = (&mut self.earlier[deployment], Findings::default());
+        let (checker, mut visible) = (&mut earlier.checker, Vec::new());
+        let event = &mut own.begin_event(witness);
+        match witness.observation {
+            Observation::Staged { .. } => checker.on_staged(&[witness.observation]),
+            Observation::Published { task, generation, checkpoint, records, commit } => {
+                let key = (task, generation, checkpoint);
+                if let Some(outputs) = checker.take_published(key, records, commit, event) {
+                    checker.on_published(key, &outputs, event);
+                    visible = outputs;
+                }
+            }
+            // These outputs stay pending.
+            Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. }
+                if checker.restores.covering((task, generation, id)).is_some() => {}
+            _ => checker.on_observation(event),
+        }
+        earlier.pass_on(&own, findings);
+        self.committed.on_published(&self.dataflow, heir, &visible, witness.at);
+        visible
+    }
+
+    pub(crate) fn skipped_outputs(&self) -> Vec<SkippedOutputs> {
+        let mut all = Vec::new();
+        for (deployment, earlier) in self.earlier.iter().enumerate() {
+            let mut invisible = earlier.unpublished();
+            invisible.extend(earlier.checker.expiry.lost());
+            invisible.retain(|&(task, _, checkpoint)| {
+                Some(checkpoint) <= earlier.resumed
+                    && earlier.committer(task, checkpoint, &self.dataflow.topology).is_none()
+            });
+            for sink in earlier.owner.topology.sinks() {
+                let own = invisible.iter().filter(|(task, ..)| sink.tasks().any(|it| it == *task));
+                let outputs: u64 = own.map(|(_, outputs, _)| outputs).sum();
+                let sink = sink.name.to_string();
+                all.extend((outputs > 0).then_some(SkippedOutputs { deployment, sink, outputs }));
+            }
+        }
+        all
+    }
+
+    pub(crate) fn last_completed(&self) -> Option<CheckpointId> {
+        self.restores.last_completed()
+    }
+
+    /// Returns the state at the last completed checkpoint.
+    pub(crate) fn last_snapshot(&self) -> CheckerSnapshot {
+        CheckerSnapshot::new(&self.lineage, &self.oracle)
+    }
+}

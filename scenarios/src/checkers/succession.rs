@@ -1,0 +1,49 @@
+//! The relation between a deployment of a job and the ones before it.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
+use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::deployments::heir;
+use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::FindingTopology;
+
+/// The facts about the start of a later deployment that checkers need.
+#[derive(Clone, Debug)]
+pub(crate) struct Succession {
+    pub(crate) at: Instant,
+    /// The deployment that has ended.
+    pub(crate) old: FindingTopology,
+    /// The checkpoint whose state is restored, and whose transactions must be committed.
+    pub(crate) restored: Option<CheckpointId>,
+    /// The checkpoint at whose offsets the spouts start.
+    pub(crate) resumed: Option<CheckpointId>,
+    /// Whether the results are no longer those of one job over the whole input.
+    pub(crate) mixes_results: bool,
+}
+
+/// Maps the components and tasks of one topology to those of a later one, by name.
+#[derive(Clone, Copy)]
+pub(crate) struct Renumbering<'a> {
+    pub(crate) old: &'a Topology,
+    pub(crate) new: &'a Topology,
+}
+
+impl Renumbering<'_> {
+    pub(crate) fn component(self, old: ComponentId) -> Option<ComponentId> {
+        self.new.find(&self.old.component(old).name).map(|new| new.id)
+    }
+
+    /// Returns the task that takes over the transactions and rows of an old one.
+    pub(crate) fn task(self, task: TaskId) -> Option<TaskId> {
+        let old = self.old.component_of(task);
+        let new = self.new.find(&old.name)?;
+        Some(TaskId(new.first_task.0 + heir(task.0 - old.first_task.0, new)))
+    }
+
+    /// Converts a map whose keys are the number of a component and the key of a row.
+    pub(crate) fn rows<T>(self, rows: BTreeMap<(u16, u64), T>) -> BTreeMap<(u16, u64), T> {
+        let convert = |((sink, key), row)| Some(((self.component(ComponentId(sink))?.0, key), row));
+        rows.into_iter().filter_map(convert).collect()
+    }
+}

@@ -1,0 +1,281 @@
+//! The step from one deployment to the next: its starting point, and the effect on each state.
+
+use std::sync::Arc;
+
+use stormglass_api::topology::{Component, Topology};
+use stormglass_flink_host::chain::job_of;
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::{Guarantee, HandOver, Operation, StartFrom, StopMode};
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::time::Instant;
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::{Finding, FindingTopology, Subject, UserText, Violation};
+
+use super::cluster::SimulatedCluster;
+use super::savepoint::old_run::{OldRun, SavedProgress, SpoutOffsets};
+use super::savepoint::start_effects::{self, JobStart};
+use super::savepoint::state_match::{self, hosted_state};
+use super::savepoint::{Savepoint, store_export};
+use super::setup::Setup;
+use crate::checkers::succession::Succession;
+use crate::outcome::{
+    Cause, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, UpgradedState, Verdict, Why,
+};
+
+/// Prepares the deployment `next`, unless the `outcome` of the old one or its state forbids that.
+pub(super) fn judge(
+    old: &SimulatedCluster,
+    next: &mut Setup,
+    how: HandOver,
+    stopped_at: Instant,
+    mut outcome: RunOutcome,
+) {
+    if matches!(outcome.unjudged().map(|it| it.cause), Some(Cause::Vacuous | Cause::NotSimulated)) {
+        outcome.verdict = Verdict::Holds;
+    }
+    let mut saved = saved_progress(old);
+    let mut facts = UpgradeFacts::new(how, stopped_at, old.world.now(), &outcome);
+    let is_changed = how.changes_job && !is_same_sql_job(&old.setup.topology, &next.topology);
+    let prepared = starting_point(old, next, how.from, &saved).and_then(|mut origin| {
+        facts.savepoint = origin.as_ref().map(|origin| origin.checkpoint().0);
+        if let Some(origin) = origin.as_mut().filter(|it| !it.has_only_offsets).map(Arc::make_mut) {
+            origin.is_for_changed_job |= is_changed;
+            facts.states = match_states(origin, &next.topology, how.ignores_unclaimed)?;
+            origin.is_for_changed_job |=
+                how.changes_job && facts.states.iter().any(|it| it.effect != UpgradeEffect::Kept);
+        }
+        refusal(&facts.states).map_or(Ok(origin), Err)
+    });
+    saved.savepoint.iter_mut().for_each(|it| Arc::make_mut(it).is_for_changed_job |= is_changed);
+    let name = Name(match next.deployments().0.len() {
+        2 => "before the upgrade".to_string(),
+        _ => format!("before upgrade {}", next.deployment()),
+    });
+    let (places, topology) = (old.layout.clone(), Arc::clone(&old.setup.topology));
+    let owner = FindingTopology { name, places, topology };
+    outcome.verdict = match (outcome.verdict, prepared) {
+        (Verdict::Broken { violations }, _) => {
+            let attach = |violation: Violation| match violation.finding {
+                Finding::Submitted { .. } => violation,
+                _ => owner.attach(violation),
+            };
+            Verdict::Broken { violations: violations.into_iter().map(attach).collect() }
+        }
+        (Verdict::CouldNotJudge(mut unjudged), _) => {
+            // A rescale keeps the components that the reason names.
+            let is_rescaled_jar = next.scenario.topology.jar.is_some() && !how.changes_job;
+            if !is_rescaled_jar && unjudged.why != Why::NoSavepoint {
+                unjudged.why = Why::OldJobUnjudged { verdict: Name(facts.verdict.clone()) };
+            }
+            Verdict::CouldNotJudge(unjudged)
+        }
+        (Verdict::Holds, Err(why @ Why::UpgradeRefused { .. })) => {
+            Verdict::CouldNotJudge(Unjudged::job_failed(why))
+        }
+        (Verdict::Holds, Err(why)) => Verdict::CouldNotJudge(Unjudged::undecided(why)),
+        (Verdict::Holds, Ok(origin)) => {
+            (next.savepoint, facts.has_started) = (origin, true);
+            Verdict::Holds
+        }
+    };
+    let origin = next.savepoint.as_deref();
+    let start = Succession {
+        at: facts.at,
+        old: owner,
+        restored: origin.filter(|it| !it.has_only_offsets).map(Savepoint::checkpoint),
+        resumed: origin.map(Savepoint::checkpoint),
+        mixes_results: is_changed || origin.is_some_and(|it| it.is_for_changed_job),
+    };
+    let warnings = old.setup.old_run().map_or(Vec::new(), |earlier| earlier.warnings.clone());
+    let mut old_run = OldRun { outcome, facts, start, saved, warnings };
+    if old_run.facts.has_started {
+        add_effects(old, next, how, &mut old_run);
+    }
+    next.upgrade.as_mut().expect("there is an old job").old_run = Some(Arc::new(old_run));
+}
+
+/// Adds the savepoint and the offsets of a deployment to those of the earlier ones.
+fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
+    let (setup, checker) = (&old.setup, old.world.watcher().checkers.recovery.barriers());
+    let mut saved = setup.old_run().map(|earlier| earlier.saved.clone()).unwrap_or_default();
+    let points = checker.start_points.as_deref().expect("the job has an upgrade");
+    if let Some((id, snapshot)) = &points.savepoint {
+        // The last snapshot also knows the outputs that were published since.
+        let is_last = checker.last_completed() == Some(*id);
+        let snapshot = if is_last { checker.last_snapshot() } else { snapshot.clone() };
+        saved.savepoint = store_export::kept(old, *id, snapshot).ok();
+        saved.has_restarted_behind_savepoint = points.has_restarted_behind_savepoint;
+    }
+    if let Some((id, offsets)) = &points.committed
+        && !setup.scenario.checkpoint.are_off()
+    {
+        saved.committed_by = Some(*id);
+        saved.committed = SpoutOffsets::new(&setup.topology, offsets);
+    }
+    saved.published.raise_to(SpoutOffsets::new(&setup.topology, &points.published));
+    saved
+}
+
+/// Returns the state with which a deployment starts; `None` for a start from nothing.
+fn starting_point(
+    old: &SimulatedCluster,
+    next: &Setup,
+    from: StartFrom,
+    saved: &SavedProgress,
+) -> Result<Option<Arc<Savepoint>>, Why> {
+    let checker = old.world.watcher().checkers.recovery.barriers();
+    let offsets =
+        || saved.committed_by.map(|id| store_export::at_offsets(next, id, &saved.committed));
+    // The checkpoints that close a run without periodic ones are not retained.
+    let last = match next.scenario.checkpoint.are_off() {
+        true => old.setup.savepoint.as_ref().map(|origin| origin.checkpoint()),
+        false => checker.last_completed(),
+    };
+    let own_origin = old.setup.savepoint.as_ref().filter(|it| Some(it.checkpoint()) == last);
+    let origin = match (from, own_origin) {
+        (StartFrom::Nothing, _) => None,
+        (StartFrom::Offsets, _) => offsets(),
+        (StartFrom::Savepoint, _) => Some(Ok(saved.savepoint.clone().ok_or(Why::NoSavepoint)?)),
+        (StartFrom::Checkpoint, Some(origin)) if origin.has_only_offsets => offsets(),
+        (StartFrom::Checkpoint, Some(origin)) => Some(Ok(Arc::clone(origin))),
+        (StartFrom::Checkpoint, None) => {
+            last.map(|id| store_export::kept(old, id, checker.last_snapshot()))
+        }
+    };
+    origin.transpose().map_err(|problem| Why::NoCheckpoint { why: Name(problem.message) })
+}
+
+fn match_states(
+    saved: &Savepoint,
+    new: &Topology,
+    ignores_unclaimed: bool,
+) -> Result<Vec<UpgradedState>, Why> {
+    let Some(job) = job_of(new) else {
+        return Ok(state_match::compare(&saved.topology, new, ignores_unclaimed));
+    };
+    if !saved.is_for_changed_job {
+        return Ok(Vec::new());
+    }
+    let all = saved.session.match_states(job).map_err(|failure| Why::RowsNotComparable {
+        why: UserText(format!("the states could not be matched: {}", failure.message)),
+    })?;
+    Ok(all.into_iter().map(|found| hosted_state(found, ignores_unclaimed)).collect())
+}
+
+fn refusal(states: &[UpgradedState]) -> Option<Why> {
+    let refused = states.iter().filter(|state| state.effect.is_refusal());
+    refused.min_by_key(|state| state.effect).map(|state| Why::UpgradeRefused {
+        effect: Name(state.effect.name().to_string()),
+        component: Name(state.component.clone()),
+        reason: Name(state.reason.clone()),
+    })
+}
+
+/// Names the repeats and losses that follow from the ways to stop and to start.
+fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mut OldRun) {
+    let OldRun { facts, start: succession, saved, warnings, .. } = old_run;
+    let origin = next.savepoint.as_deref();
+    let offsets =
+        origin.map(|it| SpoutOffsets::new(&it.topology, it.checkers.offsets())).unwrap_or_default();
+    saved.published.raise_to(offsets.clone());
+    let job = &Dataflow::new(Arc::clone(&next.topology));
+    let start = JobStart { job, offsets, saved, restores_state: succession.restored.is_some() };
+    let mut effects = start.effects();
+    succession.mixes_results |= start.skips_records();
+    if how.stop == StopMode::Drain {
+        let checkers = &old.world.watcher().checkers;
+        let last = checkers.recovery.barriers().last_snapshot();
+        let drained = start_effects::of_drain(&checkers.dataflow, |spout: &Component| {
+            let mut read =
+                last.offsets()[usize::from(spout.id.0)].iter().zip(next.log.partitions.iter());
+            next.log.is_unbounded || read.any(|(next, partition)| *next < partition.len())
+        });
+        succession.mixes_results |= !drained.is_empty();
+        effects.extend(drained);
+    }
+    if succession.restored.is_some()
+        && succession.restored == saved.savepoint.as_ref().map(|it| it.checkpoint())
+    {
+        let found = start.savepoint_warnings(&next.scenario);
+        warnings.retain(|known| !found.contains(known));
+        warnings.extend(found);
+    }
+    facts.states.retain(|kept| {
+        kept.effect != UpgradeEffect::Kept
+            || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)
+    });
+    facts.states.extend(effects);
+}
+
+fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {
+    JobOracle::of(old).zip(JobOracle::of(new)).is_some_and(|(old, new)| old.is_same_job(new))
+}
+
+/// Adds the earlier deployments to the outcome of the current one.
+pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
+    let Some(life) = &cluster.setup.upgrade else { return };
+    new.plan.operations.clone_from(&life.operations);
+    let Some(OldRun { outcome: old, facts, .. }) = cluster.setup.old_run() else { return };
+    let metrics = &cluster.world.watcher().metrics;
+    let (reading_at, is_complete) =
+        (metrics.reading_at, cluster.world.watcher().checkers.recovery.has_finished());
+    let caught_up_at = reading_at
+        .and(metrics.after_upgrade.as_ref())
+        .and_then(|catch_up| catch_up.caught_up_at(is_complete));
+    new.upgrades.clone_from(&old.upgrades);
+    new.upgrades.push(UpgradeFacts { reading_at, caught_up_at, ..facts.clone() });
+    new.errors.extend(old.errors.iter().cloned());
+    if old.verdict != Verdict::Holds {
+        (new.verdict, new.checks) = (old.verdict.clone(), old.checks.clone());
+        (new.flow, new.recovery_time) = (old.flow.clone(), old.recovery_time);
+        new.recoveries.clone_from(&old.recoveries);
+        new.published.clone_from(&old.published);
+        new.trace = None;
+    }
+}
+
+/// Reports each state that is wrong after an upgrade without any error: as a hazard, or as a
+/// warning if that is allowed or the run has another failure. An unknown effect is not judged.
+pub(super) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
+    let (setup, scenario) = (&cluster.setup, &cluster.setup.scenario);
+    let Some(old) = setup.old_run().filter(|_| setup.next_hand_over().is_none()) else { return };
+    outcome.warnings.extend(old.warnings.iter().cloned());
+    for lost in cluster.world.watcher().checkers.recovery.barriers().skipped_outputs() {
+        let reason =
+            format!("{} of them lie before the offsets, and were not committed", lost.outputs);
+        let state = UpgradedState::new(&lost.sink, "outputs", UpgradeEffect::Lost, reason);
+        outcome.upgrades[lost.deployment].states.push(state);
+    }
+    let is_allowed = scenario.allows(Operation::UPGRADE_HAZARD);
+    let all =
+        || outcome.upgrades.iter().flat_map(|facts| facts.states.iter().map(|it| (facts.at, it)));
+    for (at, state) in all().filter(|(_, state)| state.effect.is_damage()) {
+        let is_within_guarantee =
+            state.effect == UpgradeEffect::Repeated && scenario.guarantee == Guarantee::AtLeastOnce;
+        let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
+            .map(|text| Name(text.to_string()));
+        if is_allowed || is_within_guarantee || outcome.verdict != Verdict::Holds {
+            let warning = Warning::UpgradeDamage { effect, component, state };
+            outcome.warnings.retain(|known| *known != warning);
+            outcome.warnings.push(warning);
+        } else {
+            let subject = Subject::Component(component.clone());
+            let finding = Finding::UpgradeHarmed { effect, owner: component, state };
+            let violation = Violation { subject, finding, at, events: Vec::new() };
+            outcome.verdict = Verdict::Broken { violations: vec![violation] };
+        }
+    }
+    if let Some((_, unknown)) = all().find(|(_, state)| state.effect == UpgradeEffect::Unknown)
+        && outcome.verdict == Verdict::Holds
+        && !is_allowed
+    {
+        let why = UserText(format!(
+            "the new job has not asked for state `{}` of {}; give it input that uses the state, or \
+             allow its loss",
+            unknown.state, unknown.component
+        ));
+        outcome.verdict =
+            Verdict::CouldNotJudge(Unjudged::undecided(Why::RowsNotComparable { why }));
+    }
+}

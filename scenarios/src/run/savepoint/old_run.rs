@@ -1,0 +1,70 @@
+//! What the earlier deployments of a job leave to the current one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_api::ids::CheckpointId;
+use stormglass_api::topology::{Component, Topology};
+use stormglass_verdict::checks::Warning;
+
+use super::Savepoint;
+use crate::checkers::succession::Succession;
+use crate::outcome::{RunOutcome, UpgradeFacts};
+
+#[derive(Debug)]
+pub(crate) struct OldRun {
+    /// The outcome of the life so far, whose verdict holds only if the new job starts.
+    pub outcome: RunOutcome,
+    pub facts: UpgradeFacts,
+    pub start: Succession,
+    pub saved: SavedProgress,
+    /// The differences from Flink at all starts so far.
+    pub warnings: Vec<Warning>,
+}
+
+/// The progress of a job that outlasts its deployments.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SavedProgress {
+    /// The latest savepoint, if it is readable.
+    pub savepoint: Option<Arc<Savepoint>>,
+    /// Whether the job has restarted between that savepoint and the next checkpoint.
+    pub has_restarted_behind_savepoint: bool,
+    /// The last checkpoint that has committed offsets.
+    pub committed_by: Option<CheckpointId>,
+    pub committed: SpoutOffsets,
+    /// The highest offsets whose outputs any deployment was to commit.
+    pub published: SpoutOffsets,
+}
+
+/// The next offsets, by the name of a spout and partition.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SpoutOffsets(BTreeMap<(String, u16), u64>);
+
+impl SpoutOffsets {
+    /// `offsets` are by component and partition.
+    pub(crate) fn new(topology: &Topology, offsets: &[Vec<u64>]) -> Self {
+        let mut all = BTreeMap::new();
+        for (component, offsets) in topology.components().iter().zip(offsets) {
+            let own = (0..).zip(offsets).filter(|(at, _)| component.partitions.contains(at));
+            all.extend(own.map(|(at, next)| ((component.name.to_string(), at), *next)));
+        }
+        SpoutOffsets(all)
+    }
+
+    pub(crate) fn get(&self, spout: &Component, partition: u16) -> u64 {
+        self.0.get(&(spout.name.to_string(), partition)).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn raise_to(&mut self, other: SpoutOffsets) {
+        for (key, next) in other.0 {
+            let own = self.0.entry(key).or_default();
+            *own = next.max(*own);
+        }
+    }
+
+    /// Returns the number of records of a spout between `start` and these offsets.
+    pub(crate) fn records_since(&self, start: &SpoutOffsets, spout: &Component) -> u64 {
+        let since = |at| self.get(spout, at).saturating_sub(start.get(spout, at));
+        spout.partitions.clone().map(since).sum()
+    }
+}

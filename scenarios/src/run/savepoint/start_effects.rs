@@ -1,0 +1,142 @@
+//! The repeats and losses that a start must cause if it does not continue where the job has ended,
+//! and those that Flink's file sink adds.
+
+use stormglass_api::topology::{Component, ComponentKind, Delivery, SourceKind};
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_connectors::part_files::PartFileSettings;
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::Scenario;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_sql::TableConnector;
+use stormglass_sql::create_table::file_policy::FilePolicy;
+use stormglass_verdict::checks::Warning;
+
+use super::old_run::{SavedProgress, SpoutOffsets};
+use super::state_match::{OFFSETS, cells};
+use crate::outcome::{UpgradeEffect, UpgradedState};
+
+/// A new deployment, and the offsets at which it begins.
+pub(crate) struct JobStart<'a> {
+    pub job: &'a Dataflow,
+    pub offsets: SpoutOffsets,
+    pub saved: &'a SavedProgress,
+    pub restores_state: bool,
+}
+
+fn records(count: u64) -> String {
+    format!("{count} record{}", if count == 1 { "" } else { "s" })
+}
+
+impl JobStart<'_> {
+    /// Returns the number of records that a spout reads although their outputs were committed.
+    fn repeated(&self, spout: &Component) -> u64 {
+        match spout.source.kind {
+            SourceKind::Log => self.saved.published.records_since(&self.offsets, spout),
+            _ => 0,
+        }
+    }
+
+    /// Returns the number of records of a spout that are neither in the state nor read again.
+    fn skipped(&self, spout: &Component) -> u64 {
+        let removed =
+            self.saved.published.records_since(&self.offsets, spout) - self.repeated(spout);
+        let before = self.offsets.records_since(&SpoutOffsets::default(), spout);
+        removed + if self.restores_state { 0 } else { before }
+    }
+
+    /// Returns the sum over the spouts whose records reach a component.
+    fn total(&self, component: &Component, count: fn(&Self, &Component) -> u64) -> u64 {
+        let reaches = |spout: &&Component| {
+            spout.id == component.id || self.job.upstream(component).any(|it| it.id == spout.id)
+        };
+        self.job.topology.spouts().filter(reaches).map(|spout| count(self, spout)).sum()
+    }
+
+    pub(crate) fn skips_records(&self) -> bool {
+        self.job.topology.spouts().any(|spout| self.skipped(spout) > 0)
+    }
+
+    pub(crate) fn effects(&self) -> Vec<UpgradedState> {
+        use UpgradeEffect::{CountedTwice, Lost, New, Repeated, Rewound};
+        let mut all = Vec::new();
+        for component in self.job.topology.in_order() {
+            let mut add = |state: &str, effect, reason| {
+                all.push(UpgradedState::new(&component.name, state, effect, reason))
+            };
+            let repeated = self.total(component, Self::repeated);
+            let again = format!("gets the outputs of {} again", records(repeated));
+            match component.kind {
+                _ if repeated == 0 => {}
+                ComponentKind::Spout(_) => {
+                    add(OFFSETS, Rewound, format!("reads {} again", records(repeated)))
+                }
+                ComponentKind::Sink(Delivery::Idempotent) => add(
+                    "outputs",
+                    Rewound,
+                    again + ", so rows go back to earlier values for a time",
+                ),
+                ComponentKind::Sink(Delivery::Aggregating) => add("outputs", CountedTwice, again),
+                ComponentKind::Sink(_) => add("outputs", Repeated, again),
+                _ => {}
+            }
+            let skipped = self.total(component, Self::skipped);
+            let partitions = component.has_partition_state.then_some("partition state");
+            for state in cells(component).map(|cell| cell.name).chain(partitions) {
+                if skipped > 0 {
+                    add(state, Lost, format!("lacks {} before the start", records(skipped)));
+                } else if !self.restores_state {
+                    add(state, New, "is computed again from the first record".into());
+                }
+            }
+        }
+        all
+    }
+
+    /// Warns of what Flink does if the job starts from the latest savepoint.
+    pub(crate) fn savepoint_warnings(&self, scenario: &Scenario) -> Vec<Warning> {
+        let has_restarted = self.saved.has_restarted_behind_savepoint;
+        let mut warnings = Vec::new();
+        for component in self.job.topology.sinks() {
+            let sink = Name(component.name.to_string());
+            if !matches!(component.kind, ComponentKind::Sink(Delivery::Transactional)) {
+                continue;
+            }
+            let is_outdated = has_restarted || self.total(component, Self::repeated) > 0;
+            if is_outdated && self.keeps_files_open(scenario, component) {
+                warnings.push(Warning::OpenFileChanged { sink });
+            } else if has_restarted {
+                warnings.push(Warning::FailoverBehindSavepoint { sink });
+            }
+        }
+        warnings
+    }
+
+    /// Whether a sink writes to one file across checkpoints.
+    fn keeps_files_open(&self, scenario: &Scenario, sink: &Component) -> bool {
+        let outputs = scenario.origin.script().map_or(Vec::new(), |it| it.script().outputs());
+        let own = outputs.iter().filter(|output| output.sink == sink.name.as_str());
+        own.filter_map(|output| output.target).any(|table| {
+            table.connector == TableConnector::Filesystem
+                && FilePolicy::of(table).is_ok_and(|policy| !policy.rolls_at_checkpoints)
+        }) || sink.service.is_some_and(|id| self.job.topology.service(id).is::<PartFileSettings>())
+    }
+}
+
+/// Returns the effect of a drain on the bolts that wait for event time, if `has_more` holds for a
+/// spout before them.
+pub(crate) fn of_drain(
+    job: &Dataflow,
+    has_more: impl Fn(&Component) -> bool,
+) -> Vec<UpgradedState> {
+    let waiting = job.topology.components().iter().filter(|bolt| {
+        bolt.timing.watermark_slot.is_some()
+            && (bolt.is_keyed() || bolt.is_hosted())
+            && job.upstream(bolt).any(|spout| spout.inputs.is_empty() && has_more(spout))
+    });
+    let reason = "the final watermark has fired its timers before all records had arrived";
+    waiting
+        .map(|bolt| {
+            UpgradedState::new(&bolt.name, "event time", UpgradeEffect::EndedEarly, reason.into())
+        })
+        .collect()
+}
