@@ -472,7 +472,7 @@ impl Report<'_> {
     fn useful_work(&self) -> String {
         let work = &self.outcome.useful_work;
         format!(
-            "{} spent {}% of its CPU time on new records while faults were active ({} of {})",
+            "{} spent {}% of its time on new records while faults were active ({} of {})",
             self.names().title(&work.component),
             words::thousandths(work.ppm / 10),
             words::span(work.useful),

@@ -167,7 +167,8 @@ impl Metrics {
             records_read: 0,
             hops: 0,
             backlog: BacklogTracker::new(topology.tasks(), first_arrival(&log), last_arrival)
-                .with_initial(run.scenario.input.backlog),
+                .with_initial(run.scenario.input.backlog)
+                .with_calls(&topology),
             catch_up: run.scenario.input.backlog.map(|_| initial_backlog::InitialCatchUp::new(run)),
             last_new_read: Instant::ZERO,
             useful: WorkTracker::new(&topology, fault_phase),

@@ -505,17 +505,17 @@ pub struct IntervalFact {
     pub interval: Span,
 }
 
-/// Useful work of one component during the fault phase: the share of the available CPU time that is
+/// Useful work of one component during the fault phase: the share of the available time that is
 /// spent on inputs for the first time. The rest goes to snapshots, replay, downtime and waiting for
 /// input.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UsefulWork {
     /// The component that has the largest share.
     pub component: String,
-    /// CPU time spent on inputs for the first time.
+    /// Time spent on inputs for the first time, with CPU or calls.
     #[serde(rename = "useful_ns", serialize_with = "span")]
     pub useful: Span,
-    /// Available CPU time: one core per task for the duration of the fault phase.
+    /// Available time: the duration of the fault phase for each task.
     #[serde(rename = "available_ns", serialize_with = "span")]
     pub available: Span,
     /// The share, in millionths.

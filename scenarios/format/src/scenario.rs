@@ -404,7 +404,9 @@ impl Scenario {
     /// Returns `checkpoint.interval-during-backlog`, if it has an effect.
     pub fn interval_during_backlog(&self) -> Option<Span> {
         let interval = self.input.backlog.and(self.checkpoint.interval_during_backlog);
-        interval.filter(|_| self.recovery == RecoveryMechanism::Checkpoints)
+        interval.filter(|_| {
+            self.recovery == RecoveryMechanism::Checkpoints && !self.checkpoint.are_off()
+        })
     }
 
     /// Whether recovery may apply a record to the same state twice.

@@ -5,6 +5,7 @@
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::log::InitialBacklog;
+use stormglass_api::topology::Topology;
 use stormglass_sim::time::{Instant, Span};
 
 /// Number of equal periods into which the duration of the input is divided.
@@ -42,7 +43,7 @@ impl QueueAges {
         }
     }
 
-    fn growth(&self) -> Option<BacklogGrowth> {
+    fn growth(&self, jitter: Span) -> Option<BacklogGrowth> {
         let last = self.0[PERIODS - 1].or(self.0[PERIODS - 2])?;
         let (mut first, mut rises) = (last, 0);
         for earlier in self.0.iter().flatten().rev().skip(1) {
@@ -52,7 +53,7 @@ impl QueueAges {
             }
             (first, rises) = (*earlier, rises + 1);
         }
-        if rises < MIN_RISES || last.age < first.age + MIN_GROWTH {
+        if rises < MIN_RISES || last.age < first.age + MIN_GROWTH + jitter {
             return None;
         }
         let grown = u128::from(last.age.as_nanos() - first.age.as_nanos());
@@ -67,6 +68,8 @@ pub(crate) struct BacklogTracker {
     first_arrival: Instant,
     period: Span,
     initial: Option<InitialBacklog>,
+    /// Growth that a few long calls can cause in a job that keeps up.
+    jitter: Span,
     /// By task: the queue before it.
     inputs: Vec<QueueAges>,
     /// By task: the queue between a sink and its readers.
@@ -81,6 +84,7 @@ impl BacklogTracker {
             first_arrival,
             period,
             initial: None,
+            jitter: Span::ZERO,
             inputs: queues.clone(),
             outputs: queues,
         }
@@ -89,6 +93,13 @@ impl BacklogTracker {
     /// Adds the time before the start to the age of the records of `input.backlog`.
     pub(super) fn with_initial(self, backlog: Option<Span>) -> Self {
         BacklogTracker { initial: backlog.map(InitialBacklog), ..self }
+    }
+
+    /// Takes into account that calls of varying duration make queues grow and shrink by chance.
+    pub(super) fn with_calls(self, topology: &Topology) -> Self {
+        let calls = topology.components().iter().filter_map(|component| component.calls);
+        let excess = calls.fold(Span::ZERO, |sum, calls| sum + (calls.time.max - calls.mean));
+        BacklogTracker { jitter: excess * 2, ..self }
     }
 
     fn age(&self, now: Instant, arrival: Instant) -> Span {
@@ -128,7 +139,14 @@ impl BacklogTracker {
     /// Returns the growth of the queue with the oldest records, if any queue grows.
     pub(crate) fn growth(&self) -> Option<BacklogGrowth> {
         let queues = self.inputs.iter().chain(&self.outputs);
-        queues.filter_map(QueueAges::growth).max_by_key(|growth| growth.age)
+        if !self.jitter.is_zero() {
+            // One of many queues always grows for a while, so only the oldest records of all count.
+            let oldest = |period: usize| {
+                queues.clone().filter_map(|queue| queue.0[period]).max_by_key(|sample| sample.age)
+            };
+            return QueueAges(std::array::from_fn(oldest)).growth(self.jitter);
+        }
+        queues.filter_map(|queue| queue.growth(Span::ZERO)).max_by_key(|growth| growth.age)
     }
 }
 

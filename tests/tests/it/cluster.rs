@@ -7,4 +7,5 @@ pub(crate) mod memory;
 pub(crate) mod production;
 pub(crate) mod scale;
 pub(crate) mod two_clusters;
+pub(crate) mod waiting;
 pub(crate) mod wire;

@@ -174,9 +174,16 @@ impl CheckpointRegistry {
 
     /// Handles the report of a source. Returns whether any source still reads the backlog. The
     /// next checkpoint comes one interval after its end.
-    pub(super) fn on_backlog(&mut self, task: TaskId, is_reading: bool, now: Instant) -> bool {
+    pub(super) fn on_backlog(
+        &mut self,
+        task: TaskId,
+        is_reading: bool,
+        interval: Span,
+        now: Instant,
+    ) -> bool {
         if self.backlog_readers == [task] && !is_reading && self.has_triggered {
             self.last_trigger = now;
+            self.flink_timer.move_to(now + interval);
         }
         self.backlog_readers.retain(|reader| *reader != task);
         self.backlog_readers.extend(is_reading.then_some(task));

@@ -117,7 +117,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 if generation == env.generation() && env.is_running() {
                     let (settings, now) = (env.checkpoint_settings(), env.cx.now());
                     let due = self.checkpoints.next_trigger_time(&settings);
-                    let has_readers = self.checkpoints.on_backlog(task, is_reading, now);
+                    let has_readers =
+                        self.checkpoints.on_backlog(task, is_reading, settings.interval, now);
                     env.cx.detail(&Detail::Backlog { has_readers });
                     if due != self.checkpoints.next_trigger_time(&settings) {
                         self.schedule(env);

@@ -62,6 +62,11 @@ impl FlinkTimer {
         };
     }
 
+    /// Drops the queued ticks of a running timer, and sets the next.
+    pub(super) fn move_to(&mut self, tick: Instant) {
+        self.next_tick = self.next_tick.and(Some(tick));
+    }
+
     /// Uses up a tick. A tick that fell into the minimum pause moves the timer to the pause's end.
     pub(super) fn on_trigger(
         &mut self,
