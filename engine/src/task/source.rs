@@ -445,6 +445,14 @@ impl Source {
                 self.on_offset_out_of_range(Root::new(partition, asked), start, env);
             }
         }
+        if let Some(time) = &mut self.time
+            && self.kind == SourceKind::OrderedQueue
+            && !records.trimmed.is_empty()
+        {
+            let mut cx = Emitter::new(self.task, component, None, None, outbox, env);
+            time.end_skipped_partitions(&self.positions, &mut cx);
+            env.flush_observations();
+        }
         if self.reads_backlog(cluster) != read_backlog {
             self.report_backlog(env);
         }

@@ -268,7 +268,7 @@ impl Oracle {
         let mut spouts = self.dataflow.topology.components().iter().zip(&self.spout_watermarks);
         let task = spouts
             .find_map(|(spout, time)| spout.tasks().nth(time.as_ref()?.unfinished_task()?))?;
-        // A source does not see the end if the last record was removed.
+        // A source may not see the end if the last record was removed.
         let ends = !self.log.is_unbounded && !self.has_removed_input();
         (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
     }

@@ -123,6 +123,16 @@ impl SourceTime {
         self.emit_marks(cx);
     }
 
+    /// Ends the partitions whose last records a queue has removed, each with a tick.
+    pub(super) fn end_skipped_partitions(&mut self, positions: &[Root], cx: &mut Emitter) {
+        for next in positions {
+            if self.is_end(*next) && !self.progress.has_ended(next.partition()) {
+                self.progress.on_record(next.partition(), None, true);
+                self.tick(*next, cx);
+            }
+        }
+    }
+
     /// Ends the sealed partitions whose records are all read, each with a tick.
     pub(super) fn end_sealed_partitions(
         &mut self,
