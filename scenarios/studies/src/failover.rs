@@ -208,21 +208,26 @@ pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
     settings
 }
 
-/// Returns a scenario with an input of this duration, without a backlog, and with at most this fault.
+/// Returns a scenario with an input of this duration, no backlog, and at most this fault.
 pub(super) fn with_fault(
     scenario: &Scenario,
     seconds: f64,
     fault: Option<TreeNode>,
 ) -> Result<Scenario, Diagnostic> {
-    let mut settings = lasting(scenario, span(seconds));
+    let mut settings = Vec::new();
+    let input = scenario.origin.document().and_then(|tree| tree.find("input"));
+    if let Some(input) = input.filter(|_| scenario.input.backlog.is_some()) {
+        // The first setting drops the old table, which would be merged with the new.
+        let kept = input.entries().iter().filter(|entry| entry.key != "backlog");
+        settings.push(Override::new("input", false));
+        settings.push(Override::new("input", TreeNode::table(kept.cloned().collect())));
+    }
+    settings.extend(lasting(scenario, span(seconds)));
     let others = ["chaos", "operation", "submit", "thresholds"]
         .into_iter()
         .filter(|key| scenario.origin.has_key(key));
     settings.extend(others.map(|key| Override::new(key, SettingsTree::List(Vec::new()))));
     settings.push(Override::new("fault", SettingsTree::List(Vec::from_iter(fault))));
-    if scenario.input.backlog.is_some() {
-        settings.push(Override::new("input.backlog", false));
-    }
     settings.push(Override::new("phases.storm", "0%..100%"));
     scenario.set_all(&settings)
 }
@@ -264,7 +269,8 @@ impl Outages {
             outages.iter().fold(latest, lower)
         };
         // The oldest checkpoint can coincide with the slowest detection.
-        let worst = lowest(&|outage| -outage.with_longest_commit_wait(steady).recovery).with_longest_commit_wait(steady);
+        let worst = lowest(&|outage| -outage.with_longest_commit_wait(steady).recovery)
+            .with_longest_commit_wait(steady);
         let slowest = lowest(&|outage| -outage.scheduled);
         Outages {
             resumed: mean(|outage| outage.resumed),
@@ -291,7 +297,9 @@ impl FailoverStudy<'_> {
             _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
                 Err(NoRecovery::Overloaded)
             }
-            Ok(steady) => self.outage(steady, steady.latest_at)?.map(|latest| latest.with_longest_commit_wait(steady)),
+            Ok(steady) => self
+                .outage(steady, steady.latest_at)?
+                .map(|latest| latest.with_longest_commit_wait(steady)),
             Err(why) => Err(*why),
         };
         let topology = self.setup(&scenario)?.topology.clone();
