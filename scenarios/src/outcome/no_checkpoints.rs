@@ -15,6 +15,10 @@ use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 use super::{Cause, RunOutcome, Verdict, Why};
 
 impl RunOutcome {
+    pub(crate) fn has_failed_for_good(&self) -> bool {
+        self.unjudged().is_some_and(|unjudged| matches!(unjudged.why, Why::JobFailed { .. }))
+    }
+
     pub(crate) fn judge_without_checkpoints(&mut self, scenario: &Scenario, topology: &Topology) {
         if !scenario.checkpoint.are_off() {
             return;
@@ -25,12 +29,11 @@ impl RunOutcome {
             (topology.sinks().filter(|sink| commits(scenario, graph, sink)))
                 .map(|sink| sink.name.as_str()),
         );
-        let unjudged = self.unjudged();
-        let has_failed = unjudged.is_some_and(|it| matches!(it.why, Why::JobFailed { .. }))
+        let has_failed = self.has_failed_for_good()
             && self.errors.is_empty()
             && scenario.has_default_restarts_of_flink();
         let is_otherwise_right = self.verdict == Verdict::Holds
-            || unjudged.is_some_and(|unjudged| unjudged.cause == Cause::Vacuous);
+            || self.unjudged().is_some_and(|unjudged| unjudged.cause == Cause::Vacuous);
 
         let mut effects = Vec::new();
         if !hidden.is_empty() {

@@ -211,7 +211,7 @@ pub(super) fn outcome(
     programs::judge(cluster, &mut outcome);
     hosted::judge(cluster, &mut outcome);
     hand_over::report_damage(cluster, &mut outcome);
-    if cluster.setup.next_hand_over().is_none() {
+    if cluster.setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
         outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);
     }
     require_audit(scenario, &mut outcome);
@@ -253,7 +253,7 @@ fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
     };
     let is_replaceable = |earlier: &Unjudged| {
         earlier.cause == Cause::Vacuous
-            || scenario.checkpoint.are_off() && matches!(earlier.why, Why::JobFailed { .. })
+            || scenario.checkpoint.are_off() && outcome.has_failed_for_good()
     };
     if outcome.violations().iter().all(is_about_job)
         && outcome.unjudged().is_none_or(is_replaceable)

@@ -57,7 +57,7 @@ pub(super) fn judge(
     outcome.verdict = match (outcome.verdict, prepared) {
         (Verdict::Broken { violations }, _) => {
             let attach = |violation: Violation| match violation.finding {
-                Finding::Submitted { .. } => violation,
+                Finding::Submitted { .. } | Finding::NoCheckpoints { .. } => violation,
                 _ => owner.attach(violation),
             };
             Verdict::Broken { violations: violations.into_iter().map(attach).collect() }

@@ -50,3 +50,11 @@ fn each_restart_reads_all_again() {
     let allowed = "stormglass run job.sql --allow no-checkpoints -v";
     assert_shows(&folder.shell(allowed), 0, &["holds: at-least-once", "empty state"]);
 }
+
+#[test]
+fn a_job_that_fails_before_its_upgrade_is_judged() {
+    let folder = job("upgrade", &format!("{OFF}{FILE_SINK}"));
+    let upgrade = "operation=[{ at = '90%', upgrade = {} }]";
+    let output = folder.run(&["run", "job.sql", "--set", upgrade]);
+    assert_shows(&output, 1, &["hazard: checkpoints are off"]);
+}

@@ -65,6 +65,9 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
             takes_faults(draft) && !draft.has(("coordinators", "one"))
         }),
     ],
+    &[("checkpoints", CHECKPOINTS, |draft| {
+        may_restart(draft) && !draft.sets("restart-strategy") && !draft.sets("input.retention")
+    })],
     &[
         ("fault", faults::WORKERS, may_restart),
         ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.sets("wire")),
@@ -401,6 +404,15 @@ const RESTART: &[ClusterOption] = options! {
          failure-rate-interval = '2s', delay = '600ms' }",
     ],
     "without event time", 1: ["checkpoint.event-time = false"],
+};
+
+const CHECKPOINTS: &[ClusterOption] = options! {
+    "on", 9: [],
+    "off", 1: [
+        "checkpoint.interval = '0s'",
+        "restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }",
+        "allow-hazards += 'no-checkpoints'",
+    ],
 };
 
 const LIMITS: &[ClusterOption] = options! {
