@@ -68,3 +68,11 @@ fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
         assert!(output.out.starts_with(first_line) && output.code == Some(code), "{output:?}");
     }
 }
+
+#[test]
+fn the_pause_of_a_rescale_counts_in_the_latency() {
+    let folder = Folder::new("slow_rescale");
+    folder.write("job.toml", include_str!("../../../tests/cases/slow-rescale.toml"));
+    let output = folder.run(&["run", "job.toml", "--rescale", "score=8"]);
+    assert!(output.out.starts_with("missed: latency.max"), "{output:?}");
+}

@@ -1,0 +1,52 @@
+//! Services and their open transactions outlive the deployments of a job.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_verdict::finding::Invariant;
+
+/// The job is cancelled while the commits of its last checkpoint cannot reach the service.
+const IN_DOUBT: &str = "name = 'in-doubt'
+    topology = { name = 'word-count', services.publish = 'out', parallelism.publish = 3 }
+    services.out.kind = 'kafka'
+    input = { rate = '10/s', words = { count = 200, vocabulary = 20 } }
+    checkpoint.interval = '1s'
+    sink.transaction-timeout = '10s'
+    operation = [
+        { at = '5500ms', upgrade = { stop = 'cancel', parallelism.publish = 2 } },
+        { at = '12s', upgrade = { parallelism.count = 3, downtime = '1s' } },
+    ]
+    [[fault]]
+    on = { event = 'checkpoint-completed', since = '4500ms' }
+    crash-machine = { who = 'out', down = '2s' }";
+
+fn run(text: &str, settings: &[&str]) -> RunOutcome {
+    setup(&Arc::new(Scenario::parse_with(text, "life.toml", settings).unwrap()), 0).run()
+}
+
+#[test]
+fn fewer_tasks_commit_the_transactions_of_a_cancelled_job() {
+    for kind in ["kafka", "postgres", "file-sink", "table-format"] {
+        let outcome = run(IN_DOUBT, &[&format!("services.out.kind={kind}")]);
+        assert_holds(&outcome);
+        assert_eq!((outcome.upgrades.len(), outcome.published["publish"]), (2, 200), "{kind}");
+    }
+}
+
+#[test]
+fn a_downtime_beyond_the_transaction_timeout_loses_outputs() {
+    let outcome = run(IN_DOUBT, &["operation.1.upgrade.downtime=20s"]);
+    assert_eq!(outcome.violations()[0].invariant(), Invariant::NoLoss);
+}
+
+#[test]
+fn a_sink_that_knows_commits_by_job_id_repeats_them_under_a_new_one() {
+    let case = include_str!("../../../cases/new-job-id.toml");
+    let (cancel, by_id) =
+        ("operation.1.upgrade.stop=cancel", "services.lake.commits-by-job-id=true");
+    assert_holds(&run(case, &[cancel]));
+    assert_holds(&run(case, &[cancel, by_id, "operation.1.upgrade.job-id=same"]));
+    assert_eq!(run(case, &[cancel, by_id]).violations()[0].invariant(), Invariant::NoDuplicate);
+}
