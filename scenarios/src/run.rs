@@ -361,7 +361,7 @@ impl Run {
 
     /// Like [`Run::finish`], but calls `listen` every virtual second with the current time. If
     /// `with_observations` is set, it also receives the observations since the last call, which are
-    /// not kept.
+    /// not kept. They are those of the last deployment, whose topology names their tasks.
     pub fn finish_with_listener(
         mut self,
         with_observations: bool,
@@ -371,7 +371,8 @@ impl Run {
         let mut notify = |run: &mut Run| {
             let buffer = run.observer_mut().buffered.as_mut();
             let observations = buffer.map(std::mem::take).unwrap_or_default();
-            listen(run.now(), &observations);
+            let is_last = run.first.cluster.setup.next_hand_over().is_none();
+            listen(run.now(), if is_last { &observations[..] } else { &[] });
         };
         let panicked = catch_unwind(AssertUnwindSafe(|| {
             while self.advance(self.now() + Span::secs(1)) {

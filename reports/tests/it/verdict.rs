@@ -76,3 +76,12 @@ fn the_pause_of_a_rescale_counts_in_the_latency() {
     let output = folder.run(&["run", "job.toml", "--rescale", "score=8"]);
     assert!(output.out.starts_with("missed: latency.max"), "{output:?}");
 }
+
+#[test]
+fn a_job_with_fewer_tasks_after_a_rescale_is_exported() {
+    let output = Folder::new("rescaled_export").shell(
+        "stormglass run word-count --set input.words.count=200 --set input.rate=10/s \
+         --rescale count=1 --export perfetto=trace.json",
+    );
+    assert_eq!(output.code, Some(0), "{output:?}");
+}
