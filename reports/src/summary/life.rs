@@ -42,6 +42,7 @@ impl Report<'_> {
         for (number, upgrade) in (1..).zip(upgrades) {
             let title =
                 if upgrades.len() == 1 { "Upgrade".into() } else { format!("Upgrade {number}") };
+            out += if number > 1 { "\n" } else { "" };
             out += &self.heading(&title);
             out += &(line("old job", &old_job(upgrade)) + &line("new job", &new_job(upgrade)));
             for (index, state) in upgrade.states.iter().enumerate() {

@@ -825,6 +825,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             state: name("total"),
         },
         Warning::OpenFileChanged { sink: name("archive") },
+        Warning::OpenFileAbandoned { sink: name("archive") },
         Warning::FailoverBehindSavepoint { sink: name("archive") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];

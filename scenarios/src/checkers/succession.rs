@@ -20,6 +20,8 @@ pub(crate) struct Succession {
     pub(crate) resumed: Option<CheckpointId>,
     /// Whether the results are no longer those of one job over the whole input.
     pub(crate) mixes_results: bool,
+    /// Whether rows keep the earlier values that a rewound deployment has written.
+    pub(crate) outdates_rows: bool,
 }
 
 /// Maps the components and tasks of one topology to those of a later one, by name.

@@ -85,6 +85,7 @@ pub(super) fn judge(
         old: owner,
         restored: origin.filter(|it| !it.has_only_offsets).map(Savepoint::checkpoint),
         resumed: origin.map(Savepoint::checkpoint),
+        outdates_rows: false,
         mixes_results: is_changed || origin.is_some_and(|it| it.is_for_changed_job),
     };
     let warnings = old.setup.old_run().map_or(Vec::new(), |earlier| earlier.warnings.clone());
@@ -105,6 +106,7 @@ fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
         let is_last = checker.last_completed() == Some(*id);
         let snapshot = if is_last { checker.last_snapshot() } else { snapshot.clone() };
         saved.savepoint = store_export::kept(old, *id, snapshot).ok();
+        saved.is_savepoint_bypassed = false;
         saved.has_restarted_behind_savepoint = points.has_restarted_behind_savepoint;
     }
     if let Some((id, offsets)) = &points.committed
@@ -180,12 +182,16 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
         origin.map(|it| SpoutOffsets::new(&it.topology, it.checkers.offsets())).unwrap_or_default();
     saved.published.raise_to(offsets.clone());
     let job = &Dataflow::new(Arc::clone(&next.topology));
-    let start = JobStart { job, offsets, saved, restores_state: succession.restored.is_some() };
+    let checkers = &old.world.watcher().checkers;
+    let last = checkers.recovery.barriers().last_snapshot();
+    let reached = SpoutOffsets::new(&old.setup.topology, last.offsets());
+    saved.is_savepoint_bypassed |= succession.restored.is_none();
+    let start =
+        JobStart { job, offsets, reached, saved, restores_state: succession.restored.is_some() };
     let mut effects = start.effects();
-    succession.mixes_results |= start.skips_records();
+    succession.outdates_rows = next.topology.sinks().any(|sink| start.outdates_rows(sink));
+    succession.mixes_results |= start.skips_records() || succession.outdates_rows;
     if how.stop == StopMode::Drain {
-        let checkers = &old.world.watcher().checkers;
-        let last = checkers.recovery.barriers().last_snapshot();
         let drained = start_effects::of_drain(&checkers.dataflow, |spout: &Component| {
             let mut read =
                 last.offsets()[usize::from(spout.id.0)].iter().zip(next.log.partitions.iter());
@@ -194,13 +200,18 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
         succession.mixes_results |= !drained.is_empty();
         effects.extend(drained);
     }
-    if succession.restored.is_some()
-        && succession.restored == saved.savepoint.as_ref().map(|it| it.checkpoint())
-    {
-        let found = start.savepoint_warnings(&next.scenario);
-        warnings.retain(|known| !found.contains(known));
-        warnings.extend(found);
-    }
+    let found = match succession.restored {
+        None if how.stop != StopMode::Drain => start.abandoned_files(&next.scenario),
+        Some(id) if saved.savepoint.as_ref().is_some_and(|it| it.checkpoint() == id) => {
+            // Another execution has overwritten the rows that the savepoint takes for written.
+            succession.mixes_results |= saved.is_savepoint_bypassed
+                && next.topology.sinks().any(start_effects::is_idempotent);
+            start.savepoint_warnings(&next.scenario)
+        }
+        _ => Vec::new(),
+    };
+    warnings.retain(|known| !found.contains(known));
+    warnings.extend(found);
     facts.states.retain(|kept| {
         kept.effect != UpgradeEffect::Kept
             || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)

@@ -229,6 +229,10 @@ named! {
     OpenFileChanged { sink: Name } = "open-file-changed":
         "the open file of {sink} can have changed since the savepoint: Flink then fails to start, \
         or commits a torn row; roll files at each checkpoint, or stop with the savepoint",
+    /// A job starts without the state that names the open file of a sink.
+    OpenFileAbandoned { sink: Name } = "open-file-abandoned":
+        "on Flink the open file of {sink} stays hidden after a start without state, so its rows \
+        are lost; drain the job, or start from a savepoint",
     /// A job starts from a savepoint that a restart has restored. Flink takes the last checkpoint.
     FailoverBehindSavepoint { sink: Name } = "failover-behind-savepoint":
         "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \

@@ -30,6 +30,8 @@ use crate::checkers::succession::Succession;
 pub(crate) struct DatabaseViewChecker {
     receiver: NodeId,
     views: Vec<View>,
+    /// Whether a start has left old rows in the copy, which is reported as its damage.
+    is_outdated: bool,
 }
 
 /// The tables of one database and their copy. Keys and rows are fingerprints.
@@ -96,10 +98,11 @@ impl Checker for DatabaseViewChecker {
             let versions = last_write_wins(topology, sink).then(BTreeMap::new);
             Some(View { writers, partitions, tables, copy: BTreeMap::new(), versions })
         });
-        DatabaseViewChecker { receiver: run.receiver, views: views.collect() }
+        DatabaseViewChecker { receiver: run.receiver, views: views.collect(), is_outdated: false }
     }
 
-    fn succeed(&mut self, old: Self, _: &Succession) {
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        self.is_outdated = start.outdates_rows || old.is_outdated && start.resumed.is_some();
         for (view, old) in self.views.iter_mut().zip(old.views) {
             (view.copy, view.versions) = (old.copy, old.versions);
         }
@@ -139,6 +142,9 @@ impl DatabaseViewChecker {
     /// changes are applied and visible.
     pub(crate) fn compare(&self, is_complete: bool, findings: &mut Findings) {
         for View { tables, copy, .. } in &self.views {
+            if self.is_outdated {
+                return findings.record_check(CheckKind::View, Err(Skipped::Upgraded));
+            }
             let result = is_complete.then_some(()).ok_or(Skipped::Unfinished);
             findings.record_check(CheckKind::View, result);
             let keys: BTreeSet<&u64> = tables.keys().chain(copy.keys()).collect();

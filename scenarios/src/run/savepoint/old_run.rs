@@ -29,6 +29,8 @@ pub(crate) struct SavedProgress {
     pub savepoint: Option<Arc<Savepoint>>,
     /// Whether the job has restarted between that savepoint and the next checkpoint.
     pub has_restarted_behind_savepoint: bool,
+    /// Whether a job without its state has run since that savepoint.
+    pub is_savepoint_bypassed: bool,
     /// The last checkpoint that has committed offsets.
     pub committed_by: Option<CheckpointId>,
     pub committed: SpoutOffsets,

@@ -19,8 +19,14 @@ use crate::outcome::{UpgradeEffect, UpgradedState};
 pub(crate) struct JobStart<'a> {
     pub job: &'a Dataflow,
     pub offsets: SpoutOffsets,
+    /// The offsets of the last checkpoint of the old job.
+    pub reached: SpoutOffsets,
     pub saved: &'a SavedProgress,
     pub restores_state: bool,
+}
+
+pub(crate) fn is_idempotent(sink: &Component) -> bool {
+    matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
 }
 
 fn records(count: u64) -> String {
@@ -42,6 +48,19 @@ impl JobStart<'_> {
             self.saved.published.records_since(&self.offsets, spout) - self.repeated(spout);
         let before = self.offsets.records_since(&SpoutOffsets::default(), spout);
         removed + if self.restores_state { 0 } else { before }
+    }
+
+    /// Returns the number of records that the old job had gone back to, and has not read again.
+    fn passed_over(&self, spout: &Component) -> u64 {
+        match spout.source.kind {
+            SourceKind::Log => self.offsets.records_since(&self.reached, spout),
+            _ => 0,
+        }
+    }
+
+    /// Whether a sink keeps the earlier values that the old job has written over its rows.
+    pub(crate) fn outdates_rows(&self, sink: &Component) -> bool {
+        is_idempotent(sink) && self.total(sink, Self::passed_over) > 0
     }
 
     /// Returns the sum over the spouts whose records reach a component.
@@ -66,6 +85,16 @@ impl JobStart<'_> {
             let repeated = self.total(component, Self::repeated);
             let again = format!("gets the outputs of {} again", records(repeated));
             match component.kind {
+                _ if self.outdates_rows(component) => {
+                    let behind = records(self.total(component, Self::passed_over));
+                    add(
+                        "outputs",
+                        Lost,
+                        format!(
+                            "the old job has rewound them, and ended {behind} before this start"
+                        ),
+                    );
+                }
                 _ if repeated == 0 => {}
                 ComponentKind::Spout(_) => {
                     add(OFFSETS, Rewound, format!("reads {} again", records(repeated)))
@@ -109,6 +138,16 @@ impl JobStart<'_> {
             }
         }
         warnings
+    }
+
+    /// Warns of the files that Flink never commits if the job starts without state.
+    pub(crate) fn abandoned_files(&self, scenario: &Scenario) -> Vec<Warning> {
+        let sinks = self.job.topology.sinks().filter(|sink| {
+            matches!(sink.kind, ComponentKind::Sink(Delivery::Transactional))
+                && self.total(sink, Self::skipped) > 0
+                && self.keeps_files_open(scenario, sink)
+        });
+        sinks.map(|sink| Warning::OpenFileAbandoned { sink: Name(sink.name.to_string()) }).collect()
     }
 
     /// Whether a sink writes to one file across checkpoints.

@@ -17,7 +17,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
-use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 
 #[derive(Clone, Debug)]
 struct Words;
@@ -114,6 +114,70 @@ fn the_rows_show_the_reported_effects() {
             assert_eq!(last_count(&outcome), 400 + added + times * before, "{name}");
             assert_eq!(outcome.warnings.is_empty(), times == 0);
         }
+    }
+}
+
+const ALLOWED: &str = "allow-hazards=['upgrade']";
+const IDEMPOTENT: &str = "topology.sinks.publish=idempotent";
+const ROLLBACK: &str = "operation=[{ at = '10s', savepoint = {} }, \
+    { at = '20s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
+
+#[test]
+fn a_start_repeats_as_many_outputs_as_it_names() {
+    for (upgrade, setting, expected) in [
+        ("from = 'nothing'", ALLOWED, "offsets rewound, total new, outputs repeated"),
+        ("from = 'offsets'", ALLOWED, "offsets rewound, total lost, outputs repeated"),
+        ("", ROLLBACK, "total kept, offsets rewound, outputs repeated"),
+    ] {
+        let outcome = setup(RUST, upgrade, &[ALLOWED, "checkpoint.interval=3s", setting], 1).run();
+        assert_eq!(effects(&outcome), expected);
+        assert_eq!(last_count(&outcome) < 400, expected.contains("lost"));
+        let again =
+            format!("gets the outputs of {} records again", outcome.published["publish"] - 400);
+        assert_eq!(outcome.upgrades[0].states[2].reason, again);
+        assert_eq!(outcome.flow.records, 400);
+    }
+}
+
+#[test]
+fn an_allowed_loss_excuses_no_other() {
+    let mut setup = setup(RUST, "from = 'offsets'", &[ALLOWED, "checkpoint.interval=3s"], 1);
+    setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").unwrap()];
+    assert_eq!(setup.run().verdict.name(), "broken");
+}
+
+#[test]
+fn rewound_rows_are_wrong_only_if_no_job_catches_up() {
+    let words = "name = 'word-count'";
+    assert!(setup(words, "from = 'nothing'", &[], 1).run().verdict.is_hazard());
+    assert_holds(&setup(words, "from = 'nothing'", &[IDEMPOTENT], 1).run());
+    let back_and_forth = "operation=[{ at = '20s', upgrade.from = 'nothing' }, \
+        { at = '22s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
+    let outcome =
+        setup(words, "", &[IDEMPOTENT, back_and_forth, "topology.cpu.count=30ms"], 1).run();
+    assert!(outcome.verdict.is_hazard() && effects(&outcome).ends_with("outputs lost"));
+}
+
+#[test]
+fn open_files_of_flink_get_a_warning() {
+    let text = "name = 'files'
+        topology.script = 'job'
+        checkpoint.interval = '3s'
+        topics.t = { rate = '2/s', rows.count = 60 }
+        scripts.job = '''
+            CREATE TABLE t (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
+            CREATE TABLE o (k INT)
+                WITH ('connector' = 'filesystem', 'path' = '/o', 'format' = 'csv');
+            INSERT INTO o SELECT k FROM t;'''";
+    for (operations, expected) in [
+        (ROLLBACK, Some("open-file-changed")),
+        ("operation=[{ at = '20s', upgrade.from = 'offsets' }]", Some("open-file-abandoned")),
+        ("operation=[{ at = '20s', upgrade = {} }]", None),
+    ] {
+        let scenario = Scenario::parse_with(text, "files.toml", &[operations]).unwrap();
+        let outcome = setup_with(&Arc::new(scenario), &Registry::default(), 1).run();
+        let mut names = outcome.warnings.iter().map(Warning::name);
+        assert_eq!(names.find(|name| name.starts_with("open-file")), expected);
     }
 }
 
