@@ -17,6 +17,7 @@ CONFIG = """
 jobmanager: {{rpc.address: localhost, rpc.port: {rpc}, bind-host: localhost}}
 rest: {{port: {rest}, bind-address: localhost}}
 heartbeat.interval: 3 s
+pekko.ask.timeout: 60 s
 execution.checkpointing.dir: file://{folder}/checkpoints
 taskmanager:
   host: localhost
@@ -43,8 +44,7 @@ def java(name, *arguments):
     options = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
                f"-Djava.io.tmpdir={os.getcwd()}"]
     return subprocess.Popen(["java", *options, "-cp", CLASSES, name, *map(str, arguments)],
-                            stdin=subprocess.PIPE, text=True,
-                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                            stdin=subprocess.PIPE, text=True)
 
 
 def ask(path, method="GET", body=None):
@@ -63,7 +63,7 @@ def wait(condition):
         except OSError:
             pass
         time.sleep(0.5)
-    raise SystemExit("Flink did not get there in time")
+    raise TimeoutError("Flink did not get there in time")
 
 
 def start_task_manager():

@@ -53,8 +53,9 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
             phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
             total: point.summary(Measure::RecoveryTime),
         });
-    let known: Vec<RecoveryBreakdown> =
+    let mut known: Vec<RecoveryBreakdown> =
         breakdowns.filter(|breakdown| breakdown.total.samples > 0).collect();
+    known.sort_by(|a, b| a.x.total_cmp(&b.x));
     let samples: u64 = known.iter().map(|breakdown| breakdown.total.samples).sum();
     let subtitle = format!(
         "Scenario {}, by {}: time from a fault until outputs are as timely as without faults. \
@@ -94,11 +95,16 @@ fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
     let log = Axis::suits_log_scale(numbers());
     // Leave room for half a bar at both ends.
     let mut x = Axis::covering(&axis.name, axis.unit, log, numbers());
-    if log && breakdowns.len() > 1 {
-        let (first, last) = (breakdowns[0].x, breakdowns[breakdowns.len() - 1].x);
-        let half_step = libm::pow(last / first, 0.5 / (breakdowns.len() - 1) as f64);
-        (x.from, x.to) = (first / half_step, last * half_step);
+    if let [first, .., last] = breakdowns {
+        let half_step = 0.45 / (breakdowns.len() - 1) as f64;
+        let (factor, margin) =
+            (libm::pow(last.x / first.x, half_step), (last.x - first.x) * half_step);
+        (x.from, x.to) = match log {
+            true => (first.x / factor, last.x * factor),
+            false => (first.x - margin, last.x + margin),
+        };
     }
+    x.label += if log { " (logarithmic)" } else { "" };
     let heights = layers.iter().flat_map(Layer::y_values);
     let unit = Measure::RecoveryTime.unit();
     let y = Axis::linear("recovery time", unit, heights);

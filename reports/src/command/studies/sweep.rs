@@ -157,9 +157,10 @@ fn parse_request(args: &SweepArgs, registry: &Registry) -> Result<SweepRequest, 
         let (scenario, files) = files::load_job(name, &args.settings, registry)?;
         let axes = args.vary.iter().map(|text| GridAxis::parse(text));
         let axes = axes.collect::<Result<Vec<_>, _>>()?;
-        let measures = match &args.measure[..] {
-            [] => vec![Measure::RecoveryTime],
-            measures => measures.to_vec(),
+        let drawing = match &args.measure[..] {
+            [] if axes.len() == 1 => Drawing::Phases,
+            [] => Drawing::Lines { measures: vec![Measure::RecoveryTime], says: None },
+            measures => Drawing::Lines { measures: measures.to_vec(), says: None },
         };
         return Ok(SweepRequest {
             name: format!("sweep-{}", scenario.name),
@@ -169,7 +170,7 @@ fn parse_request(args: &SweepArgs, registry: &Registry) -> Result<SweepRequest, 
             vary: axes.iter().map(GridAxis::to_spec).collect(),
             grid: Grid { axes },
             seeds: args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS),
-            drawing: Drawing::Lines { measures, says: None },
+            drawing,
         });
     };
     let preset = figure::find(name)?;

@@ -31,7 +31,7 @@ const TINY: [&str; 7] = [
 fn the_command_asks_for_the_same_again() {
     assert_eq!(
         manifest(&TINY).command,
-        "stormglass sweep interval --vary checkpoint.interval=5s,10s --measure recovery-time \
+        "stormglass sweep interval --vary checkpoint.interval=5s,10s \
          --set input.words.count=400 --seeds 0..2"
     );
     assert_eq!(
