@@ -4,6 +4,7 @@
 use stormglass_format::scenario::{InputSource, ScenarioScript};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
+use stormglass_sim::time::Span;
 use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
@@ -20,6 +21,9 @@ const TOPOLOGY_LINES: usize = 25;
 /// Maximum number of faults that are listed one by one.
 const MAX_LISTED_FAULTS: usize = 6;
 const MAX_NAMED_KINDS: usize = 2;
+
+/// Shortest commit wait that is named.
+const NOTABLE_COMMIT_WAIT: Span = Span::secs(10);
 
 impl Report<'_> {
     /// Renders all but the command.
@@ -223,6 +227,13 @@ impl Report<'_> {
         };
         let restarts = plural(self.outcome.restarts.len() as u64, "restart");
         let replayed = plural(self.outcome.flow.replayed, "record");
-        Some(format!("{longest}; {restarts}, {replayed} replayed"))
+        let phases = self.outcome.longest_recovery().map(|recovery| recovery.phases());
+        let wait = match phases {
+            Some([.., wait]) if time.known().is_some() && wait >= NOTABLE_COMMIT_WAIT => {
+                format!(", {} of it commit wait", words::span(wait))
+            }
+            _ => String::new(),
+        };
+        Some(format!("{longest}{wait}; {restarts}, {replayed} replayed"))
     }
 }
