@@ -17,7 +17,6 @@ CONFIG = """
 jobmanager: {{rpc.address: localhost, rpc.port: {rpc}, bind-host: localhost}}
 rest: {{port: {rest}, bind-address: localhost}}
 heartbeat.interval: 3 s
-pekko.ask.timeout: 60 s
 execution.checkpointing.dir: file://{folder}/checkpoints
 taskmanager:
   host: localhost
