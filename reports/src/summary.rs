@@ -356,9 +356,11 @@ impl Report<'_> {
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
         let max_lag = plural(flow.max_lag, "record");
         line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.calm_lag)));
-        let queued: u64 = self.outcome.components.iter().map(|facts| facts.all.waiting).sum();
-        if self.outcome.shortfall.is_some() && queued > flow.max_lag {
-            line("", format!("on average, {} more wait in the channels", count(queued)));
+        let behind = self.outcome.shortfall.map_or(0.0, |rates| {
+            flow.records as f64 * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
+        });
+        if behind > 2.0 * flow.max_lag as f64 {
+            line("", "this counts unread records; the backlog grows behind the sources".into());
         }
         self.backlog().into_iter().for_each(|text| line("backlog", text));
         self.add_late_records(&mut line);
