@@ -128,10 +128,17 @@ fn takes_late_row(site: &Site<'_>) -> bool {
     !site.part.any(&|part| part.operator == Operator::CurrentWatermark)
         && site.input(0).can_emit(|change| {
             let (key, time) = (pick(&change.row, partition), change.row[time].as_int());
-            let before: Option<i64> = latest.get(&key).copied().flatten();
-            latest.insert(key, time.max(before));
+            let (before, cleared): (Option<i64>, Option<i64>) =
+                latest.get(&key).copied().unwrap_or_default();
             let reach = before.map(|before| before + range);
-            time <= reach && reach < Some(change.watermark)
+            // A newer row does not bring the frame back. Once emitted, it makes this row late.
+            let cleared = if reach < Some(change.watermark) {
+                reach
+            } else {
+                cleared.filter(|_| before > Some(change.watermark))
+            };
+            latest.insert(key, (time.max(before), cleared));
+            time <= cleared
         })
 }
 
