@@ -2,7 +2,7 @@
 
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql::relation::Operator;
-use stormglass_sql::{FlinkVersion, SCRIPT_EPOCH};
+use stormglass_sql::{FlinkVersion, OnConflict, SCRIPT_EPOCH};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
@@ -13,6 +13,7 @@ use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
 use stormglass_sql_operators::stateless::Step;
 
+use super::input::TimedChange;
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::{Site, pick};
 use crate::hazards::is_bounded;
@@ -32,6 +33,15 @@ pub(super) const DEFECTS: &[DefectKind] = &[
                   row's own value",
         remedy: "make the times of a partition unique, or use ROW_NUMBER or MATCH_RECOGNIZE",
         is_at: ranks_ties,
+        ..WRONG_ROWS
+    },
+    DefectKind {
+        name: "conflict-stale-row",
+        release: FlinkVersion::V2_3,
+        message: "ON CONFLICT DO NOTHING keeps a retracted row if several new rows of its key \
+                  arrive before the same watermark",
+        remedy: "write ON CONFLICT DO DEDUPLICATE",
+        is_at: keeps_retracted_row,
         ..WRONG_ROWS
     },
     DefectKind {
@@ -149,6 +159,43 @@ fn ranks_ties(site: &Site<'_>) -> bool {
     let (mut seen, columns) = (SortedMap::new(), [partition, &[time]].concat());
     site.calls().iter().any(|(_, call)| matches!(call.function, Rank | DenseRank | Lag(_)))
         && site.can_emit(|change| seen.insert(pick(&change.row, &columns), ()).is_some())
+}
+
+/// At a conflict, `WatermarkCompactingSinkMaterializer` assumes that the written row is still live.
+fn keeps_retracted_row(site: &Site<'_>) -> bool {
+    let is_at_sink = site.insert.on_conflict == Some(OnConflict::Nothing)
+        && std::ptr::eq(site.part, &site.insert.relation);
+    let Some(key) = site.sink_key().filter(|_| is_at_sink && site.updates()) else { return false };
+    if site.sound_keys().of(site.part).into_iter().any(|unique| unique.is_subset(&key)) {
+        return false;
+    }
+    let Some(mut changes) = site.changes() else { return true };
+    // With mini-batch, watermarks can follow the clock, so one may or may not end a step.
+    let is_batched = site.insert.settings.mini_batch().is_some();
+    let is_same_round = |a: &TimedChange, b: &TimedChange| {
+        a.watermark == b.watermark && (!is_batched || a.step == b.step)
+    };
+    changes.sort_by_cached_key(|change| pick(&change.row, &key));
+    changes.chunk_by(|a, b| pick(&a.row, &key) == pick(&b.row, &key)).any(|of_key| {
+        let mut live = Vec::<&TimedChange>::new();
+        of_key.chunk_by(is_same_round).any(|round| {
+            let written = live.first().copied();
+            if !is_batched {
+                live.truncate(1);
+            }
+            for change in round {
+                if change.kind.adds() {
+                    live.push(change);
+                } else if let Some(at) = live.iter().position(|old| old.row == change.row) {
+                    live.remove(at);
+                }
+            }
+            written.is_some_and(|old| {
+                live.iter().all(|new| new.row != old.row)
+                    && live.iter().filter(|new| new.step > old.step).count() > 1
+            })
+        })
+    })
 }
 
 /// Calcite gives a navigation the type of its column, and the planner removes tests for null.
