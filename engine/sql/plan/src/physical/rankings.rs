@@ -5,6 +5,7 @@ use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::deduplicate::KeepFirstRow;
+use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::{EventTimeSort, Order};
 use stormglass_sql_operators::state::expiry::Renewal;
@@ -206,7 +207,13 @@ impl PhysicalPlanner<'_> {
             ("latest", self.keep_last_row(time, None, None, location))
         } else {
             let ttl = self.ttl(None, location, StateContent::FirstRows);
-            ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::Output))
+            let mut operator = expiring(KeepFirstRow { time }.into(), ttl, Renewal::Output);
+            // A row with an event time would be late after a mini-batch.
+            let has_time = child.columns.iter().any(|column| column.role == Role::Rowtime);
+            if !has_time && !self.feeds_deadline(ranking) {
+                operator = self.batched(operator, KeyResult::OneRow { repeats: ttl.is_some() });
+            }
+            ("first", operator)
         };
         let row_number = Step::Extend(vec![Expression::literal(1_i64, SqlType::BigInt)]);
         self.add_bolt(name, operator, &[input], &child.columns, &prepend(&row_number, steps))

@@ -138,7 +138,7 @@ impl InsertRules<'_> {
         let result = match &operator.kind {
             _ if is_exempt => return None,
             SqlOperator::GroupAggregate(group) if group.window_end.is_none() => one_row,
-            SqlOperator::KeepLastRow(_) => one_row,
+            SqlOperator::KeepLastRow(_) | SqlOperator::KeepFirstRow(_) => one_row,
             SqlOperator::RegularJoin(join) if !join.takes_upserts => join.batch_result(),
             // The buffer of a sink is checked with its sink.
             _ => return operator.batch.filter(|batch| batch.result == KeyResult::LastChange),
