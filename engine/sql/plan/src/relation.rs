@@ -193,17 +193,14 @@ impl Relation {
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
-    /// Removes each sort whose order is lost: only projections, filters and `OVER` keep it.
-    pub(crate) fn remove_lost_sorts(&mut self, is_lost: bool) {
-        if is_lost && matches!(self.operator, Operator::Sort(_)) {
-            *self = self.inputs.remove(0);
+    /// Removes the sort of a query that ends in `ORDER BY` without a limit. It lies below the
+    /// projection that drops its key.
+    pub(crate) fn remove_final_sort(&mut self) {
+        if let [input] = &mut self.inputs[..]
+            && matches!(input.operator, Operator::Sort(_))
+        {
+            *input = input.inputs.remove(0);
         }
-        let keeps_order = matches!(
-            self.operator,
-            Operator::Step(Step::Project(_) | Step::Extend(_) | Step::Filter(_))
-                | Operator::Over { .. }
-        );
-        self.inputs.iter_mut().for_each(|input| input.remove_lost_sorts(is_lost || !keeps_order));
     }
 
     /// Records that a query reads this tree by the name at `position`.

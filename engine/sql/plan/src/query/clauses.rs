@@ -45,7 +45,10 @@ impl Planner<'_> {
         let inner = Planner { views: &views, ..*self };
         let mut subquery = match &query.body {
             QueryBody::Select(select) => inner.plan_select(select, &query.order, outer)?,
-            other => resolve_order(inner.plan_body(other)?, &query.order)?,
+            other if query.order.is_empty() && query.limit.is_none() => {
+                resolve_order(inner.plan_body(other)?, &query.order)?
+            }
+            other => resolve_order(self.unsorted(inner.plan_body(other)?), &query.order)?,
         };
         if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
             subquery = inner.plan_sort(query, subquery)?;
@@ -54,11 +57,24 @@ impl Planner<'_> {
         Ok(Subquery { is_correlated: !subquery.on.is_empty(), ..subquery })
     }
 
+    fn is_script(&self) -> bool {
+        self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario)
+    }
+
+    /// Returns the input of an operator that loses the order, which Flink does not sort.
+    pub(super) fn unsorted(&self, mut relation: Relation) -> Relation {
+        if self.is_script() && !self.is_bounded {
+            relation.remove_final_sort();
+        }
+        relation
+    }
+
     /// Returns a subquery of a script without an `ORDER BY` that has no limit, which Flink ignores.
     pub(super) fn without_void_order<'q>(&self, query: &'q Query) -> Cow<'q, Query> {
-        let is_script =
-            self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario);
-        match is_script && !query.order.is_empty() && (query.limit, query.offset) == (None, 0) {
+        match self.is_script()
+            && !query.order.is_empty()
+            && (query.limit, query.offset) == (None, 0)
+        {
             true => Cow::Owned(Query { order: Vec::new(), ..query.clone() }),
             false => Cow::Borrowed(query),
         }
@@ -129,8 +145,11 @@ impl Planner<'_> {
         self.check_hints(select)?;
         let (relation, scope) = self.plan_from(select)?;
         let block = SelectBlock { select, order, scope: &scope, outer };
+        let aggregates = is_aggregation(&block);
+        let relation =
+            if aggregates || select.distinct { self.unsorted(relation) } else { relation };
         let (relation, on) = self.plan_where(&block, relation)?;
-        let subquery = match is_aggregation(&block) {
+        let subquery = match aggregates {
             true => self.plan_aggregation(&block, relation, &on)?,
             false => self.plan_projection(&block, relation, on)?,
         };

@@ -27,7 +27,13 @@ impl Planner<'_> {
             QueryBody::Values(rows) => plan_values(rows),
             QueryBody::Set { operator, all, sides, location } => {
                 let (left, right) = (self.plan_body(&sides[0])?, self.plan_body(&sides[1])?);
-                plan_set_operation(left, right, *operator, *all, location)
+                plan_set_operation(
+                    self.unsorted(left),
+                    self.unsorted(right),
+                    *operator,
+                    *all,
+                    location,
+                )
             }
         }
     }

@@ -186,6 +186,7 @@ impl Planner<'_> {
         test: &SubqueryTest<'_>,
     ) -> SqlResult<Relation> {
         let mut subquery = self.plan_subquery(test.query, Some(scope))?;
+        subquery.relation = self.unsorted(subquery.relation);
         if subquery.empty.is_some() {
             let message = "IN and EXISTS are not supported with aggregates that depend on the \
                            query around and have no GROUP BY";

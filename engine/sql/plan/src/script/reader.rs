@@ -10,7 +10,8 @@ use stormglass_sql_formats::table::description::{TableConnector, TableOption};
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_syntax::{
     CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
-    ParsedStatement, Query, SqlResult, Statement, TextRange, error_at, fail_at, unsupported,
+    ParsedStatement, Query, QueryBody, SqlResult, Statement, TableRefKind, TextRange, error_at,
+    fail_at, unsupported,
 };
 
 use super::ScriptOptions;
@@ -38,6 +39,20 @@ const STATE_TTL_HINT: &str = "STATE_TTL";
 const OPTIONS_HINT: &str = "OPTIONS";
 /// The hints that take effect. Others get a note.
 pub const HINTS: [&str; 2] = [STATE_TTL_HINT, OPTIONS_HINT];
+
+/// Whether the view whose name is at `offset` stays sorted, unless it is aggregated. In Flink, it
+/// must be the only source of the outermost `SELECT` of a statement or of another view.
+fn keeps_order_of(query: &Query, offset: usize) -> bool {
+    let is_only_source = match &query.body {
+        QueryBody::Query(inner) => keeps_order_of(inner, offset),
+        QueryBody::Select(select) if select.from.len() == 1 => matches!(
+            &select.from[0].source.kind,
+            TableRefKind::Table(name, _) if name.location.start == offset
+        ),
+        _ => false,
+    };
+    is_only_source && query.order.is_empty() && query.limit.is_none()
+}
 
 enum TableUse {
     Read,
@@ -582,10 +597,16 @@ impl<'a> ScriptReader<'a> {
                 Ok(SchemaObject::View(_, written)) => sources.insert(offset, written.clone()),
                 _ => None,
             };
-            let resolved = match resolved {
+            let mut resolved = match resolved {
                 Ok(object) => Ok(self.relation(&object)?),
                 Err(error) => Err(error),
             };
+            if let Ok(relation) = &mut resolved
+                && self.scenario.is_none()
+                && !keeps_order_of(query, offset)
+            {
+                Arc::make_mut(relation).remove_final_sort();
+            }
             let is_qualified = !name.qualifiers.is_empty();
             self.session.resolved.insert(offset, ResolvedName { is_qualified, relation: resolved });
         }

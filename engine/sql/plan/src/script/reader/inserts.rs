@@ -251,7 +251,6 @@ impl ScriptReader<'_> {
             add_placeholders(&mut relation);
         }
         if self.scenario.is_none() {
-            relation.remove_lost_sorts(false);
             self.stream_values(&mut relation, &parsed.location)?;
         }
         // A hint without an effect does not make a second sink.
