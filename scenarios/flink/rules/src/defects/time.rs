@@ -22,9 +22,9 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "range-over-late-row",
         message: "OVER with a bounded RANGE takes a late row after it has cleared the key's \
-                  state, and computes it without its frame",
+                  state, and computes it without its frame, or drops it because of an old timer",
         remedy: "remove late rows first, with CURRENT_WATERMARK",
-        is_at: takes_late_row,
+        is_at: |site| takes_late_row(site) || drops_late_row(site),
         ..WRONG_ROWS
     },
     DefectKind {
@@ -149,6 +149,29 @@ fn takes_late_row(site: &Site<'_>) -> bool {
             };
             latest.insert(key, (time.max(before), cleared));
             time <= cleared
+        })
+}
+
+/// A cleanup timer that a later one has replaced still fires, and counts as an emitted row.
+fn drops_late_row(site: &Site<'_>) -> bool {
+    let Some((partition, time, Frame { preceding: Some(range), .. })) = range_over(site) else {
+        return false;
+    };
+    let mut keys = std::collections::BTreeMap::<_, (Vec<i64>, Vec<i64>)>::new();
+    !site.part.any(&|part| part.operator == Operator::CurrentWatermark)
+        && site.input(0).can_emit(|change| {
+            let Some(time) = change.row[time].as_int() else { return false };
+            let (times, timers) = keys.entry(pick(&change.row, partition)).or_default();
+            if timers.last().is_some_and(|cleanup| *cleanup <= change.watermark) {
+                timers.clear();
+            }
+            let makes_late = |at: &i64| (time..=change.watermark).contains(at);
+            let is_dropped = timers.iter().any(makes_late) && !times.iter().any(makes_late);
+            times.push(time);
+            if timers.last().is_none_or(|cleanup| *cleanup <= time + range) {
+                timers.push(time + range + range / 2 + 1);
+            }
+            is_dropped
         })
 }
 
