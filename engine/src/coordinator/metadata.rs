@@ -190,7 +190,7 @@ impl Metadata {
     pub fn generation(&self) -> Generation {
         self.assignment.as_ref().map_or(Generation(0), |a| a.generation)
     }
-    /// Returns the latest completed checkpoint or savepoint.
+    /// Returns the checkpoint or savepoint that a failover restores.
     pub fn latest(&self) -> Option<&Arc<CompletedCheckpoint>> {
         self.completed.last()
     }
@@ -448,7 +448,9 @@ impl Metadata {
         if completed.kind.is_savepoint() {
             self.savepoints.push(completed.clone());
         }
-        if !completed.kind.is_savepoint() || !switches.has(bugs::SAVEPOINT_NOT_RESTORED) {
+        let is_forgotten =
+            completed.kind.is_savepoint() && switches.has(bugs::SAVEPOINT_NOT_RESTORED);
+        if completed.kind.is_recovery_point() && !is_forgotten {
             self.completed.push(completed.clone());
         }
         self.subsume(retained);

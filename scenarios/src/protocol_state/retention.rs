@@ -23,7 +23,7 @@ impl<T> Retention<T> {
     /// Adds a completed checkpoint and drops the oldest ones beyond the limit. Never drops the
     /// newest, or the latest that is not a savepoint.
     pub(crate) fn push(&mut self, checkpoint: CheckpointId, kind: CheckpointKind, value: T) {
-        self.retained.push((checkpoint, kind, value));
+        self.retained.extend(kind.is_recovery_point().then_some((checkpoint, kind, value)));
         while self.retained.len() > self.limit {
             let base = self.retained.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
             let Some(oldest) = (0..self.retained.len() - 1).find(|at| Some(*at) != base) else {

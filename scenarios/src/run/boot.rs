@@ -181,7 +181,7 @@ pub(crate) fn boot<W: Watcher<Node>>(
         world.boot(node, Node::Query(Box::new(client)));
     }
     for node in layout.iter_nodes(Role::Operator) {
-        let script = engine_settings::script(layout, topology, plan);
+        let script = engine_settings::script(layout, scenario, topology, plan);
         let client = Client::new(Arc::clone(&cluster), Workload::Script(script));
         world.boot(node, Node::Client(client));
     }

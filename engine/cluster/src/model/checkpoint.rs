@@ -29,6 +29,10 @@ pub enum CheckpointKind {
     /// is complete.
     #[text = "stop-with-savepoint"]
     StopWithSavepoint,
+    /// A savepoint that the running job never restores, as in Flink since 1.15. A failover goes
+    /// back to the checkpoint before it.
+    #[text = "intermediate-savepoint"]
+    IntermediateSavepoint,
 }
 
 impl CheckpointKind {
@@ -45,7 +49,12 @@ impl CheckpointKind {
     /// savepoints.
     #[must_use]
     pub const fn notifies_tasks(self) -> bool {
-        !matches!(self, CheckpointKind::Savepoint)
+        matches!(self, CheckpointKind::Checkpoint | CheckpointKind::StopWithSavepoint)
+    }
+    /// Whether a failover can restore it.
+    #[must_use]
+    pub const fn is_recovery_point(self) -> bool {
+        !matches!(self, CheckpointKind::IntermediateSavepoint)
     }
 }
 

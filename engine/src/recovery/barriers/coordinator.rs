@@ -360,6 +360,10 @@ impl CheckpointCoordinator {
             // No transfer if this is the only voter or one is in progress.
             let _ = env.log.replica.transfer(env.cx);
         }
+        if !completed.kind.is_recovery_point() {
+            self.schedule(env);
+            return CoordinatorAction::Nothing;
+        }
         CoordinatorAction::CheckpointCompleted
     }
 

@@ -58,3 +58,14 @@ fn a_job_that_fails_before_its_upgrade_is_judged() {
     let output = folder.run(&["run", "job.sql", "--set", upgrade]);
     assert_shows(&output, 1, &["hazard: checkpoints are off"]);
 }
+
+#[test]
+fn a_failover_passes_over_a_savepoint() {
+    let folder = job("savepoint", &format!("{OFF}{FAILOVER}"));
+    let run = "stormglass run job.sql --allow no-checkpoints -v \
+        --set 'operation=[{ at = \"30%\", savepoint = {} }]' \
+        --set 'fault=[{ at = \"60%\", crash.who = \"worker\" }]'";
+    for more in ["", "--set checkpoint.interval=1min"] {
+        assert_shows(&folder.shell(&format!("{run} {more}")), 0, &["empty state"]);
+    }
+}

@@ -88,7 +88,9 @@ impl Checker for RebalanceChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Leads { .. } | Observation::Suspected { .. } => self.outdated = None,
-            Observation::CheckpointCompleted { generation, .. } => {
+            Observation::CheckpointCompleted { generation, kind, .. }
+                if kind.is_recovery_point() =>
+            {
                 self.on_completed(generation, event)
             }
             _ => {}

@@ -444,6 +444,12 @@ impl RecoveryChecker for BarrierChecker {
                 self.restores.on_restored(&self.dataflow, event);
                 self.history.on_observation(event);
             }
+            // A copy checks such a savepoint, because the job can go back behind it.
+            Observation::CheckpointCompleted { checkpoint, kind, .. }
+                if !kind.is_recovery_point() =>
+            {
+                self.clone().on_checkpoint_completed(checkpoint, kind, event);
+            }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
                 self.on_checkpoint_completed(checkpoint, kind, event);
             }

@@ -24,7 +24,7 @@ use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
     self, Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation,
-    RecoveryMechanism, Role, Scenario, StateBackend, StopMode,
+    RecoveryMechanism, Role, Scenario, StartFrom, StateBackend, StopMode,
 };
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
@@ -217,9 +217,30 @@ pub(super) fn queries(
     QueryWorkload { component, keys: keys.into(), pause: queries.pause, until }
 }
 
+/// Returns the kind of the savepoints after which the job continues.
+///
+/// Under Flink's rules, a failover does not restore them. It still does if a later deployment
+/// starts from one: the rows that Flink then repeats or tears are a warning of that start.
+fn savepoint_kind(scenario: &Scenario) -> CheckpointKind {
+    let follows_flink = scenario.checkpoint.timer != control::CheckpointTimer::FullInterval
+        || scenario.checkpoint.are_off()
+        || scenario.origin.script().is_some()
+        || scenario.topology.jar.is_some();
+    let has_failovers = scenario.recovery == RecoveryMechanism::Checkpoints
+        && scenario.restart_strategy != Some(control::RestartStrategy::NoRestart {});
+    let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
+    let is_start =
+        hand_overs.any(|how| how.stop == StopMode::Cancel && how.from == StartFrom::Savepoint);
+    match follows_flink && has_failovers && !is_start {
+        true => CheckpointKind::IntermediateSavepoint,
+        false => CheckpointKind::Savepoint,
+    }
+}
+
 /// Builds the operator's requests, in order.
 pub(super) fn script(
     layout: &ClusterLayout,
+    scenario: &Scenario,
     topology: &Topology,
     plan: &Plan,
 ) -> Arc<[ClientStep]> {
@@ -253,7 +274,7 @@ pub(super) fn script(
             Operation::Upgrade { stop: Some(StopMode::Cancel), .. } => {
                 ClientOperation::Command(Command::Cancel)
             }
-            Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
+            Operation::Savepoint {} => ClientOperation::Savepoint(savepoint_kind(scenario)),
             Operation::StopWithSavepoint {} | Operation::Upgrade { .. } => {
                 ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)
             }
