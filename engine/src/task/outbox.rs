@@ -56,6 +56,7 @@ pub(crate) struct Outbox {
     /// Whether any channel's open batch is full.
     has_full_batch: bool,
     flush_timer: Option<TimerId>,
+    flush_due: Instant,
     /// Time at which the newest barrier was sent or queued.
     barrier_at: Instant,
     /// Time of the next load update; `None` if no router is load-aware.
@@ -160,6 +161,7 @@ impl Outbox {
             open_batches: 0,
             has_full_batch: false,
             flush_timer: None,
+            flush_due: Instant::ZERO,
             tree: Tree::NONE,
             edges: 0,
             acks: Vec::new(),
@@ -384,8 +386,15 @@ impl Outbox {
             if env.cx.rare(RareEvent::BatchLeavesEarly) {
                 return self.flush(env);
             }
+            self.flush_due = env.cx.now() + env.cluster.flow.flush;
             self.flush_timer =
                 Some(env.set_timer(self.task, env.cluster.flow.flush, TaskTimer::Flush));
+        } else if self.open_batches > 0
+            && self.flush_due <= env.cx.now()
+            && env.component(self.task).calls.is_some()
+        {
+            // The timer waits behind the calls of all queued input. Flink's flusher is a thread.
+            self.flush_now(env);
         }
     }
 

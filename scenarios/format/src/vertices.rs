@@ -103,6 +103,15 @@ impl Scenario {
         VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), ..flow }
     }
 
+    /// Returns the duration to which the times of faults and operations refer. That is the time in
+    /// which the input `arrives`, unless vertices need longer for it because of `input.backlog`.
+    pub fn working_time(&self, arrives: Span) -> Span {
+        let Some(backlog) = self.input.backlog else { return arrives };
+        let flows = self.vertex_flows().into_values();
+        let load = flows.map(|flow| flow.load).fold(self.core_load(), f64::max).min(1.0);
+        arrives.max(Span::millis(((arrives + backlog).as_millis() as f64 * load) as u64))
+    }
+
     fn vertex_cpu(&self, name: &str) -> Span {
         self.topology.cpu.get(name).copied().unwrap_or(self.topology.vertices[name].cpu)
     }

@@ -37,6 +37,7 @@ use keyed_rng::KeyedRng;
 /// If a fault with an absolute time is outside `phases.storm`, or an operation comes after the end
 /// of the input.
 pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diagnostic> {
+    let duration = scenario.working_time(duration);
     let mut keys = KeyAllocator::default();
     let mut plan = Plan::new(&scenario.name, seed);
     for (number, spec) in (1..).zip(&scenario.faults) {
@@ -106,7 +107,8 @@ fn check_time(
 ) -> Result<(), Diagnostic> {
     let TriggerSpec::At(Time::At(time)) = spec.when else { return Ok(()) };
     let storm = scenario.phases.fault_window(duration);
-    if storm.min <= time.min && time.max <= storm.max {
+    // The time that a job needs for a backlog is not known in advance.
+    if storm.min <= time.min && time.max <= storm.max + scenario.input.backlog.unwrap_or_default() {
         return Ok(());
     }
     let message = format!(

@@ -196,9 +196,8 @@ impl Setup {
 
     /// Returns the duration of the input, to which the times of the scenario refer.
     pub fn input_duration(&self) -> Span {
-        self.upstream
-            .as_ref()
-            .map_or_else(|| records::duration(&self.log), |upstream| upstream.duration)
+        let own = || self.scenario.working_time(records::duration(&self.log));
+        self.upstream.as_ref().map_or_else(own, |upstream| upstream.duration)
     }
 
     /// Whether the job cannot be judged, because the job that publishes its input has failed or has

@@ -87,3 +87,25 @@ fn a_job_that_lacks_cores_keeps_up_if_it_only_waits() {
     let outcome = run(job, &["fetch.cpu=1ms", "fetch.wait=500ms..15s", "fetch.mean-wait=750ms"]);
     assert!(outcome.warnings.is_empty(), "{:?}", outcome.warnings);
 }
+
+#[test]
+fn results_do_not_wait_for_the_calls_of_later_records() {
+    // The last record of the backlog is number 1,200, at 80 records/s.
+    let job = JOB.replace("record-size = '4kB'", "sink = 'plain'");
+    let latency = run(&job, &["guarantee=at-least-once"]).flow.latency;
+    assert!((15_000..17_000).contains(&latency.max.as_millis()), "{latency:?}");
+}
+
+#[test]
+fn a_long_call_holds_up_an_ordered_queue() {
+    let calls = ["fetch.wait=0s..1s", "fetch.calls=20", "input.for=30s"];
+    let [unordered, ordered] = ["fetch.ordered=false", "fetch.ordered=true"]
+        .map(|order| run(JOB, &[&calls[..], &[order, DEBLOAT]].concat()).flow.latency.max);
+    assert!(ordered > unordered + Span::secs(3), "{ordered}, {unordered}");
+}
+
+#[test]
+fn a_fault_strikes_while_a_job_works_on_nothing_but_backlog() {
+    let crash = "fault=[{ at = '50%', crash.who = 'worker-1' }]";
+    assert!(run(JOB, &["input.for=30s", DEBLOAT, crash]).checkpoints.restored > 0);
+}

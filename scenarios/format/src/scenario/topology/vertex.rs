@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use stormglass_api::topology::Delivery;
 use stormglass_api::topology::calls::Calls;
+use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Size};
@@ -38,6 +39,10 @@ pub struct Vertex {
     /// its task.
     #[setting(default, draw = "1|4", when = "wait")]
     pub calls: Option<u32>,
+    /// Whether a call counts among `calls` until all earlier ones have ended, as in Flink's
+    /// `orderedWait` and by default in its lookup joins.
+    #[setting(default = false, when = "wait")]
+    pub ordered: bool,
     /// Mean size of the records that it receives. If absent, `flow.buffers.record-size`.
     #[setting(default, draw = "'10kB'", when = "state")]
     pub record_size: Option<Size>,
@@ -74,7 +79,12 @@ impl Vertex {
     pub(crate) fn scaled_calls(&self, scale: f64) -> Option<Calls> {
         let Between { min, max } = self.wait?;
         let mean = self.mean_wait.unwrap_or((min + max).scale(1, 2));
-        let real_calls = f64::from(self.calls.unwrap_or(1).max(1));
+        let real_calls = match self.calls.unwrap_or(1).max(1) {
+            calls @ 2.. if self.ordered && min < mean && mean < max => {
+                active_ordered_calls(Between { min, max }, mean, calls)
+            }
+            calls => calls.into(),
+        };
         let calls = libm::round(real_calls / scale).max(1.0);
         let [min, mean, max] = [min, mean, max].map(|time| {
             let deviation = (time.0 as f64 - mean.0 as f64) / libm::sqrt(scale.max(1.0));
@@ -84,6 +94,24 @@ impl Vertex {
         let in_flight = self.calls.map(|_| calls as u32);
         Some(Calls { time: Between { min, max }, mean, in_flight })
     }
+}
+
+/// Returns the mean number of calls that have not ended, in a full ordered queue. No formula is
+/// known for it, so this follows the queue over a fixed sample of the engine's distribution.
+fn active_ordered_calls(Between { min, max }: Between<Span>, mean: Span, capacity: u32) -> f64 {
+    const SAMPLES: usize = 20_000;
+    let exponent = (max - mean).as_secs_f64() / (mean - min).as_secs_f64();
+    // In a longer queue, the share of active calls hardly changes.
+    let places = capacity.min(1_000) as usize;
+    let (mut free_at, mut last_end, mut total) = (vec![0.0; places], 0.0_f64, 0.0);
+    for call in 0..SAMPLES {
+        let uniform = fingerprint(&(call as u64).to_le_bytes()) as f64 / u64::MAX as f64;
+        let time = min.as_secs_f64() + (max - min).as_secs_f64() * libm::pow(uniform, exponent);
+        last_end = last_end.max(free_at[call % places] + time);
+        free_at[call % places] = last_end;
+        total += time;
+    }
+    (total / last_end * f64::from(capacity) / places as f64).max(1.0)
 }
 
 /// Distribution of records over the tasks of a vertex, with Flink's names.
