@@ -47,6 +47,9 @@ pub struct JobGraph {
     pub sinks: Vec<JobSink>,
     /// `None` if the job enables no checkpoints.
     pub checkpoint_interval_ms: Option<u64>,
+    /// The options `restart-strategy.*` that the job sets.
+    #[serde(default)]
+    pub restart_options: BTreeMap<String, String>,
     /// Static fields that `main` has changed, as `Class.field`.
     pub set_in_main: Vec<String>,
     /// Settings of the job that have no effect here, each as a sentence.
@@ -136,6 +139,9 @@ pub struct JobSource {
     pub recorded: Vec<String>,
     /// Whether the source had more than [`JobSpec::max_records`].
     pub is_truncated: bool,
+    /// Whether it starts at the latest offsets, or at automatically committed ones.
+    #[serde(default)]
+    pub has_moving_start: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

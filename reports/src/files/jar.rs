@@ -67,9 +67,7 @@ fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     }
     let used = scenario.checkpoint.interval;
     notes.extend(match job.graph.checkpoint_interval_ms.map(Span::millis) {
-        _ if used.is_zero() => {
-            Some("without checkpoints, Flink restarts only with a restart strategy".into())
-        }
+        _ if used.is_zero() => None,
         None if scenario.decides_checkpoints() => None,
         None => Some(
             "the job enables no checkpoints; without them nothing is committed, and a failure \
@@ -79,6 +77,9 @@ fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
         Some(own) if own != used => Some(format!("checkpoints are taken every {used}, not {own}")),
         Some(_) => None,
     });
+    if !job.graph.restart_options.is_empty() && scenario.restart_strategy.is_none() {
+        notes.push("the job always restarts; its own strategy applies with --flink-config".into());
+    }
     let sources = job.graph.chains.iter().filter_map(|chain| chain.source.as_ref());
     notes.extend(sources.filter(|source| source.is_truncated).map(|source| {
         let (name, records) = (&source.name, source.recorded.len());

@@ -1,8 +1,7 @@
 //! Texts on checkpoints that are off, or only assumed.
 
+use stormglass_flink_rules::has_moving_start;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
-
-use super::script_notes::starts_at_end;
 
 pub(crate) const TURN_OFF: &str = "--set checkpoint.interval=0s";
 
@@ -11,8 +10,8 @@ pub(crate) fn effects(scenario: &Scenario, parsed: &ScenarioScript) -> Vec<Strin
     let hidden = parsed.committing_sinks().into_iter().filter(|_| parsed.is_endless());
     let of_failure = if scenario.has_default_restarts_of_flink() {
         "a failure ends the job"
-    } else if parsed.script().sources().into_iter().any(starts_at_end) {
-        "a restart skips records"
+    } else if parsed.script().sources().into_iter().any(has_moving_start) {
+        "a restart can skip records"
     } else {
         "a restart reads all again"
     };

@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use stormglass_flink_rules::script_hazards;
+use stormglass_flink_rules::starts_at_end;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
-use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, TableDescription, generator_rows};
+use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};
 use crate::text::words::{join_with_and, plural};
@@ -162,16 +163,6 @@ pub(super) fn ignored_start(parsed: &ScenarioScript) -> Option<String> {
             join_with_and(&tables)
         )
     })
-}
-
-pub(super) fn starts_at_end(table: &TableDescription) -> bool {
-    let option = |key: &str| table.option(key).map(str::to_ascii_lowercase);
-    match option("scan.startup.mode").as_deref() {
-        None | Some("group-offsets") => {
-            option("properties.auto.offset.reset").as_deref() == Some("latest")
-        }
-        Some(mode) => mode == "latest-offset",
-    }
 }
 
 fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {

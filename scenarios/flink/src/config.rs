@@ -187,6 +187,9 @@ impl FlinkConfig {
             }));
         } else {
             let keys = complete_keys(&options.clone().with_defaults()).into_iter();
+            // The default strategy comes with the profile, and depends on the job's checkpoints.
+            let has_strategy = options.get(table::RESTART_STRATEGY).is_some();
+            let keys = keys.filter(|set| has_strategy || set.option.key != table::RESTART_STRATEGY);
             overrides.extend(
                 keys.map(|set| Override::new(set.key, set.value).with_origin(&origin(set.option))),
             );

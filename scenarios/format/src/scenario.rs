@@ -354,6 +354,7 @@ impl Scenario {
     pub fn has_default_restarts_of_flink(&self) -> bool {
         let is_left_to_flink = match self.origin.script() {
             Some(parsed) => parsed.options.get(RESTART_STRATEGY).is_none(),
+            None if self.has_jar() => !self.origin.has_key("restart-strategy"),
             None => self.origin.has_flink_profile(),
         };
         is_left_to_flink && !self.origin.as_written().has_key("restart-strategy")

@@ -7,7 +7,7 @@
 use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
-use stormglass_flink_rules::HazardKind;
+use stormglass_flink_rules::{HazardKind, has_moving_start};
 use stormglass_format::scenario::Scenario;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
@@ -39,8 +39,14 @@ impl RunOutcome {
         if !hidden.is_empty() {
             effects.push(format!("no row of {} is visible while the job runs", hidden.join(", ")));
         }
+        let skipping = sources_with_moving_start(scenario, graph).join(", ");
         if has_failed {
             effects.push("the first failure ends the job".into());
+        } else if !skipping.is_empty() && self.flow.replayed > 0 {
+            effects.push(format!(
+                "on Flink a restart loses all state and can skip records of {skipping}, which \
+                 starts at the latest or an auto-committed offset (this run read all again)"
+            ));
         } else if self.flow.replayed > 0 {
             let (read, records) = (self.flow.read, self.flow.read - self.flow.replayed);
             effects.push(format!("a restart reads all again: {read} reads of {records} records"));
@@ -70,6 +76,15 @@ impl RunOutcome {
             rows.files.iter_mut().for_each(Vec::clear);
         }
     }
+}
+
+fn sources_with_moving_start(scenario: &Scenario, graph: Option<&JobGraph>) -> Vec<String> {
+    let tables = scenario.origin.script().into_iter().flat_map(|parsed| parsed.script().sources());
+    let tables = tables.filter(|table| has_moving_start(table)).map(|table| table.name.clone());
+    let chains = graph.iter().flat_map(|graph| &graph.chains);
+    let sources = chains.filter_map(|chain| chain.source.as_ref());
+    let sources = sources.filter(|source| source.has_moving_start);
+    tables.chain(sources.map(|source| source.name.clone())).collect()
 }
 
 fn is_endless(scenario: &Scenario, graph: Option<&JobGraph>) -> bool {

@@ -93,6 +93,17 @@ fn counts_from_kafka_to_kafka_survive_a_crash() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn without_checkpoints_only_a_job_with_a_strategy_restarts() {
+    let off = "--set checkpoint.interval=0s";
+    let own = format!("{off} --set topology.jar.options.restart-strategy=fixed-delay");
+    for project in Project::on_both("restarts") {
+        assert_says(&project.run("right.CountInState", off), 1, "failure ends the job");
+        assert_says(&project.run("right.CountInState", &own), 0, "reads all again");
+    }
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn right_jobs_hold_on_both_backends_and_after_a_rescale() {
     let jobs = [
         "CacheInField",

@@ -69,3 +69,11 @@ fn a_failover_passes_over_a_savepoint() {
         assert_shows(&folder.shell(&format!("{run} {more}")), 0, &["empty state"]);
     }
 }
+
+#[test]
+fn a_source_that_can_skip_records_is_named() {
+    for start in ["'latest-offset'", "'group-offsets', 'properties.enable.auto.commit' = 'true'"] {
+        let folder = job("skips", &format!("{OFF}{}", FAILOVER.replace("'timestamp'", start)));
+        assert_shows(&folder.run(&["run", "job.sql"]), 1, &["can skip records"]);
+    }
+}

@@ -81,6 +81,26 @@ pub fn is_bounded(table: &TableDescription) -> bool {
     }
 }
 
+/// Whether a source without state begins at the latest offsets.
+pub fn starts_at_end(table: &TableDescription) -> bool {
+    let option = |key: &str| table.option(key).map(str::to_ascii_lowercase);
+    match option("scan.startup.mode").as_deref() {
+        None | Some("group-offsets") => {
+            option("properties.auto.offset.reset").as_deref() == Some("latest")
+        }
+        Some(mode) => mode == "latest-offset",
+    }
+}
+
+/// Whether a source without state can begin later at each restart: at the latest offsets, or at
+/// those that Kafka's client commits automatically.
+pub fn has_moving_start(table: &TableDescription) -> bool {
+    let is = |key, value| table.option(key).map(|own| own.eq_ignore_ascii_case(value));
+    starts_at_end(table)
+        || is("scan.startup.mode", "group-offsets").unwrap_or(true)
+            && is("properties.enable.auto.commit", "true").unwrap_or(false)
+}
+
 /// Plans a script again, and returns the hazards of all its sinks.
 pub fn script_hazards(script: &Script) -> Vec<PlanHazard> {
     script.plan("job").map_or(Vec::new(), |planned| hazards_of(&planned.caveats))

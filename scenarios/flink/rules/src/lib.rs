@@ -12,7 +12,8 @@ pub use crate::defects::{
 };
 pub use crate::growth::{StateGrowth, state_growth};
 pub use crate::hazards::{
-    HazardKind, PlanHazard, explanations, is_bounded, script_hazards, sink_hazards,
+    HazardKind, PlanHazard, explanations, has_moving_start, is_bounded, script_hazards,
+    sink_hazards, starts_at_end,
 };
 
 mod defects;

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
@@ -89,6 +91,7 @@ impl ImpliedKeys<'_> {
             keys.set("guarantee", "at-least-once");
         }
         self.set_times(&mut keys);
+        self.set_restart_strategy(&mut keys)?;
         if self.jar.varies {
             keys.set("draw", self.draws());
             keys = keys.concat(parse_shipped(include_str!("faults.toml")));
@@ -137,6 +140,27 @@ impl ImpliedKeys<'_> {
         if let Some(timeout) = timeout {
             keys.set("sink.transaction-timeout", timeout);
         }
+    }
+
+    /// Sets the job's own strategy if checkpoints are off, or the cluster has Flink's times.
+    /// Otherwise the job always restarts, so that each fault tests its state.
+    fn set_restart_strategy(&self, keys: &mut TreeNode) -> Result<(), Diagnostic> {
+        let interval = self.written("checkpoint.interval").and_then(|node| Span::read(node).ok());
+        let applies = interval == Some(Span::ZERO) || self.origin.has_flink_profile();
+        if !applies || self.origin.has_key("restart-strategy") {
+            return Ok(());
+        }
+        let mut options = FlinkOptions::default();
+        for (key, text) in &self.graphs[0].restart_options {
+            options.set(key, text).map_err(|remedy| {
+                let message = format!("the job's option `{key}` cannot be `{text}`");
+                Diagnostic::new(self.origin.source(), message).help(remedy)
+            })?;
+        }
+        if options.get(RESTART_STRATEGY).is_some() {
+            keys.set("restart-strategy", options.restart_strategy(true));
+        }
+        Ok(())
     }
 
     fn written(&self, path: &str) -> Option<&TreeNode> {

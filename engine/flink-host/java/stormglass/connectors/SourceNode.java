@@ -1,6 +1,7 @@
 package stormglass.connectors;
 
 import java.util.List;
+import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
@@ -27,6 +28,7 @@ final class SourceNode {
     private final String name;
     private final List<String> notes;
     private final Object source;
+    private boolean hasMovingStart;
 
     SourceNode(StreamGraph graph, StreamNode node, String name, List<String> notes)
             throws Exception {
@@ -69,6 +71,11 @@ final class SourceNode {
         if (!Reflection.has(start, "startingOffset")
                 || Reflection.<Long>read(start, "startingOffset") != earliest) {
             note("reads from the first record, not from its starting offsets");
+            Properties client = Reflection.read(source, "props");
+            hasMovingStart = Reflection.isFlinks(start, "LatestOffsetsInitializer")
+                    || Reflection.has(start, "startingOffset")
+                            && ("latest".equals(client.getProperty("auto.offset.reset"))
+                                    || "true".equals(client.getProperty("enable.auto.commit")));
         }
         Object stop = Reflection.read(source, "stoppingOffsetsInitializer");
         if (!Reflection.isFlinks(stop, "NoStoppingOffsetsInitializer")) {
@@ -79,7 +86,10 @@ final class SourceNode {
     }
 
     private JobSource legacyKafka() throws Exception {
-        if (!Reflection.<Enum<?>>read(source, "startupMode").name().equals("EARLIEST")) {
+        String mode = Reflection.<Enum<?>>read(source, "startupMode").name();
+        // Without checkpoints, this consumer commits automatically by default.
+        hasMovingStart = mode.equals("LATEST") || mode.equals("GROUP_OFFSETS");
+        if (!mode.equals("EARLIEST")) {
             note("reads from the first record, not from its starting offsets");
         }
         List<String> topics =
@@ -111,7 +121,8 @@ final class SourceNode {
     private JobSource readTopics(List<String> topics, Decoder decoder) throws Exception {
         Nodes.setOperator(node, new SourceFeed(decoder, strategy()));
         boolean isTruncated = false;
-        return new JobSource(name, topics.stream().distinct().toList(), List.of(), isTruncated);
+        return new JobSource(
+                name, topics.stream().distinct().toList(), List.of(), isTruncated, hasMovingStart);
     }
 
     private JobSource readOnce(long maxRecords) throws Exception {
@@ -126,7 +137,8 @@ final class SourceNode {
             note("was read once, as a single subtask: its own checkpoints are not tested");
         }
         Nodes.setOperator(node, new SourceFeed(new Tape(recording.entries, type()), strategy()));
-        return new JobSource(name, List.of(), recording.texts, end == Recording.End.FULL);
+        return new JobSource(
+                name, List.of(), recording.texts, end == Recording.End.FULL, hasMovingStart);
     }
 
     private void read(Object copy, Recording recording) throws Exception {

@@ -60,6 +60,7 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
         if (source != null) {
             chain.putObject("source").put("name", source.name())
                     .putPOJO("topics", source.topics()).putPOJO("recorded", source.recorded())
+                    .put("has_moving_start", source.hasMovingStart())
                     .put("is_truncated", source.isTruncated());
         }
     }

@@ -95,6 +95,7 @@ final class Job {
     ObjectNode describe() {
         ObjectNode job = Main.JSON.createObjectNode().put("name", graph.getName())
                 .put("checkpoint_interval_ms", checkpointInterval)
+                .putPOJO("restart_options", Settings.restartOptions(streams))
                 .putPOJO("assumptions", assumptions)
                 .putPOJO("set_in_main", setInMain).putPOJO("notes", notes);
         chains.forEach(chain -> chain.describe(job.withArray("chains").addObject()));

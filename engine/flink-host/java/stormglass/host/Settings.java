@@ -3,6 +3,8 @@ package stormglass.host;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.configuration.CheckpointingOptions;
@@ -21,6 +23,7 @@ import stormglass.sandbox.Reflection;
 final class Settings {
     private static final List<String> OPTIONS_OF_THE_CLUSTER = List.of(
             "state.", "execution.checkpointing.", "taskmanager.", "metrics.latency.");
+    private static final String RESTARTS = "restart-strategy";
 
     private Settings() {}
 
@@ -71,6 +74,41 @@ final class Settings {
             notes.add("The job aligns watermarks; here no source waits for another.");
         }
         return notes;
+    }
+
+    /** Returns the job's own restart strategy as options, also if it uses the API of 1.20. */
+    static Map<String, String> restartOptions(StreamGraph graph) {
+        Map<String, String> options = new TreeMap<>(graph.getJobConfiguration().toMap());
+        options.keySet().removeIf(key -> !key.startsWith(RESTARTS));
+        if (!Reflection.has(graph.getExecutionConfig(), "restartStrategyConfiguration")) {
+            return options;
+        }
+        Object own = Reflection.read(graph.getExecutionConfig(), "restartStrategyConfiguration");
+        String[] names = switch (own.getClass().getSimpleName()) {
+            case "NoRestartStrategyConfiguration" -> new String[] {"none"};
+            case "FixedDelayRestartStrategyConfiguration" -> new String[] {"fixed-delay",
+                "attempts", "restartAttempts", "delay", "delayBetweenAttemptsInterval"};
+            case "FailureRateRestartStrategyConfiguration" -> new String[] {"failure-rate",
+                "max-failures-per-interval", "maxFailureRate",
+                "failure-rate-interval", "failureInterval",
+                "delay", "delayBetweenAttemptsInterval"};
+            case "ExponentialDelayRestartStrategyConfiguration" -> new String[] {
+                "exponential-delay", "initial-backoff", "initialBackoff",
+                "max-backoff", "maxBackoff", "backoff-multiplier", "backoffMultiplier",
+                "reset-backoff-threshold", "resetBackoffThreshold",
+                "jitter-factor", "jitterFactor"};
+            default -> null;
+        };
+        if (names != null) {
+            // The type comes first, then each option with its field.
+            options.put(RESTARTS + ".type", names[0]);
+            for (int at = 1; at < names.length; at += 2) {
+                Object value = Reflection.read(own, names[at + 1]);
+                options.put(String.join(".", RESTARTS, names[0], names[at]),
+                        value instanceof Duration time ? time.toMillis() + " ms" : "" + value);
+            }
+        }
+        return options;
     }
 
     private static boolean alignsWatermarks(StreamNode node) {
