@@ -194,7 +194,7 @@ impl DirectSinkChecker {
         for (task, root) in old.reported_late {
             self.reported_late.extend(numbers.task(task).map(|task| (task, root)));
         }
-        (self.tombstones, self.restarted) = (old.tombstones, old.restarted);
+        (self.tombstones, self.recovering) = (old.tombstones, old.recovering);
         (self.removed_before, self.unrepeated_until) = (old.removed_before, old.unrepeated_until);
         (self.messages, self.extra_messages) = (old.messages, old.extra_messages);
         self.duplicates = old.duplicates;
