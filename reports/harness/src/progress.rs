@@ -54,6 +54,15 @@ impl StatusLine {
         self.0.set_message(text.to_string());
     }
 
+    /// Like [`StatusLine::show`]; without a terminal, writes the text at most every ten seconds.
+    pub fn show_or_log(&self, text: &str) {
+        self.show(text);
+        if !self.is_visible() && !is_quiet() && self.0.elapsed() >= LOG_INTERVAL {
+            self.0.reset_elapsed();
+            note!("{text}");
+        }
+    }
+
     fn is_visible(&self) -> bool {
         !self.0.is_hidden()
     }

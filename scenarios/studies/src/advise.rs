@@ -9,7 +9,11 @@
 //!    machines first.
 //! 4. If commits stand in the way, the search is repeated with sinks that do not wait for them.
 //!
-//! All results are simulated by [`failover`](super::failover). Times are in seconds.
+//! The search runs on the estimates of [`failover`](super::failover). Its result is simulated,
+//! which corrects the estimates, and it is repeated until it ends at simulated settings. Times are
+//! in seconds.
+
+use std::cell::RefCell;
 
 use serde::Serialize;
 use stormglass_api::topology::ComponentKind;
@@ -20,7 +24,8 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 
 use super::failover::{
-    FailoverStudy, MAX_LOAD, NoRecovery, TriedSettings, peak_load, span, with_fault,
+    FailoverStudy, MAX_LOAD, NoRecovery, TriedSettings, idle, peak_load, span, standstill,
+    with_fault,
 };
 use super::sweep::useful_work::FormulaParameters;
 
@@ -49,8 +54,8 @@ const MAX_CHECKPOINT_SHARE: f64 = 0.5;
 pub const SAFE_LOAD: f64 = 0.8;
 /// A change is kept if it brings a time down to this share.
 const WORTHWHILE: f64 = 0.9;
-/// Least time for which a checkpoint is taken to stop processing.
-const MIN_STANDSTILL: f64 = 0.01;
+/// Factor by which an estimate may miss the goal for recoveries, and still be simulated.
+const ESTIMATE_ERROR: f64 = 1.04;
 /// Size of the state, in bytes, from which another backend is always considered.
 const LARGE_STATE: u64 = 1_000_000_000;
 /// Heartbeat interval of fast failure detection.
@@ -167,14 +172,6 @@ impl TriedSettings {
         backlog.as_secs_f64() * self.load() / (1.0 - self.load()).max(0.0)
     }
 
-    /// Gives the worst failure the same time until its tasks have workers as that of `other`.
-    fn detected_like(mut self, other: &TriedSettings) -> TriedSettings {
-        if let (Ok(ours), Ok(theirs)) = (self.worst, other.worst) {
-            self.worst = Ok(ours.scheduled_after(theirs.scheduled, self.load()));
-        }
-        self
-    }
-
     /// Returns the age that a transaction can reach before a restarted job commits it.
     pub fn transaction_age(&self) -> Option<f64> {
         let steady = self.steady.as_ref().ok().filter(|steady| steady.is_transactional)?;
@@ -190,15 +187,7 @@ impl TriedSettings {
 }
 
 fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
-    let topology = &scenario.topology;
-    let pauses = topology.vertices.iter().map(|(name, vertex)| {
-        topology.snapshot_cpu.get(name).unwrap_or(&vertex.snapshot_cpu).as_secs_f64()
-    });
-    FormulaParameters {
-        cost: pauses.fold(MIN_STANDSTILL, f64::max),
-        mtbf: mtbf.as_secs_f64(),
-        restart,
-    }
+    FormulaParameters { cost: standstill(scenario), mtbf: mtbf.as_secs_f64(), restart }
 }
 
 /// Returns a limit less the reserve.
@@ -216,7 +205,9 @@ impl Goals {
 
     /// Whether settings recover, and leave a reserve in both limits and in the interval.
     pub fn are_met(&self, candidate: &TriedSettings) -> bool {
-        self.miss(candidate) <= 1.0
+        let [recovery, latency] = self.ratios(candidate);
+        let limit = if candidate.is_estimate { ESTIMATE_ERROR } else { 1.0 };
+        recovery <= limit && latency <= 1.0 && candidate.checkpoints_fit()
     }
 
     /// Returns the largest ratio, including that of checkpoints: above 1, a goal is missed.
@@ -325,15 +316,43 @@ impl Lever {
 /// Searches settings for a scenario with `topology.vertices`.
 pub struct Adviser<'a> {
     pub study: FailoverStudy<'a>,
-    pub goals: Goals,
-    /// Called before settings are simulated.
-    pub on_candidate: &'a dyn Fn(&Scenario),
+    goals: Goals,
+    simulated: RefCell<Vec<TriedSettings>>,
 }
 
-impl Adviser<'_> {
-    fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
-        (self.on_candidate)(&scenario);
-        self.study.probe(scenario)
+impl<'a> Adviser<'a> {
+    pub fn new(study: FailoverStudy<'a>, goals: Goals) -> Self {
+        Adviser { study, goals, simulated: RefCell::default() }
+    }
+
+    fn known(&self, scenario: &Scenario) -> Option<TriedSettings> {
+        self.simulated.borrow().iter().find(|known| known.scenario == *scenario).cloned()
+    }
+
+    fn remember(&self, settings: TriedSettings) -> TriedSettings {
+        let mut simulated = self.simulated.borrow_mut();
+        simulated.retain(|known| known.scenario != settings.scenario);
+        simulated.push(settings.clone());
+        settings
+    }
+
+    /// Returns the results of settings. They are simulated only if they cannot be estimated.
+    fn estimate(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
+        let result = match self.known(&scenario) {
+            None => self.study.estimate(&scenario, &self.simulated.borrow())?,
+            known => known,
+        };
+        result.map_or_else(|| self.simulate(scenario), Ok)
+    }
+
+    /// Returns the simulated steady state and worst failure.
+    fn simulate(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
+        self.known(&scenario).map_or_else(|| Ok(self.remember(self.study.probe(scenario)?)), Ok)
+    }
+
+    /// Like [`Adviser::simulate`], with the failures at other moments.
+    fn complete(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
+        Ok(self.remember(self.study.interpolate(self.simulate(scenario)?)?))
     }
 
     fn at_interval(
@@ -349,7 +368,7 @@ impl Adviser<'_> {
         } else if interval == known.interval() {
             return Ok(known.clone());
         }
-        self.probe(scenario.set_all(&settings)?)
+        self.estimate(scenario.set_all(&settings)?)
     }
 
     /// Returns the longest interval worth trying. A transaction gets a third of its timeout, which
@@ -388,12 +407,9 @@ impl Adviser<'_> {
             if interval > limit {
                 continue;
             }
-            let mut next = self.at_interval(known, interval)?;
+            let next = self.at_interval(known, interval)?;
             if !next.checkpoints_fit() {
                 return nearest.map_or_else(|| self.lengthen_interval(next), Ok);
-            }
-            if goals.are_met(&next) {
-                next = self.study.complete(next)?;
             }
             let recovery = next.worst_recovery();
             let [recovery_ratio, latency_ratio] = goals.ratios(&next);
@@ -436,7 +452,7 @@ impl Adviser<'_> {
                 current = next;
             }
         }
-        if self.goals.are_met(&current) { self.study.complete(current) } else { Ok(current) }
+        Ok(current)
     }
 
     /// Returns the larger clusters that may leave time to catch up, fewest machines first.
@@ -463,13 +479,13 @@ impl Adviser<'_> {
     /// If the scenario is invalid.
     pub fn advise(&self, scenario: &Scenario) -> Result<Advice, Diagnostic> {
         let goals = &self.goals;
-        let today = self.study.complete(self.probe(scenario.clone())?)?;
-        let (mut found, mut with_transactions) = (self.search(&today)?, None);
+        let today = self.complete(scenario.clone())?;
+        let (mut found, mut with_transactions) = (self.confirmed_search(scenario)?, None);
         if self.is_held_up_by_commits(&found) {
             let sinks = today.transactional_sinks().into_iter();
             let settings =
                 sinks.map(|sink| Override::at(&["topology", "sinks", sink.as_str()], "idempotent"));
-            let other = self.search(&self.probe(scenario.set_all(&Vec::from_iter(settings))?)?)?;
+            let other = self.confirmed_search(&scenario.set_all(&Vec::from_iter(settings))?)?;
             if goals.are_met(&other.advised) {
                 with_transactions = Some(std::mem::replace(&mut found, other).advised);
             }
@@ -478,14 +494,17 @@ impl Adviser<'_> {
         if !goals.are_met(&advised)
             && let Some(settings) = Lever::Bandwidth.settings(&advised, goals)
         {
-            let faster = self.probe(advised.scenario.set_all(&settings)?)?;
-            let result = self.best_interval(&faster, advised.interval())?;
+            let faster = self.estimate(advised.scenario.set_all(&settings)?)?;
+            let mut result = self.best_interval(&faster, advised.interval())?;
+            if goals.are_met(&result) {
+                result = self.simulate(result.scenario)?;
+            }
             tried.push(TriedLever { lever: Lever::Bandwidth, result, is_kept: false });
         }
         Ok(Advice {
             false_suspicions: self.false_suspicions(&advised.scenario)?,
             hot_task: self.hot_task(&today)?,
-            advised: self.study.complete(advised)?,
+            advised: self.complete(advised.scenario)?,
             today,
             reference,
             tried,
@@ -507,6 +526,38 @@ impl Adviser<'_> {
             && (is_late || all.any(may_recover))
     }
 
+    /// Repeats the search until its result is simulated.
+    fn confirmed_search(&self, scenario: &Scenario) -> Result<SearchResult, Diagnostic> {
+        let (goals, mut has_missed) = (&self.goals, false);
+        loop {
+            let mut found = self.search(&self.estimate(scenario.clone())?)?;
+            if goals.are_met(&found.advised) {
+                match found.advised {
+                    TriedSettings { outages: Some(_), .. } => return Ok(found),
+                    advised if advised.is_estimate => self.simulate(advised.scenario)?,
+                    advised => self.complete(advised.scenario)?,
+                };
+                continue;
+            }
+            // A miss is confirmed by the nearest settings, and by the best larger cluster.
+            let larger = (found.tried.iter_mut())
+                .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
+                .map(|trial| &mut trial.result)
+                .filter(|larger| has_missed && goals.miss(larger) < goals.miss(&found.advised))
+                .min_by(|a, b| goals.miss(a).total_cmp(&goals.miss(b)));
+            let mut is_confirmed = std::mem::replace(&mut has_missed, true);
+            for settings in larger.into_iter().chain([&mut found.advised]) {
+                if settings.is_estimate {
+                    *settings = self.simulate(settings.scenario.clone())?;
+                    is_confirmed &= !goals.are_met(settings);
+                }
+            }
+            if is_confirmed {
+                return Ok(found);
+            }
+        }
+    }
+
     /// Takes the first three steps.
     fn search(&self, start: &TriedSettings) -> Result<SearchResult, Diagnostic> {
         let (goals, mut tried) = (&self.goals, Vec::new());
@@ -516,7 +567,7 @@ impl Adviser<'_> {
         }
         if reference.worst.err() == Some(NoRecovery::NoCheckpoints) {
             let timeout = Override::new("checkpoint.timeout", Span::hours(2));
-            reference = self.probe(reference.scenario.set_all(&[timeout])?)?;
+            reference = self.estimate(reference.scenario.set_all(&[timeout])?)?;
         }
         let current = self.try_levers(start, reference.clone(), &mut tried)?;
         let longest = self.longest_interval(&current);
@@ -551,7 +602,7 @@ impl Adviser<'_> {
             {
                 continue;
             }
-            let result = self.probe(scenario)?;
+            let result = self.estimate(scenario)?;
             if result.shortfall.is_none() {
                 return Ok(Some(result));
             }
@@ -570,10 +621,6 @@ impl Adviser<'_> {
         tried: &mut Vec<TriedLever>,
     ) -> Result<TriedSettings, Diagnostic> {
         let goals = &self.goals;
-        // Each change is tried with one failure, so it is compared with the same one.
-        if current.outages.is_some() {
-            current = self.probe(current.scenario)?;
-        }
         for lever in [
             Lever::Restarts,
             Lever::Incremental,
@@ -591,12 +638,20 @@ impl Adviser<'_> {
             let Some(settings) = lever.settings(&current, goals).filter(|_| applies) else {
                 continue;
             };
-            let result = self.probe(current.scenario.set_all(&settings)?)?;
+            let mut result = self.estimate(current.scenario.set_all(&settings)?)?;
+            // No formula tells the time for alignment.
+            if lever == Lever::Unaligned && self.helps(&current, &result) {
+                current = self.simulate(current.scenario)?;
+                result = self.estimate(result.scenario)?;
+                if self.helps(&current, &result) {
+                    result = self.simulate(result.scenario)?;
+                }
+            }
             let cluster = &current.scenario.cluster;
             let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
             let is_needed =
                 lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
-            let is_kept = is_needed || self.helps(lever, &current, &result);
+            let is_kept = is_needed || self.helps(&current, &result);
             if is_kept {
                 current = result.clone();
             }
@@ -607,12 +662,7 @@ impl Adviser<'_> {
 
     /// Whether a change shortens one of the times by enough, and harms no goal. While a goal is
     /// missed, a smaller step towards it counts, too.
-    fn helps(&self, lever: Lever, before: &TriedSettings, after: &TriedSettings) -> bool {
-        // With other changes, a failure is detected sooner or later only by chance.
-        let after = &match lever {
-            Lever::Restarts | Lever::Heartbeats => after.clone(),
-            _ => after.clone().detected_like(before),
-        };
+    fn helps(&self, before: &TriedSettings, after: &TriedSettings) -> bool {
         let times = |settings: &TriedSettings| {
             let recovery = settings.worst.map_or(f64::INFINITY, |worst| worst.caught_up());
             let downtime = settings.worst.map_or(f64::INFINITY, |worst| worst.resumed);
@@ -638,7 +688,7 @@ impl Adviser<'_> {
         let mut previous = [self.goals.miss(nearest), f64::INFINITY];
         for (lever, scenario) in self.clusters(nearest)? {
             let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
-            let mut result = self.probe(scenario.clone())?;
+            let mut result = self.estimate(scenario.clone())?;
             // Checkpoints may now fit into the interval that the latency allows.
             if !self.goals.are_met(&result) && result.interval() > longest {
                 result = self.at_interval(&result, longest)?;
@@ -668,6 +718,9 @@ impl Adviser<'_> {
 
     fn false_suspicions(&self, scenario: &Scenario) -> Result<u64, Diagnostic> {
         let (pause, cluster) = (self.goals.pause, &scenario.cluster);
+        if cluster.heartbeat_timeout > (pause + cluster.heartbeat_interval) * 3 {
+            return Ok(0);
+        }
         // The fraction of a heartbeat interval moves each pause to another phase of the heartbeats.
         let every = pause * 3 + cluster.heartbeat_interval.scale(2 * PAUSES + 1, PAUSES);
         let mut fault = TreeNode::default();
@@ -676,7 +729,8 @@ impl Adviser<'_> {
         fault.set("times", PAUSES);
         fault.set("pause.who", "worker-1");
         fault.set("pause.for", pause);
-        let scenario = with_fault(scenario, (every * (PAUSES + 2)).as_secs_f64(), Some(fault))?;
+        let scenario =
+            with_fault(&idle(scenario)?, (every * (PAUSES + 2)).as_secs_f64(), Some(fault))?;
         let outcome = self.study.setup(&scenario)?.run();
         Ok(outcome.detection.wrong)
     }
@@ -698,7 +752,7 @@ impl Adviser<'_> {
         let others =
             intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
         let others =
-            others.map(|interval| self.study.complete(self.at_interval(advised, interval)?));
+            others.map(|interval| self.complete(self.at_interval(advised, interval)?.scenario));
         let mut points = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
         points.sort_by_key(|settings| settings.scenario.checkpoint.interval);
         Ok(points)

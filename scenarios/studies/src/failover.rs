@@ -2,10 +2,11 @@
 //!
 //! Failures are days apart, so only the time around one is simulated. The recovery time depends on
 //! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
-//! that are spread over both intervals. Times are in seconds.
+//! that are spread over both intervals. `model` estimates other moments and settings from simulated
+//! ones. Times are in seconds.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use serde::Serialize;
 use stormglass_api::topology::{ComponentKind, Topology};
@@ -14,7 +15,7 @@ use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenar
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::outcome::{
-    Cause, ComponentFacts, RecoveryFacts, RunOutcome, Shortfall, Verdict,
+    Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall, Verdict,
 };
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
@@ -24,6 +25,13 @@ use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next};
 
+mod model;
+mod scheduling;
+
+pub(crate) use model::standstill;
+pub(crate) use scheduling::idle;
+use scheduling::{SchedulingSettings, SchedulingTimes};
+
 /// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
 pub const MOMENTS: usize = 7;
 /// Highest load at which a job is taken to catch up.
@@ -31,7 +39,7 @@ pub const MAX_LOAD: f64 = 0.97;
 /// Number of times that a run is tried, each with a longer input.
 const ATTEMPTS: usize = 3;
 /// Fewest checkpoints from which the steady state is measured.
-const MIN_CHECKPOINTS: usize = 5;
+const MIN_CHECKPOINTS: usize = 4;
 /// Longest input.
 const MAX_SECS: f64 = 12.0 * 3_600.0;
 
@@ -104,7 +112,7 @@ impl Outage {
     }
 
     /// Estimates the same failure, if the tasks get their workers after another time.
-    pub(crate) fn scheduled_after(self, scheduled: f64, load: f64) -> Outage {
+    fn scheduled_after(self, scheduled: f64, load: f64) -> Outage {
         let delay = scheduled - self.scheduled;
         let (resumed, recovery) = (self.resumed + delay, self.recovery + delay / (1.0 - load));
         Outage { scheduled, resumed, recovery, ..self }
@@ -145,7 +153,7 @@ pub enum NoRecovery {
 /// A measurement, or the reason why there is none.
 pub type Measurement<T> = Result<T, NoRecovery>;
 
-/// Settings with their simulated results.
+/// Settings with their results.
 #[derive(Clone, Debug)]
 pub struct TriedSettings {
     pub scenario: Scenario,
@@ -157,6 +165,8 @@ pub struct TriedSettings {
     pub worst: Measurement<Outage>,
     /// `None` if only the moment before the end of a checkpoint was tried.
     pub outages: Option<Outages>,
+    /// Whether the results are computed from those of other settings.
+    pub is_estimate: bool,
 }
 
 impl TriedSettings {
@@ -168,10 +178,13 @@ impl TriedSettings {
 }
 
 pub struct FailoverStudy<'a> {
-    pub registry: &'a Registry,
-    pub loss: WorkerLoss,
+    registry: &'a Registry,
+    loss: WorkerLoss,
     /// Number of parallel simulations; at least one.
-    pub jobs: usize,
+    jobs: usize,
+    /// Called before each long simulation.
+    on_run: &'a (dyn Fn(&Scenario) + Sync),
+    scheduling: Mutex<Vec<(SchedulingSettings, Option<SchedulingTimes>)>>,
 }
 
 /// Converts seconds to a duration, rounded up to milliseconds.
@@ -232,6 +245,27 @@ pub(super) fn with_fault(
     scenario.set_all(&settings)
 }
 
+/// Returns the scenario at the scale of another, which has a longer input.
+fn at_scale_of(scenario: &Scenario, longer: &Scenario) -> Result<Scenario, Diagnostic> {
+    scenario.set_all(&[Override::new("scale", longer.effective_scale())])
+}
+
+/// Returns the first restart after which the tasks run.
+fn lasting_restart(outcome: &RunOutcome) -> Option<&RestartFacts> {
+    outcome.restarts.iter().find(|restart| !restart.replay.is_zero() || !restart.interrupted)
+}
+
+fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
+    match &outcome.verdict {
+        Verdict::Broken { .. } => Some(NoRecovery::Broken),
+        Verdict::CouldNotJudge(why) if why.cause == Cause::JobFailed => Some(NoRecovery::GivesUp),
+        Verdict::CouldNotJudge(why) if why.cause == Cause::Overloaded => {
+            Some(NoRecovery::Overloaded)
+        }
+        _ => None,
+    }
+}
+
 fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
@@ -239,6 +273,12 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 }
 
 impl SteadyState {
+    /// Returns the time of one of the [`MOMENTS`].
+    fn moment(&self, index: u64) -> f64 {
+        let window = self.period.max(self.scenario.cluster.heartbeat_interval.as_secs_f64());
+        self.settled_at + window * (index as f64 + 0.5) / MOMENTS as f64
+    }
+
     /// Returns a generous estimate of the recovery time.
     fn estimate_recovery(&self) -> f64 {
         let Scenario { cluster, topology, .. } = &self.scenario;
@@ -262,7 +302,7 @@ impl Outages {
     /// `latest` is the failure just before a checkpoint completes. It is no part of the means.
     fn summarize(outages: &[Outage], latest: Outage, steady: &SteadyState) -> Outages {
         let mean =
-            |time: fn(&Outage) -> f64| outages.iter().map(time).sum::<f64>() / MOMENTS as f64;
+            |time: fn(&Outage) -> f64| outages.iter().map(time).sum::<f64>() / outages.len() as f64;
         let median = median(outages.iter().map(|outage| outage.recovery));
         let lowest = |cost: &dyn Fn(&Outage) -> f64| {
             let lower = |best, next: &Outage| if cost(next) < cost(&best) { *next } else { best };
@@ -275,13 +315,22 @@ impl Outages {
         Outages {
             resumed: mean(|outage| outage.resumed),
             mean: mean(|outage| outage.recovery),
-            typical: lowest(&|outage| (outage.recovery - median).abs()),
+            typical: *outages.iter().find(|outage| outage.recovery == median).unwrap_or(&latest),
             worst: worst.scheduled_after(slowest.scheduled, peak_load(&steady.scenario)),
         }
     }
 }
 
-impl FailoverStudy<'_> {
+impl<'a> FailoverStudy<'a> {
+    pub fn new(
+        registry: &'a Registry,
+        loss: WorkerLoss,
+        jobs: usize,
+        on_run: &'a (dyn Fn(&Scenario) + Sync),
+    ) -> Self {
+        FailoverStudy { registry, loss, jobs, on_run, scheduling: Mutex::default() }
+    }
+
     pub(super) fn setup(&self, scenario: &Scenario) -> Result<Setup, Diagnostic> {
         Setup::new(&Arc::new(scenario.clone()), self.registry, &catalog::file, 0)
     }
@@ -297,13 +346,23 @@ impl FailoverStudy<'_> {
             _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
                 Err(NoRecovery::Overloaded)
             }
-            Ok(steady) => self
-                .outage(steady, steady.latest_at)?
-                .map(|latest| latest.with_longest_commit_wait(steady)),
+            Ok(steady) => self.outage(steady, steady.latest_at)?.map(|latest| {
+                let slowest = self.scheduling_times(&scenario).map_or(0.0, |times| times.longest());
+                let worst = latest.with_longest_commit_wait(steady);
+                worst.scheduled_after(slowest.max(worst.scheduled), peak_load(&scenario))
+            }),
             Err(why) => Err(*why),
         };
         let topology = self.setup(&scenario)?.topology.clone();
-        Ok(TriedSettings { scenario, topology, shortfall, steady, worst, outages: None })
+        Ok(TriedSettings {
+            scenario,
+            topology,
+            shortfall,
+            steady,
+            worst,
+            outages: None,
+            is_estimate: false,
+        })
     }
 
     /// Adds the failures at all other moments.
@@ -333,9 +392,15 @@ impl FailoverStudy<'_> {
         let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
         let shortest = scenario.checkpoint.adaptive.map_or(interval, |rule| rule.min).as_secs_f64();
         let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
-        for _ in 0..ATTEMPTS {
+        for attempt in 0..ATTEMPTS {
             let scenario = with_fault(scenario, seconds, None)?;
-            let setup = self.setup(&scenario)?.recording(|record| record.history = true);
+            // Full checkpoints are all alike, so fewer of them suffice.
+            if attempt == 0 && !scenario.state.incremental {
+                seconds = (4.2 * interval.as_secs_f64()).max(120.0);
+            }
+            let job = at_scale_of(&with_fault(&scenario, seconds, None)?, &scenario)?;
+            (self.on_run)(&job);
+            let setup = self.setup(&job)?.recording(|record| record.history = true);
             let is_transactional = setup.topology.sinks().any(
                 |sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()),
             );
@@ -375,13 +440,15 @@ impl FailoverStudy<'_> {
             let period = median(pairs().map(|(last, next)| next.start - last.start));
             let commit = pairs().map(|(last, next)| next.end - last.start).fold(0.0, f64::max);
             // Outputs count as on time if those near them were as late without the failure.
-            // So failures keep a checkpoint and 10 s of distance from the slow first checkpoint.
-            let next = (3..completed.len())
-                .find(|index| completed[index - 2].start > first.end + 10.0)
+            // So failures keep a checkpoint and 10 s of distance from a slow first checkpoint.
+            let checkpoint = median(later.iter().map(|times| times.end - times.start));
+            let is_usual = first.end - first.start < 1.25 * checkpoint && period > 10.0;
+            let next = (2..completed.len())
+                .find(|index| is_usual || completed[index - 2].start > first.end + 10.0)
                 .unwrap_or(completed.len() - 1);
             let Range { start: trigger, end } = completed[next];
             return Ok(Ok(SteadyState {
-                checkpoint: median(later.iter().map(|times| times.end - times.start)),
+                checkpoint,
                 period,
                 latency: if is_transactional { commit } else { self.transit_time(&scenario)? },
                 is_transactional,
@@ -439,10 +506,7 @@ impl FailoverStudy<'_> {
         steady: &SteadyState,
         latest: Outage,
     ) -> Result<Measurement<Outages>, Diagnostic> {
-        let window = steady.period.max(steady.scenario.cluster.heartbeat_interval.as_secs_f64());
-        let run = |moment: u64| {
-            self.outage(steady, steady.settled_at + window * (moment as f64 + 0.5) / MOMENTS as f64)
-        };
+        let run = |moment: u64| self.outage(steady, steady.moment(moment));
         let mut outages = Vec::new();
         campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
             outages.push(outage);
@@ -456,24 +520,25 @@ impl FailoverStudy<'_> {
     fn outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
         let scenario = &steady.scenario;
         let mut allowed = steady.estimate_recovery();
-        for _ in 0..ATTEMPTS {
+        // The first attempt ends soon after the expected recovery, unless a second restart follows.
+        let times = self.scheduling_times(scenario).filter(|_| !scenario.cluster.spread_tasks);
+        let mut expected = times.map(|times| {
+            let downtime = times.longest() + self.restore_time(scenario);
+            1.1 * (downtime + steady.catch_up_time(at, downtime)) + steady.latency + 5.0
+        });
+        for _ in 0..ATTEMPTS + usize::from(expected.is_some()) {
             let input = 60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0);
-            let setup = self.setup(&self.scenario_of(scenario, at, input)?)?;
-            let outcome = setup.recording(|record| record.recovery_time = true).run();
-            match &outcome.verdict {
-                Verdict::Broken { .. } => return Ok(Err(NoRecovery::Broken)),
-                Verdict::CouldNotJudge(why) if why.cause == Cause::JobFailed => {
-                    return Ok(Err(NoRecovery::GivesUp));
-                }
-                Verdict::CouldNotJudge(why) if why.cause == Cause::Overloaded => {
-                    return Ok(Err(NoRecovery::Overloaded));
-                }
-                _ => {}
+            let mut job = self.scenario_of(scenario, at, input)?;
+            let early_end = expected.take().map(|time| at + time).filter(|end| *end < input);
+            if let Some(end) = early_end {
+                job = at_scale_of(&self.scenario_of(scenario, at, end)?, &job)?;
             }
-            let restart = outcome
-                .restarts
-                .iter()
-                .find(|restart| !restart.replay.is_zero() || !restart.interrupted);
+            (self.on_run)(&job);
+            let outcome = self.setup(&job)?.recording(|record| record.recovery_time = true).run();
+            if let Some(why) = why_not_recovered(&outcome) {
+                return Ok(Err(why));
+            }
+            let restart = lasting_restart(&outcome);
             if let (Some(recovery), Some(restart)) = (outcome.recovery_time.known(), restart)
                 && !outcome.recoveries.iter().any(|recovery| recovery.outlasts_input)
             {
@@ -489,6 +554,9 @@ impl FailoverStudy<'_> {
                     recovery: recovery.as_secs_f64(),
                     commit_wait: commit_wait.as_secs_f64(),
                 }));
+            }
+            if early_end.is_some() {
+                continue;
             }
             if allowed >= MAX_SECS {
                 break;

@@ -104,8 +104,8 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     let draft = save(&twin)?;
     twin.fit_hot_tasks(&job, &draft);
     let scenario = save(&twin)?;
-    status.show("import: simulating the job");
-    let study = FailoverStudy { registry, loss: WorkerLoss::Process, jobs: job_count(args.jobs) };
+    let on_run = &|_: &Scenario| status.show_or_log("import: simulating the job");
+    let study = FailoverStudy::new(registry, WorkerLoss::Process, job_count(args.jobs), on_run);
     let candidate = study.complete(study.probe(scenario)?)?;
     if let Some(outages) = candidate.outages {
         twin = Twin::new(&job, Some(outages.typical))?;

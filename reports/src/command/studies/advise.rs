@@ -143,17 +143,16 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     {
         scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
     }
-    let on_candidate = &|scenario: &Scenario| {
-        status.show(&format!(
-            "advise: trying {} workers with a checkpoint every {}",
-            scenario.cluster.workers, scenario.checkpoint.interval
+    let on_run = &|scenario: &Scenario| {
+        status.show_or_log(&format!(
+            "advise: simulating {} workers with a checkpoint every {}, {}",
+            scenario.cluster.workers,
+            scenario.checkpoint.interval,
+            if scenario.faults.is_empty() { "without faults" } else { "and a failure" }
         ))
     };
-    let adviser = Adviser {
-        study: FailoverStudy { registry, loss, jobs: crate::command::job_count(args.jobs) },
-        goals,
-        on_candidate,
-    };
+    let study = FailoverStudy::new(registry, loss, crate::command::job_count(args.jobs), on_run);
+    let adviser = Adviser::new(study, goals);
     let advice = adviser.advise(&scenario)?;
     let page = AdvicePage { advice: &advice, goals, loss, is_measured, out: args.out.as_deref() };
     let text = if args.json { to_json(&page) } else { page.render(Terminal::of_stdout()) };
@@ -205,6 +204,7 @@ fn to_json(page: &AdvicePage<'_>) -> String {
                 .map_or(json!({ "worst": settings.worst.ok() }), |outages| json!(outages)),
             "no_recovery": settings.worst.err(),
             "lost_per_day": settings.lost_per_day(page.goals.mtbf),
+            "estimated": settings.is_estimate,
             "meets_goals": page.goals.are_met(settings),
         })
     };

@@ -38,7 +38,7 @@ impl Adviser<'_> {
         let Some((vertex, flow)) = hottest else { return Ok(None) };
         let (even, mut even_recovery) = (without_skew(scenario)?, None);
         if even.vertex_flows()[vertex].skew() < MIN_SKEW {
-            let worst = self.probe(even)?.detected_like(today).worst;
+            let worst = self.study.probe(even)?.worst;
             even_recovery = worst.ok().map(|worst| worst.recovery);
         }
         let mut components = today.steady.iter().flat_map(|steady| &steady.components);

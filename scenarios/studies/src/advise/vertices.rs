@@ -40,7 +40,8 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     let facts = |id: ComponentId| &outcome.components[usize::from(id.0)];
     let backlog = scenario.input.backlog.unwrap_or_default();
     let rate = |id| {
-        (facts(id).all.executed * scale) as f64 / (backlog + outcome.input.duration).as_secs_f64().max(1e-3)
+        (facts(id).all.executed * scale) as f64
+            / (backlog + outcome.input.duration).as_secs_f64().max(1e-3)
     };
     // Four significant digits.
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);

@@ -186,7 +186,8 @@ impl AdvicePage<'_> {
 
     fn tried(&self) -> Table {
         let numbers = ["interval", "worst recovery", "latency", "checkpoint"];
-        let mut table = Table::default().texts(&["tried in turn"]).numbers(&numbers).texts(&[""]);
+        let mut table =
+            Table::default().texts(&["tried in turn"]).numbers(&numbers).texts(&["", ""]);
         let mut row = |label: String, settings: &TriedSettings, is_kept: bool| {
             table.row([
                 label,
@@ -194,6 +195,7 @@ impl AdvicePage<'_> {
                 format_duration(settings.worst_recovery()),
                 format_duration(settings.latency()),
                 format_duration(settings.checkpoint_time()),
+                if settings.is_estimate { "estimated" } else { "simulated" }.into(),
                 if is_kept { "kept" } else { "" }.into(),
             ]);
         };
@@ -257,6 +259,7 @@ impl AdvicePage<'_> {
         let larger = trials()
             .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
             .map(|trial| &trial.result)
+            .filter(|larger| !larger.is_estimate)
             .filter(|larger| is_slow && larger.worst_recovery() < worst.recovery)
             .min_by(|a, b| a.worst_recovery().total_cmp(&b.worst_recovery()));
         let sentences = [
@@ -398,7 +401,8 @@ impl AdvicePage<'_> {
             "the 99th percentile; the sinks do not wait for checkpoints"
         };
         format!(
-            "{job}Failures at {} moments of an interval, at a scale of 1:{}. Latency is \
+            "{job}The worst and the median of failures at {} moments of an interval, at a scale \
+             of 1:{}; the others only if these two contradict a formula. Latency is \
              {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is \
              the one that loses least within the goals and a third of the transaction timeout; it \
              is raised only if checkpoints are costly. The reserve is {} of each goal, and half of \

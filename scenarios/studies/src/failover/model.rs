@@ -1,0 +1,229 @@
+//! Estimates the results of settings from the simulated results of others.
+//!
+//! Formulas of bytes, bandwidths and loads give only the ratio between the two. In doubt an
+//! estimate is too good: a simulation refutes that, but nothing refutes a needless machine.
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
+use stormglass_format::vertices::CHANGED_BYTES;
+use stormglass_sim::units::Bandwidth;
+
+use super::scheduling::SchedulingSettings;
+use super::{
+    FailoverStudy, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState, TriedSettings,
+    WorkerLoss, idle, peak_load, with_fault,
+};
+
+/// Least time for which a checkpoint is taken to stop processing.
+const MIN_STANDSTILL: f64 = 0.01;
+/// Share of a recovery by which the estimate for a moment may differ from its simulation.
+const TOLERANCE: f64 = 0.05;
+
+/// Returns the time for which a checkpoint stops processing.
+pub(crate) fn standstill(Scenario { topology, .. }: &Scenario) -> f64 {
+    let pauses = topology.vertices.iter().map(|(name, vertex)| {
+        topology.snapshot_cpu.get(name).unwrap_or(&vertex.snapshot_cpu).as_secs_f64()
+    });
+    pauses.fold(MIN_STANDSTILL, f64::max)
+}
+
+fn transfer_time(bytes: f64, speed: Option<Bandwidth>) -> f64 {
+    speed.map_or(0.0, |speed| bytes / speed.0 as f64)
+}
+
+/// Returns the time to move bytes between the store and workers with equal shares.
+fn store_time(Scenario { network, disk, .. }: &Scenario, bytes: f64, workers: f64) -> f64 {
+    transfer_time(bytes, network.bandwidth)
+        .max(transfer_time(bytes, Some(disk.bandwidth)))
+        .max(transfer_time(bytes / workers, network.worker_bandwidth))
+}
+
+fn working_machines(Scenario { cluster, .. }: &Scenario) -> f64 {
+    cluster.workers.saturating_sub(cluster.spares / cluster.slots).max(1).into()
+}
+
+fn checkpoint_time(scenario: &Scenario) -> f64 {
+    let Scenario { state, checkpoint, topology, .. } = scenario;
+    let is_incremental = state.incremental || state.backend == StateBackend::Remote;
+    let interval = checkpoint.interval.max(checkpoint.min_pause).as_secs_f64();
+    let bytes = scenario.vertex_flows().into_iter().map(|(name, flow)| {
+        let vertex = &topology.vertices[name];
+        let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
+        (vertex.state.0 as f64).min(if is_incremental { changes * interval } else { f64::MAX })
+    });
+    standstill(scenario) + store_time(scenario, bytes.sum(), working_machines(scenario))
+}
+
+/// Applies the change of a formula to a measured time. A time above the formula has a limit that
+/// the formula lacks, which need not grow with it.
+fn rescaled(measured: f64, old: f64, new: f64) -> f64 {
+    (measured * new / old).min(measured.max(new))
+}
+
+impl SteadyState {
+    /// Returns the time to work off a downtime and the replay, after a failure at a moment.
+    pub(super) fn catch_up_time(&self, at: f64, downtime: f64) -> f64 {
+        let replayed = self.checkpoint + (at - self.settled_at).rem_euclid(self.period);
+        let load = peak_load(&self.scenario);
+        let spare = 1.0 - load - standstill(&self.scenario) / self.period;
+        MIN_STANDSTILL + (downtime + replayed) * load / spare.max(1.0 - MAX_LOAD)
+    }
+
+    /// Estimates the steady state of other settings.
+    fn with_settings(&self, scenario: &Scenario, is_transactional: bool) -> SteadyState {
+        let formula = checkpoint_time(scenario);
+        let mut checkpoint = rescaled(self.checkpoint, checkpoint_time(&self.scenario), formula);
+        let is_aligned = |scenario: &Scenario| scenario.barriers.alignment == Alignment::Aligned;
+        if is_aligned(&self.scenario) && !is_aligned(scenario) {
+            checkpoint = checkpoint.min(formula);
+        }
+        let period = (scenario.checkpoint.interval.as_secs_f64())
+            .max(checkpoint + scenario.checkpoint.min_pause.as_secs_f64());
+        let latency = match (is_transactional, self.is_transactional) {
+            (true, _) => period + checkpoint,
+            (false, true) => 0.0,
+            _ => self.latency * (peak_load(scenario) / peak_load(&self.scenario)).min(1.0),
+        };
+        SteadyState {
+            checkpoint,
+            period,
+            latency,
+            is_transactional,
+            components: Vec::new(),
+            scenario: scenario.clone(),
+            latest_at: self.settled_at + period * 0.96,
+            ..*self
+        }
+    }
+}
+
+impl TriedSettings {
+    /// Returns a key that is lowest for the settings that tell most about a scenario.
+    fn distance(&self, other: &Scenario) -> impl Ord + use<> {
+        let own = &self.scenario;
+        (
+            own.state.incremental != other.state.incremental,
+            own.barriers.alignment != other.barriers.alignment,
+            own.state.local_recovery != other.state.local_recovery,
+            (working_machines(own) - working_machines(other)).abs() as u64,
+            own.topology.sinks != other.topology.sinks,
+            SchedulingSettings::of(own) != SchedulingSettings::of(other),
+            own.checkpoint.interval.0.abs_diff(other.checkpoint.interval.0),
+            self.worst.is_err(),
+        )
+    }
+}
+
+impl FailoverStudy<'_> {
+    /// Returns the time from the scheduling of the tasks until they run.
+    pub(super) fn restore_time(&self, scenario: &Scenario) -> f64 {
+        let Scenario { state, cluster, topology, .. } = scenario;
+        let (mut bytes, mut per_task, workers) = (0.0, 0.0, working_machines(scenario));
+        for (name, flow) in scenario.vertex_flows() {
+            let size = topology.vertices[name].state.0 as f64;
+            (bytes, per_task) = (bytes + size, f64::max(per_task, size / f64::from(flow.tasks)));
+        }
+        let download = match (state.backend, self.loss) {
+            (StateBackend::Remote, _) => 0.0,
+            (StateBackend::Log | StateBackend::Embedded, loss) if state.local_recovery => {
+                let lost = if loss == WorkerLoss::Machine { bytes / workers } else { 0.0 };
+                store_time(scenario, lost, 1.0)
+            }
+            _ => store_time(scenario, bytes, workers),
+        };
+        let start = (cluster.deploy_time + cluster.init_time).as_secs_f64().max(MIN_STANDSTILL);
+        let speed = cluster.restore_bandwidth.filter(|_| state.backend != StateBackend::Remote);
+        start + download.max(transfer_time(per_task, speed))
+    }
+
+    /// Estimates the result of [`FailoverStudy::probe`] from the nearest `simulated` settings.
+    /// Returns `None` if those do not recover.
+    pub(crate) fn estimate(
+        &self,
+        scenario: &Scenario,
+        simulated: &[TriedSettings],
+    ) -> Result<Option<TriedSettings>, Diagnostic> {
+        let Some(nearest) = simulated.iter().min_by_key(|known| known.distance(scenario)) else {
+            return Ok(None);
+        };
+        let topology = match nearest.scenario.topology == scenario.topology {
+            true => nearest.topology.clone(),
+            false => self.setup(&with_fault(&idle(scenario)?, 10.0, None)?)?.topology.clone(),
+        };
+        let estimate = TriedSettings {
+            scenario: scenario.clone(),
+            topology,
+            shortfall: None,
+            steady: Err(NoRecovery::Overloaded),
+            worst: Err(NoRecovery::Overloaded),
+            outages: None,
+            is_estimate: true,
+        };
+        if peak_load(scenario) > MAX_LOAD {
+            return Ok(Some(estimate));
+        }
+        let (Ok(old), Ok(known)) = (&nearest.steady, nearest.worst) else { return Ok(None) };
+        let Some(times) = self.scheduling_times(scenario) else { return Ok(None) };
+        let is_same = SchedulingSettings::of(scenario) == SchedulingSettings::of(&old.scenario);
+        let scheduled = if is_same { known.scheduled } else { times.longest() };
+        let steady = old.with_settings(scenario, !estimate.transactional_sinks().is_empty());
+        let [before, after] = [&old.scenario, scenario].map(|job| self.restore_time(job));
+        let resumed = scheduled + rescaled(known.resumed - known.scheduled, before, after);
+        let at = steady.latest_at;
+        let recovery = resumed + known.catch_up_factor(old) * steady.catch_up_time(at, resumed);
+        let worst = Outage { at, scheduled, resumed, recovery, commit_wait: 0.0, ..known };
+        let worst = Ok(worst.with_longest_commit_wait(&steady));
+        Ok(Some(TriedSettings { steady: Ok(steady), worst, ..estimate }))
+    }
+
+    /// Like [`FailoverStudy::complete`], but simulates only the median failure if that agrees with
+    /// its estimate from the worst one.
+    pub(crate) fn interpolate(&self, probed: TriedSettings) -> Result<TriedSettings, Diagnostic> {
+        let (Ok(steady), Ok(worst), None) = (&probed.steady, probed.worst, probed.outages) else {
+            return Ok(probed);
+        };
+        let Some(times) = self.scheduling_times(&probed.scenario) else {
+            return self.complete(probed);
+        };
+        let estimates = |known: Outage| {
+            let moments = (0..MOMENTS as u64).map(|moment| steady.moment(moment));
+            let mut all = Vec::from_iter(moments.map(|at| known.moved(at, times.at(at), steady)));
+            all.sort_by(|a, b| a.caught_up().total_cmp(&b.caught_up()));
+            all
+        };
+        let expected = estimates(worst)[MOMENTS / 2];
+        let agrees = |typical: &Outage| {
+            let expected = expected.scheduled_after(typical.scheduled, probed.load());
+            let step = probed.scenario.cluster.heartbeat_interval.as_secs_f64() / MOMENTS as f64;
+            (typical.scheduled - times.at(typical.at)).abs() <= step + TOLERANCE * typical.resumed
+                && (typical.caught_up() - expected.caught_up()).abs() <= TOLERANCE * worst.recovery
+        };
+        let Some(typical) = self.outage(steady, expected.at)?.ok().filter(agrees) else {
+            return self.complete(probed);
+        };
+        let mut all = estimates(typical);
+        all[MOMENTS / 2] = typical;
+        let worst = Outages::summarize(&[typical], worst, steady).worst;
+        let outages = Some(Outages { typical, worst, ..Outages::summarize(&all, worst, steady) });
+        Ok(TriedSettings { worst: Ok(worst), outages, ..probed })
+    }
+}
+
+impl Outage {
+    /// Returns the time to catch up as a multiple of that by the formula.
+    fn catch_up_factor(&self, steady: &SteadyState) -> f64 {
+        (self.caught_up() - self.resumed) / steady.catch_up_time(self.at, self.resumed)
+    }
+
+    /// Estimates the failure at another moment. Commits keep their distance from the restart.
+    fn moved(self, at: f64, scheduled: f64, steady: &SteadyState) -> Outage {
+        let resumed = scheduled + self.resumed - self.scheduled;
+        let catch_up = self.catch_up_factor(steady) * steady.catch_up_time(at, resumed);
+        let commit_wait = match steady.is_transactional {
+            true => (self.recovery - self.resumed - catch_up).rem_euclid(steady.period),
+            false => 0.0,
+        };
+        let recovery = resumed + catch_up + commit_wait;
+        Outage { at, scheduled, resumed, recovery, commit_wait, ..self }
+    }
+}
