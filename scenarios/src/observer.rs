@@ -429,6 +429,14 @@ impl Watcher<Node> for RunObserver {
         if let Some(deployment) = self.earlier_deployment(observation) {
             return self.on_earlier(deployment, at, observation);
         }
+        let current;
+        let observation = if self.earlier.is_empty() {
+            observation
+        } else {
+            current = self.with_current_spout(*observation);
+            let Some(current) = &current else { return Watch::Continue };
+            current
+        };
         self.count += 1;
         if let Some(buffered) = &mut self.buffered {
             buffered.push((at, *observation));
@@ -553,6 +561,11 @@ impl Watcher<Node> for RunObserver {
         }
         match detail.downcast_ref() {
             _ if !self.is_judging => {}
+            Some(&Detail::Increment { request, incarnation, table, key, number }) => {
+                let Some(table) = self.storage_owner(table) else { return };
+                let detail = Detail::Increment { request, incarnation, table, key, number };
+                self.checkers.on_detail(at.node, &detail);
+            }
             Some(detail) => self.checkers.on_detail(at.node, detail),
             None => self.checkers.on_report(at.time, at.node, detail),
         }

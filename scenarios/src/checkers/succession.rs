@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::deployments::heir;
+use stormglass_connectors::cassandra::model::rows::RowKey;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::FindingTopology;
 
@@ -41,6 +42,14 @@ impl Renumbering<'_> {
         let old = self.old.component_of(task);
         let new = self.new.find(&old.name)?;
         Some(TaskId(new.first_task.0 + heir(task.0 - old.first_task.0, new)))
+    }
+
+    pub(crate) fn table_row(self, row: RowKey) -> Option<RowKey> {
+        Some(RowKey { table: self.component(row.table)?, ..row })
+    }
+
+    pub(crate) fn table_rows<T>(self, rows: BTreeMap<RowKey, T>) -> BTreeMap<RowKey, T> {
+        rows.into_iter().filter_map(|(row, value)| Some((self.table_row(row)?, value))).collect()
     }
 
     /// Converts a map whose keys are the number of a component and the key of a row.

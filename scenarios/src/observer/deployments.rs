@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::{Generation, TaskId};
-use stormglass_cluster::cluster::deployments::deployment_of;
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_cluster::cluster::deployments::{deployment_of, storage_owner};
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_sim::watch::{Stamp, Watch};
@@ -68,6 +69,26 @@ impl RunObserver {
         self.earlier = old.earlier;
         self.earlier.push(old.topology);
         self.arm_triggers();
+    }
+
+    /// Returns the component that has the queue or table with this id, unless it was removed.
+    pub(crate) fn storage_owner(&self, storage: ComponentId) -> Option<ComponentId> {
+        storage_owner(self.earlier.iter().chain([&self.topology]).map(Arc::as_ref), storage)
+    }
+
+    /// Replaces the id of a queue by that of its spout. Returns `None` if it has none.
+    pub(super) fn with_current_spout(&self, mut observation: Observation) -> Option<Observation> {
+        if let Observation::Queue(
+            QueueBrokerEvent::Returned { component, .. }
+            | QueueBrokerEvent::Settled { component, .. }
+            | QueueBrokerEvent::Acknowledged { component, .. }
+            | QueueBrokerEvent::Died { component, .. },
+        )
+        | Observation::Acking(AckingEvent::Kept { component, .. }) = &mut observation
+        {
+            *component = self.storage_owner(*component)?;
+        }
+        Some(observation)
     }
 
     /// Returns the earlier deployment that an observation is about, if any.

@@ -165,7 +165,7 @@ impl Inspector {
             executed,
             stalled_tasks: stalled_tasks(cluster),
             runnable: runnable_tasks(cluster, &calm_since),
-            tables: table_nodes(cluster),
+            tables: cluster.by_component(table_nodes(cluster)),
             non_member: non_member_worker(cluster),
             memberships: memberships(cluster).map(summarize).collect(),
             in_sync: in_sync_replicas(cluster, faults),

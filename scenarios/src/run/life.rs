@@ -5,11 +5,14 @@
 
 use std::sync::Arc;
 
+use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::{Role, Target};
+use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
+use super::cluster::SimulatedCluster;
 use super::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
@@ -48,6 +51,26 @@ impl Setup {
         self.topology = Arc::clone(&life.topologies[index]);
         life.old_run.take_if(|_| index == 0);
         (life.index, self.savepoint) = (index, None);
+    }
+}
+
+impl SimulatedCluster {
+    /// Replaces the ids of tables by those of their components, and drops the other tables.
+    pub(super) fn by_component(
+        &self,
+        mut nodes: Vec<(NodeId, LatestRows)>,
+    ) -> Vec<(NodeId, LatestRows)> {
+        for (_, rows) in nodes.iter_mut().filter(|_| self.setup.deployment() > 0) {
+            let stored = std::mem::take(rows);
+            for (&(mut key), cell) in stored.iter() {
+                let Some(table) = self.world.watcher().storage_owner(key.row.table) else {
+                    continue;
+                };
+                key.row.table = table;
+                rows.write(key, cell.clone());
+            }
+        }
+        nodes
     }
 }
 

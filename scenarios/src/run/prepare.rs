@@ -156,7 +156,7 @@ impl Setup {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
-        let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref(), &topology)?;
+        let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref())?;
         let upgrade = topologies.last().cloned().map(|last| {
             topologies.insert(0, std::mem::replace(&mut topology, last));
             let operations = plan.operations.clone();

@@ -82,6 +82,18 @@ impl Deployments {
         first.map_or(component.id, |index| ComponentId(index as u16))
     }
 
+    /// Returns the id of a component's own queue or table. It lasts until an upgrade removes the
+    /// component, and is its first position among the components of all deployments.
+    pub fn storage_id(&self, deployment: usize, component: ComponentId) -> ComponentId {
+        let earlier = &self.0[..deployment];
+        let name = &self.0[deployment].topology.component(component).name;
+        if let Some(old) = earlier.last().and_then(|job| job.topology.find(name)) {
+            return self.storage_id(deployment - 1, old.id);
+        }
+        let before: usize = earlier.iter().map(|job| job.topology.components().len()).sum();
+        ComponentId(before as u16 + component.0)
+    }
+
     /// Whether a sink task settles the transactions that `writer` has left.
     pub fn succeeds(&self, task: (TaskId, Generation), writer: (TaskId, Generation)) -> bool {
         let [(new, new_index), (old, old_index)] = [task, writer].map(|(task, generation)| {
@@ -95,4 +107,20 @@ impl Deployments {
 /// Returns the index of the task of `sink` that takes over from the old task with this index.
 pub const fn heir(old_index: u16, sink: &Component) -> u16 {
     old_index % sink.parallelism
+}
+
+/// Returns the component of the last of `topologies` that has this [`Deployments::storage_id`].
+pub fn storage_owner<'a>(
+    topologies: impl Iterator<Item = &'a Topology>,
+    storage: ComponentId,
+) -> Option<ComponentId> {
+    let (mut index, mut owner) = (usize::from(storage.0), None::<&Component>);
+    for topology in topologies {
+        owner = match owner {
+            Some(old) => Some(topology.find(&old.name)?),
+            None => topology.components().get(index),
+        };
+        index = index.saturating_sub(topology.components().len());
+    }
+    owner.map(|component| component.id)
 }

@@ -7,7 +7,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_api::ids::ComponentId;
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::deployments::{deployment_of, storage_owner};
 use stormglass_cluster::connector::client::ServiceClient;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::table::TableEvent;
@@ -61,7 +63,28 @@ pub(super) fn cell_fingerprint(cell: &StoredCell) -> u64 {
     cell.value.as_deref().map_or(0, fingerprint)
 }
 
-pub(super) fn observe(event: TableEvent, cx: &mut ServiceClient) {
+/// Returns the id under which the nodes store the table of a component.
+pub(super) fn table_of(component: ComponentId, cx: &ServiceClient) -> ComponentId {
+    cx.cluster().deployments.storage_id(deployment_of(cx.id().generation), component)
+}
+
+/// Reports an event, with the component in place of the id of its table.
+pub(super) fn observe(mut event: TableEvent, cx: &mut ServiceClient) {
+    if let TableEvent::Written { table, .. }
+    | TableEvent::Acknowledged { table, .. }
+    | TableEvent::Asked { table, .. }
+    | TableEvent::Found { table, .. }
+    | TableEvent::IncrementSent { table, .. }
+    | TableEvent::IncrementAcknowledged { table, .. }
+    | TableEvent::CounterAsked { table, .. }
+    | TableEvent::CounterRead { table, .. }
+    | TableEvent::ConditionalWrite { table, .. }
+    | TableEvent::ConditionalAnswer { table, .. } = &mut event
+    {
+        let so_far =
+            cx.cluster().deployments.topologies().take(deployment_of(cx.id().generation) + 1);
+        *table = storage_owner(so_far, *table).expect("a task uses the tables of its job");
+    }
     cx.host().observe(Observation::Table(event));
 }
 

@@ -34,8 +34,8 @@ pub(super) struct RowLookup {
 
 /// Returns the row of a look-up, and its number in observations.
 fn identify(lookup: &PendingLookup, cx: &LookupContext) -> (RowKey, u32) {
-    let row =
-        RowKey { table: cx.table(&lookup.request), key: value::fingerprint(&lookup.request.key) };
+    let table = driver::table_of(cx.table(&lookup.request), cx);
+    let row = RowKey { table, key: value::fingerprint(&lookup.request.key) };
     (row, request_number(cx.id().task, lookup.id))
 }
 

@@ -86,6 +86,7 @@ impl RowWriter {
 impl SinkWriter for RowWriter {
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
         let (now, mut rows) = (driver::second(cx), LatestRows::default());
+        let table = driver::table_of(self.table, cx);
         let ttl = self.settings.time_to_live.map(|ttl| (ttl.as_nanos() / 1_000_000_000) as i64);
         for (id, (_, values)) in batch.ids().zip(batch.data.batch.iter()) {
             let timestamp = match self.settings.timestamps {
@@ -96,7 +97,7 @@ impl SinkWriter for RowWriter {
             };
             let written = WriteTime { timestamp, expires: ttl.map(|ttl| now + ttl) };
             let value = (!batch.is_deletion(values)).then(|| driver::encode(values));
-            rows.write(RowKey { table: self.table, key: id.key }, StoredCell { written, value });
+            rows.write(RowKey { table, key: id.key }, StoredCell { written, value });
         }
         driver::observe_written(&rows, cx);
         cx.await_acceptance(batch.len() as u32);

@@ -17,6 +17,7 @@ use stormglass_api::ids::{Partition, Root, ServiceId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::SourceKind;
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
@@ -79,10 +80,17 @@ impl QueueBroker {
     fn declare_queues(&mut self, cx: &mut Cx) {
         let enabled = bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
         let switches = BugSwitches::new(enabled).with_reports_all(cx.bugs_are_watched());
-        let Cluster { topology, recovery, .. } = &*self.cluster;
-        for spout in topology.spouts().filter(|spout| spout.service == Some(self.service)) {
+        let Cluster { deployments, recovery, .. } = &*self.cluster;
+        let jobs = deployments.topologies().enumerate();
+        let spouts = jobs.flat_map(|(index, job)| job.spouts().map(move |spout| (index, spout)));
+        for (deployment, spout) in spouts.filter(|(_, spout)| spout.service == Some(self.service)) {
+            let component = deployments.storage_id(deployment, spout.id);
+            if self.queues.iter().any(|queue| queue.component == component) {
+                continue;
+            }
             let shared = QueueDeclaration {
-                component: spout.id,
+                component,
+                is_bound: deployment == 0,
                 partitions: spout.partitions.clone(),
                 exclusive: None,
                 settings: self.settings,
@@ -123,9 +131,11 @@ impl QueueBroker {
             return self.storage.submit(StorageRequest::Publish(batch.clone()), publisher, cx);
         }
         let spout = self.cluster.deployments.component_of(client.task, client.generation);
-        let component = spout.id;
-        let queues =
-            self.queues.iter_mut().filter(|queue| queue.is_consumed_by(spout, client.task));
+        let component =
+            self.cluster.deployments.storage_id(deployment_of(client.generation), spout.id);
+        let queues = self.queues.iter_mut().filter(|queue| {
+            queue.component == component && queue.is_consumed_by(spout, client.task)
+        });
         if let Some(fetch) = request.body::<Fetch>() {
             queues.for_each(|queue| queue.subscribe(conn, client, cx));
             self.fetches.retain(|(other, ..)| *other != conn);
@@ -157,7 +167,7 @@ impl QueueBroker {
         let Some(QueueStorage { done, .. }) = self.storage.system() else { return };
         let log = &self.cluster.input;
         let redelivered_until = (cx.incarnation() > 1).then_some(ready_at);
-        for queue in &mut self.queues {
+        for queue in self.queues.iter_mut().filter(|queue| queue.is_bound) {
             queue.enqueue_arrivals(log, done, redelivered_until, cx);
         }
         self.fetches.retain(|(conn, client, fetch)| {
@@ -173,7 +183,8 @@ impl QueueBroker {
             waits
         });
         let is_waiting = |conn| self.fetches.iter().any(|(other, ..)| *other == conn);
-        let next = self.queues.iter().filter_map(|queue| queue.next_event(log, is_waiting)).min();
+        let bound = self.queues.iter().filter(|queue| queue.is_bound);
+        let next = bound.filter_map(|queue| queue.next_event(log, is_waiting)).min();
         if let Some(next) = next.filter(|next| self.timer.is_none_or(|(at, _)| *next < at)) {
             self.timer.into_iter().for_each(|(_, later)| _ = cx.cancel_timer(later));
             let delay = next.since(cx.elapsed()).max(MIN_POLL_INTERVAL);

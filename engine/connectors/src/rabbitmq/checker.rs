@@ -18,6 +18,7 @@ use core::ops::Range;
 
 use stormglass_api::ids::{ComponentId, Root};
 use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::deployments::storage_owner;
 use stormglass_cluster::connector::ServiceChecker;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -56,25 +57,37 @@ pub(super) enum BrokerReport {
 
 #[derive(Clone, Debug)]
 struct CheckedQueue {
+    /// Storage id of the spout, as in a [`BrokerReport`].
     spout: ComponentId,
+    /// Its id in observations, if the current deployment has it.
+    owner: Option<ComponentId>,
     partitions: Range<u16>,
     rules: QueueRules,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct QueueChecker {
-    topology: Arc<Topology>,
+    /// The topologies of the deployments so far.
+    topologies: Vec<Arc<Topology>>,
     settings: QueueSettings,
     queues: Vec<CheckedQueue>,
 }
 
 impl QueueChecker {
     pub(super) fn new(topology: &Arc<Topology>, settings: QueueSettings) -> Self {
-        QueueChecker { topology: Arc::clone(topology), settings, queues: Vec::new() }
+        QueueChecker { topologies: Vec::from([Arc::clone(topology)]), settings, queues: Vec::new() }
+    }
+
+    fn topology(&self) -> &Topology {
+        self.topologies.last().expect("there is a deployment")
+    }
+
+    fn owner(&self, spout: ComponentId) -> Option<ComponentId> {
+        storage_owner(self.topologies.iter().map(Arc::as_ref), spout)
     }
 
     fn rules_of(&mut self, spout: ComponentId, partition: u16) -> Option<&mut QueueRules> {
-        let mut own = self.queues.iter_mut().filter(|queue| queue.spout == spout);
+        let mut own = self.queues.iter_mut().filter(|queue| queue.owner == Some(spout));
         own.find(|queue| queue.partitions.contains(&partition)).map(|queue| &mut queue.rules)
     }
 
@@ -94,17 +107,22 @@ impl QueueChecker {
                 self.queues.iter_mut().for_each(|queue| queue.rules.on_event_began(now));
             }
             BrokerReport::EventEnded => {
-                self.queues.iter().try_for_each(|queue| queue.rules.on_event_ended())?;
+                let mut used = self.queues.iter().filter(|queue| queue.owner.is_some());
+                used.try_for_each(|queue| queue.rules.on_event_ended())?;
             }
             BrokerReport::Declared { spout, partitions } => {
-                if let Some(rules) = self.rules_of(spout, partitions.start) {
-                    rules.on_restart();
+                let is_same = |queue: &&mut CheckedQueue| {
+                    queue.spout == spout && queue.partitions == partitions
+                };
+                if let Some(queue) = self.queues.iter_mut().find(is_same) {
+                    queue.rules.on_restart();
                 } else {
-                    let rules = QueueRules::new(self.settings);
-                    self.queues.push(CheckedQueue { spout, partitions, rules });
+                    let (owner, rules) = (self.owner(spout), QueueRules::new(self.settings));
+                    self.queues.push(CheckedQueue { spout, owner, partitions, rules });
                 }
             }
             BrokerReport::Offered { spout, offer } => {
+                let Some(spout) = self.owner(spout) else { return Ok(()) };
                 self.check(spout, offer.root, |rules| rules.on_offered(offer))?;
             }
             BrokerReport::Nacked => self.queues.iter_mut().for_each(|queue| queue.rules.on_nack()),
@@ -115,7 +133,7 @@ impl QueueChecker {
     fn on_observation(&mut self, event: QueueBrokerEvent) -> Result<(), BrokenRule> {
         match event {
             QueueBrokerEvent::Delivered { task, root, returns, .. } => {
-                let spout = self.topology.component_of(task).id;
+                let spout = self.topology().component_of(task).id;
                 self.check(spout, root, |rules| rules.on_delivered(root, returns))
             }
             QueueBrokerEvent::Returned { component, root } => {
@@ -134,7 +152,10 @@ impl QueueChecker {
 
 impl ServiceChecker for QueueChecker {
     fn on_deployment(&mut self, topology: &Arc<Topology>) {
-        self.topology = Arc::clone(topology);
+        self.topologies.push(Arc::clone(topology));
+        for queue in &mut self.queues {
+            queue.owner = storage_owner(self.topologies.iter().map(Arc::as_ref), queue.spout);
+        }
     }
 
     fn on_report(&mut self, _: Instant, _: NodeId, report: &dyn Any) -> Result<(), String> {
@@ -146,7 +167,7 @@ impl ServiceChecker for QueueChecker {
             Ok(())
         };
         result.map_err(|BrokenRule { action, root, objection }| {
-            format!("{action} {}, though {objection}", self.topology.record_name(root))
+            format!("{action} {}, though {objection}", self.topology().record_name(root))
         })
     }
 }

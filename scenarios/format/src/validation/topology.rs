@@ -45,9 +45,8 @@ impl Scenario {
         &self,
         registry: &Registry,
         loaded: Option<&Script>,
-        initial: &Topology,
     ) -> Result<Vec<Arc<Topology>>, Diagnostic> {
-        self.build_upgrades(registry, loaded, initial, &|job, loaded| job.builder(registry, loaded))
+        self.build_upgrades(registry, loaded, &|job, loaded| job.builder(registry, loaded))
     }
 
     /// Like [`Scenario::topology`], but plans the same SQL only once. Do not run the result: its
@@ -97,14 +96,13 @@ impl Scenario {
         plan: &Planner<'_>,
     ) -> Result<Arc<Topology>, Diagnostic> {
         let initial = self.build_topology(registry, plan(self, loaded)?)?;
-        Ok(self.build_upgrades(registry, loaded, &initial, plan)?.pop().unwrap_or(initial))
+        Ok(self.build_upgrades(registry, loaded, plan)?.pop().unwrap_or(initial))
     }
 
     fn build_upgrades(
         &self,
         registry: &Registry,
         loaded: Option<&Script>,
-        initial: &Topology,
         plan: &Planner<'_>,
     ) -> Result<Vec<Arc<Topology>>, Diagnostic> {
         let (mut upgraded, mut topologies) = (None::<Scenario>, Vec::new());
@@ -122,7 +120,6 @@ impl Scenario {
             let new = old.after(&spec.operation, plan).map_err(locate)?;
             let builder = plan(&new, loaded).map_err(locate)?;
             let topology = new.build_topology(registry, builder).map_err(locate)?;
-            check_lasting_services(initial, &topology).map_err(locate)?;
             topologies.push(topology);
             upgraded = Some(new);
         }
@@ -411,24 +408,6 @@ fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagn
                 let help = format!("raise topology.parallelism.{component}");
                 return Err(scenario.origin.error_at_value(&path, message).help(help));
             }
-        }
-    }
-    Ok(())
-}
-
-/// Checks that an upgraded job finds its input queues and Cassandra tables, which go by the ids of
-/// components.
-fn check_lasting_services(initial: &Topology, upgraded: &Topology) -> Result<(), Diagnostic> {
-    for component in upgraded.components() {
-        let Some(service) = component.service.map(|id| upgraded.service(id)) else { continue };
-        let goes_by_id = service.kind == "cassandra"
-            || service.kind == "rabbitmq" && component.inputs.is_empty();
-        if goes_by_id && initial.find(&component.name).is_none_or(|old| old.id != component.id) {
-            let message = format!(
-                "`{}` has another position in the job, and the simulated `{}` knows it by that",
-                component.name, service.name
-            );
-            return Err(Diagnostic::new("", message).help("keep the names of all components"));
         }
     }
     Ok(())

@@ -29,7 +29,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::lookups::TablePromises;
 use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
-use crate::checkers::succession::Succession;
+use crate::checkers::succession::{Renumbering, Succession};
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]
@@ -129,13 +129,12 @@ impl Checker for TableUpdateChecker {
         }
     }
 
-    fn succeed(&mut self, old: Self, _: &Succession) {
-        *self = Self {
-            dataflow: Arc::clone(&self.dataflow),
-            services: self.services.clone(),
-            promises: self.promises.clone(),
-            ..old
-        };
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        self.applied_increments = old.applied_increments;
+        self.registers = numbers.table_rows(old.registers);
+        self.counters = numbers.table_rows(old.counters);
+        self.looked_up.extend(old.looked_up.iter().filter_map(|row| numbers.table_row(*row)));
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

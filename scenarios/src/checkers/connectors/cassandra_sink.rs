@@ -20,7 +20,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, RunDescription};
-use crate::checkers::succession::Succession;
+use crate::checkers::succession::{Renumbering, Succession};
 
 #[derive(Clone, Debug)]
 pub(crate) struct TableOutputChecker {
@@ -72,8 +72,9 @@ impl Checker for TableOutputChecker {
         }
     }
 
-    fn succeed(&mut self, old: Self, _: &Succession) {
-        self.acknowledged = old.acknowledged;
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        self.acknowledged = numbers.table_rows(old.acknowledged);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

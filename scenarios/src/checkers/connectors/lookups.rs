@@ -40,7 +40,7 @@ use super::cassandra_sink::output_number;
 use crate::checkers::checker::{
     Checker, ClusterSnapshot, FaultEffects, RunDescription, ServiceAddresses,
 };
-use crate::checkers::succession::Succession;
+use crate::checkers::succession::{Renumbering, Succession};
 
 /// Checker of `acknowledged-rows` and `replicas-agree`.
 #[derive(Clone, Debug)]
@@ -162,13 +162,14 @@ impl Checker for TableChecker {
         self.is_data_destroyed = effects.data_destroyed;
     }
 
-    fn succeed(&mut self, old: Self, _: &Succession) {
-        *self = Self {
-            dataflow: Arc::clone(&self.dataflow),
-            services: self.services.clone(),
-            promises: self.promises.clone(),
-            ..old
-        };
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        self.acknowledged = numbers.table_rows(old.acknowledged);
+        self.visible = numbers.table_rows(old.visible);
+        self.deleted = numbers.table_rows(old.deleted);
+        self.conditional.extend(old.conditional.iter().filter_map(|row| numbers.table_row(*row)));
+        let write = |(row, timestamp, value)| Some((numbers.table_row(row)?, timestamp, value));
+        self.written.extend(old.written.into_iter().filter_map(write));
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -21,7 +21,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, Frequent, RunDescription, ServiceAddresses};
-use crate::checkers::succession::Succession;
+use crate::checkers::succession::{Renumbering, Succession};
 
 /// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
@@ -83,13 +83,14 @@ impl Checker for OutputQueueChecker {
         }
     }
 
-    fn succeed(&mut self, old: Self, _: &Succession) {
-        *self = Self {
-            dataflow: Arc::clone(&self.dataflow),
-            services: self.services.clone(),
-            sinks: self.sinks.clone(),
-            ..old
-        };
+    fn succeed(&mut self, old: Self, start: &Succession) {
+        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        let origin = |(sink, root, child): Origin| Some((numbers.component(sink)?, root, child));
+        let copies = |(message, copies): (Origin, u32)| Some((origin(message)?, copies));
+        self.sink_inputs.extend(old.sink_inputs.into_iter().filter_map(origin));
+        self.queued.extend(old.queued.into_iter().filter_map(copies));
+        self.recovered.extend(old.recovered.into_iter().filter_map(copies));
+        self.readings = old.readings;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -77,12 +77,13 @@ impl Checker for InputQueueChecker {
 
     fn succeed(&mut self, old: Self, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
-        for (id, mut queue) in old.queues {
+        for ((spout, partition), mut queue) in old.queues {
+            let Some(spout) = numbers.component(spout) else { continue };
             queue
                 .unacked
                 .values_mut()
                 .for_each(|task| *task = numbers.task(*task).unwrap_or(*task));
-            if let Some(own) = self.queues.get_mut(&id) {
+            if let Some(own) = self.queues.get_mut(&(spout, partition)) {
                 *own = queue;
             }
         }

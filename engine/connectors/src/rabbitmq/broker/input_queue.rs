@@ -37,11 +37,15 @@ pub(super) struct QueueDeclaration {
     pub(super) prefetch: Option<u32>,
     /// Whether a record is removed when it is sent.
     pub(super) is_auto_ack: bool,
+    /// Whether it gets records before its first consumer. Not so for a spout that an upgrade adds.
+    pub(super) is_bound: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct InputQueue {
-    component: ComponentId,
+    /// Storage id of the spout.
+    pub(super) component: ComponentId,
+    pub(super) is_bound: bool,
     exclusive: Option<Partition>,
     settings: QueueSettings,
     prefetch: Option<u32>,
@@ -71,11 +75,19 @@ pub(super) struct TaskConsumer {
 
 impl InputQueue {
     pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches, cx: &mut Cx) -> Self {
-        let QueueDeclaration { component, partitions, exclusive, settings, prefetch, is_auto_ack } =
-            declaration;
+        let QueueDeclaration {
+            component,
+            partitions,
+            exclusive,
+            settings,
+            prefetch,
+            is_auto_ack,
+            is_bound,
+        } = declaration;
         cx.detail(&BrokerReport::Declared { spout: component, partitions: partitions.clone() });
         InputQueue {
             component,
+            is_bound,
             exclusive,
             settings,
             prefetch,
@@ -90,7 +102,7 @@ impl InputQueue {
 
     pub(super) fn is_consumed_by(&self, spout: &Component, task: TaskId) -> bool {
         let reads = |partition| spout.reader_of(partition) == Some(task.0 - spout.first_task.0);
-        self.component == spout.id && self.exclusive.is_none_or(reads)
+        self.exclusive.is_none_or(reads)
     }
 
     fn consumer(&mut self, conn: ConnId) -> Option<&mut TaskConsumer> {
@@ -103,6 +115,7 @@ impl InputQueue {
             return;
         }
         self.joined += 1;
+        self.is_bound = true;
         let id = ConsumerId(self.joined);
         let (unacked, unsent, removing) = Default::default();
         self.consumers.push(TaskConsumer { conn, client, id, unacked, unsent, removing });
