@@ -13,8 +13,7 @@
 //!   `limits` ends a run that takes too much, and `overload` one that cannot keep up.
 //!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
-//!   `hosted`, `warnings` and the recovery time from `baseline`. `store_export` makes a
-//!   [`savepoint`] for another run.
+//!   `hosted`, `warnings` and the recovery time from `baseline`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -26,7 +25,6 @@ use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
-use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_runner::trial::ForkableRun;
 use stormglass_sim::hash::Digest;
@@ -45,7 +43,6 @@ use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::other_jobs::submitted::SubmittedRuns;
 use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer};
-use crate::run::savepoint::Savepoint;
 
 mod baseline;
 pub mod boot;
@@ -349,12 +346,7 @@ impl Run {
 
     /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
     /// violation.
-    pub fn finish(self) -> RunOutcome {
-        self.finish_with_savepoint().0
-    }
-
-    /// Like [`Run::finish`], but also returns the savepoint with which the job stopped, if any.
-    pub fn finish_with_savepoint(mut self) -> (RunOutcome, Option<Arc<Savepoint>>) {
+    pub fn finish(mut self) -> RunOutcome {
         let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
         self.conclude(panicked.err())
     }
@@ -380,7 +372,7 @@ impl Run {
             }
         }));
         notify(&mut self);
-        self.conclude(panicked.err()).0
+        self.conclude(panicked.err())
     }
 
     /// Like [`Run::finish`], but also returns [`Run::tables`] and [`Run::rows`] as of `at`, or as
@@ -388,7 +380,7 @@ impl Run {
     pub fn finish_with_tables(mut self, at: Instant) -> (RunOutcome, TablesAndRows) {
         let panicked = catch_unwind(AssertUnwindSafe(|| self.advance(at))).err();
         let tables = (self.tables(), self.rows());
-        (if panicked.is_some() { self.conclude(panicked).0 } else { self.finish() }, tables)
+        (if panicked.is_some() { self.conclude(panicked) } else { self.finish() }, tables)
     }
 
     /// Returns the first violation, and ends the run soon after it. A full run may panic later, and
@@ -399,7 +391,7 @@ impl Run {
     }
 
     /// Builds the outcome of a run that has ended or panicked.
-    fn conclude(mut self, panicked: Option<PanicPayload>) -> (RunOutcome, Option<Arc<Savepoint>>) {
+    fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
         let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
@@ -420,12 +412,11 @@ impl Run {
             let setup =
                 Setup { fail_fast: self.first.cluster.setup.fail_fast, ..Setup::clone(origin) };
             let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
-            let (again, savepoint) =
-                Run::new(setup.recording(|record| record.tables = true)).finish_with_savepoint();
+            let again = Run::new(setup.recording(|record| record.tables = true)).finish();
             if !again.violations().is_empty()
                 || judged.is_ok_and(|outcome| outcome.digest == again.digest)
             {
-                return (again, savepoint);
+                return again;
             }
             let (at, events) = (self.now(), Vec::new());
             judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));
@@ -435,7 +426,7 @@ impl Run {
             self.first.hand_over(outcome);
             outcome = self.cut_short(None);
         }
-        (outcome, savepoint::store_export::final_savepoint(&self.first.cluster))
+        outcome
     }
 
     /// Builds an outcome without the final checks.
@@ -557,14 +548,6 @@ impl Run {
     /// topology recovers without checkpoints.
     pub fn tables(&self) -> Option<Vec<ComponentTable>> {
         inspect::state_tables::tables(&self.first.cluster)
-    }
-
-    /// Returns the checkpoints that the cluster retains now (`checkpoint.retained`), oldest first.
-    /// Each is a savepoint from which another run can start, or the reason why it is not. A
-    /// checkpoint becomes usable once this run has committed its outputs. Requires
-    /// [`RecordOptions::snapshots`].
-    pub fn retained(&self) -> Vec<Result<Arc<Savepoint>, Diagnostic>> {
-        savepoint::store_export::retained(&self.first.cluster)
     }
 
     fn observer(&self) -> &RunObserver {

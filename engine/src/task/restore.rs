@@ -253,9 +253,7 @@ pub(crate) fn rescaled_snapshot(
     let groups = cluster.topology.key_groups(index, tasks);
     let (mut snapshot, mut operators) = (Snapshot::default(), Vec::new());
     let (mut source_state, mut key_groups) = (SourceState::default(), Vec::new());
-    // The first deployment has new services, which know no transaction of the savepoint.
-    let inherits_commits =
-        matches!(component.kind, ComponentKind::Sink(_)) && cluster.inherited.deployment > 0;
+    let inherits_commits = matches!(component.kind, ComponentKind::Sink(_));
     let mut committables: Vec<Committable> = Vec::new();
     for (old_index, part) in (0..).zip(origin.parts_of(component.id)) {
         let part = part.inline.as_ref().and_then(Snapshot::decode);

@@ -7,12 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::Args;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::scenario::{Operation, OperationSpec, Override, Scenario, Time};
 use stormglass_generators::DrawScenario;
 use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsTree, SettingsValue};
+use stormglass_sim::units::{Between, Share};
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
@@ -60,7 +61,7 @@ pub struct RunArgs {
     /// may be repeated
     #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with = "plan", value_parser = tasks_of)]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
-    pub rescale: Vec<(String, u64)>,
+    pub rescale: Vec<(String, u16)>,
     /// Print the result as JSON
     #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
@@ -74,7 +75,7 @@ pub struct RunArgs {
     pub outputs: OutputArgs,
 }
 
-fn tasks_of(text: &str) -> Result<(String, u64), &'static str> {
+fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
     const HELP: &str = "write the component and its number of tasks: count=7";
     let (component, tasks) = text.split_once('=').ok_or(HELP)?;
     Ok((component.trim().into(), tasks.trim().parse().map_err(|_| HELP)?))
@@ -86,11 +87,19 @@ fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Fil
     if args.rescale.is_empty() {
         return Ok((scenario, files));
     }
-    let tasks = args.rescale.iter().map(|(component, tasks)| TreeEntry::new(component, *tasks));
-    let mut upgrade = TreeNode::default();
-    upgrade.set("at", "50%");
-    upgrade.set("upgrade.parallelism", TreeNode::table(tasks.collect()));
-    let operations = scenario.operations.iter().map(SettingsValue::write).chain([upgrade]);
+    let tasks = args.rescale.iter().cloned().collect();
+    let operations = if scenario.operations.is_empty() {
+        let at = Time::Share(Between::just(Share::percent(50)));
+        vec![OperationSpec { at, operation: Operation::rescale(tasks), patience: None }]
+    } else {
+        // Only the times of a seed tell its place among the others.
+        let mut setup =
+            Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
+        let duration = setup.input_duration();
+        setup.plan.add_rescale(tasks, duration);
+        setup.plan.operation_specs()
+    };
+    let operations = operations.iter().map(SettingsValue::write);
     let setting = Override::new("operation", SettingsTree::List(operations.collect()));
     let settings = [&args.settings[..], &[setting.with_origin("--rescale")]].concat();
     files::load_job(&args.scenario, &settings, registry)

@@ -1,6 +1,8 @@
 //! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
 //! replayed. `stormglass-generators` creates them.
 
+use std::collections::BTreeMap;
+
 use stormglass_api::planted::RareEvent;
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::{Instant, Span};
@@ -131,6 +133,23 @@ pub struct Resolved {
 }
 
 impl Plan {
+    /// Adds an upgrade to these numbers of tasks, halfway through an input of this duration. If the
+    /// job ends before that, the upgrade comes halfway to its end.
+    pub fn add_rescale(&mut self, tasks: BTreeMap<String, u16>, duration: Span) {
+        let half = |time: Span| Instant::ZERO + time.scale(1, 2);
+        let end = self.operations.last().filter(|last| {
+            last.at <= half(duration)
+                && matches!(
+                    last.operation,
+                    Operation::StopWithSavepoint { .. } | Operation::Kill {}
+                )
+        });
+        let at = half(end.map_or(duration, |end| end.at.since(Instant::ZERO)));
+        let index = self.operations.partition_point(|other| other.at < at);
+        let operation = Operation::rescale(tasks);
+        self.operations.insert(index, PlannedOperation { at, operation, patience: None });
+    }
+
     pub fn new(scenario: &str, seed: u64) -> Plan {
         let (operations, rare_events, faults, forks) = Default::default();
         let (version, scenario) = (VERSION, scenario.to_string());

@@ -148,9 +148,8 @@ pub struct Scenario {
     #[setting(default = Guarantee::ExactlyOnce, structural)]
     pub guarantee: Guarantee,
     pub topology: TopologyChoice,
-    /// Starts the job from a savepoint that was taken with this number of tasks per component,
-    /// after the first half of the input was processed without faults. If empty, or if that first
-    /// job could not stop, the job starts with empty state.
+    /// Number of tasks per component with which the job begins. Halfway through the input, an
+    /// `upgrade` rescales it to those of `topology`.
     #[setting(default)]
     pub rescaled_from: BTreeMap<String, u16>,
     pub input: InputSettings,

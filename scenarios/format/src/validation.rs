@@ -485,7 +485,18 @@ const MAX_STORES: u16 = 64;
 
 /// Checks that `rescaled-from` is only used with checkpoints, since rescaling needs a savepoint.
 fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
-    if scenario.rescaled_from.is_empty() || scenario.recovery.takes_checkpoints() {
+    if scenario.rescaled_from.is_empty() {
+        return Ok(());
+    }
+    if scenario.operations.iter().any(|spec| spec.operation.is_upgrade()) {
+        let help = "write `upgrade.parallelism` instead of `rescaled-from`";
+        return invalid("rescaled-from", "the job has upgrades already", help);
+    }
+    if !scenario.submissions.is_empty() {
+        let message = "a rescale replaces the workers that submitted topologies share";
+        return invalid("rescaled-from", message, "remove `submit`");
+    }
+    if scenario.recovery.takes_checkpoints() {
         return Ok(());
     }
     let message =

@@ -49,9 +49,4 @@ impl<T> Retention<T> {
     pub(crate) fn newest(&self) -> Option<(CheckpointId, &T)> {
         self.retained.last().map(|(id, _, value)| (*id, value))
     }
-
-    /// Returns the values of a checkpoint and of all later ones.
-    pub(crate) fn since(&mut self, checkpoint: CheckpointId) -> impl Iterator<Item = &mut T> {
-        self.retained.iter_mut().filter(move |(id, ..)| *id >= checkpoint).map(|(.., value)| value)
-    }
 }

@@ -258,9 +258,6 @@ fn new_observer(
         observer.trace = Some(Box::new(recorder));
         observer.checkers.keep_expectations();
     }
-    if record.snapshots {
-        observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
-    }
     if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
         host.replace_job(job);
     }

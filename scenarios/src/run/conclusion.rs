@@ -227,11 +227,8 @@ fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
     }
     let discount = |total: &mut u64| *total = total.saturating_sub(internal as u64);
     discount(&mut outcome.input.records);
-    // With a savepoint, an earlier job has read them.
-    if setup.savepoint.is_none() || setup.upgrade.is_some() {
-        discount(&mut outcome.flow.records);
-        discount(&mut outcome.flow.read);
-    }
+    discount(&mut outcome.flow.records);
+    discount(&mut outcome.flow.read);
 }
 
 /// Withdraws "holds" if a result of built-in operators was not judged, unless the user allows it.

@@ -1,5 +1,5 @@
-//! Creates the [`Setup`] of a run from a scenario: input, fault plan, expected rows, submitted
-//! topologies, and the savepoint of `rescaled-from`.
+//! Creates the [`Setup`] of a run from a scenario: input, fault plan, expected rows and submitted
+//! topologies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,10 @@ use stormglass_inputs::rows::ExpectedRows;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use super::Run;
 use super::other_jobs::upstream::{self, Input};
 use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
-use crate::run::savepoint::{Savepoint, stop_halfway};
 
 impl Setup {
     /// Generates the input and the fault plan for a seed.
@@ -58,36 +55,6 @@ impl Setup {
         .with_expected_rows(loader)
     }
 
-    /// Creates a run that continues from the savepoint of another run, on the same input. The
-    /// scenario may change the parallelism.
-    ///
-    /// # Errors
-    /// As [`Setup::new`], or if the topology or its key groups differ from the savepoint's, or
-    /// if the scenario expects rows and the savepoint lacks those that were published before it.
-    pub fn from_savepoint(
-        scenario: &Arc<Scenario>,
-        registry: &Registry,
-        loader: &Loader<'_>,
-        seed: u64,
-        savepoint: &Arc<Savepoint>,
-    ) -> Result<Setup, Diagnostic> {
-        let setup = Setup::build(scenario, registry, seed, |scenario, _| {
-            let log = savepoint.log.clone();
-            let plan = faults::plan(scenario, seed, records::duration(&log))?;
-            Ok((Input::from(log), plan))
-        })?;
-        if setup.upgrade.is_some() {
-            let message = "a job that starts from a savepoint cannot be upgraded again";
-            let help = "change the number of tasks with `upgrade.parallelism`";
-            return Err(scenario.origin.error_at_value("operation", message).help(help));
-        }
-        savepoint.check_compatible(&setup.scenario, &setup.topology)?;
-        let setup = Setup { savepoint: Some(Arc::clone(savepoint)), predecessor: None, ..setup };
-        let setup = setup.with_expected_rows(loader)?;
-        setup.expected.iter().try_for_each(|expected| savepoint.check_has_rows(&expected.sink))?;
-        setup.with_submissions(registry, loader)
-    }
-
     /// Creates a run with a given plan, for example one that was loaded, edited or shrunk. The plan
     /// supplies the seed.
     ///
@@ -110,7 +77,7 @@ impl Setup {
         // The plan also decides whether and how the job is upgraded.
         let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade())
             || plan.operations.iter().any(|spec| spec.operation.is_upgrade());
-        if scenario.operations.is_empty() || has_upgrade {
+        if (scenario.operations.is_empty() || has_upgrade) && scenario.rescaled_from.is_empty() {
             scenario.operations = plan.operation_specs();
         }
         Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
@@ -131,11 +98,19 @@ impl Setup {
         input: impl FnOnce(&Scenario, &Topology) -> Result<(Input, Plan), Diagnostic>,
     ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
-        let scenario =
-            Arc::new(scenario.try_drawn(seed)?.with_programs(registry.programs(), seed)?);
+        let mut scenario = scenario.try_drawn(seed)?.with_programs(registry.programs(), seed)?;
+        let rescale = take_rescale(&mut scenario, registry)?;
         let topology = scenario.initial_topology(registry, None)?;
-        let (Input { mut log, published, topic, upstream, notes }, plan) =
+        let (Input { mut log, published, topic, upstream, notes }, mut plan) =
             input(&scenario, &topology)?;
+        if let Some(tasks) = rescale {
+            // A saved plan has the upgrade already.
+            if !plan.operations.iter().any(|planned| planned.operation.is_upgrade()) {
+                plan.add_rescale(tasks, records::duration(&log));
+            }
+            scenario.operations = plan.operation_specs();
+        }
+        let scenario = Arc::new(scenario);
         for (id, service) in (0..).map(ServiceId).zip(topology.services()) {
             log = service.connector().derive_input(&topology, id, log).map_err(|why| {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
@@ -151,10 +126,6 @@ impl Setup {
         let mut topology = match &loaded {
             Some(script) => scenario.initial_topology(registry, Some(script))?,
             None => topology,
-        };
-        let (savepoint, predecessor) = match scenario.rescaled_from.is_empty() {
-            true => (None, None),
-            false => predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
         let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref())?;
         let upgrade = topologies.last().cloned().map(|last| {
@@ -176,8 +147,7 @@ impl Setup {
             focus: Default::default(),
             expected: Arc::default(),
             fail_fast: false,
-            savepoint,
-            predecessor,
+            savepoint: None,
             upgrade,
             lasting_job: None,
             submitted: Vec::new(),
@@ -233,30 +203,25 @@ impl Setup {
     }
 }
 
-/// A savepoint, and the run that took it.
-type Predecessor = (Arc<Savepoint>, Arc<Setup>);
-
-/// Runs the job without faults at the parallelism of `rescaled-from`, and stops it with a savepoint
-/// when half of the input has arrived. Returns the savepoint and that run's setup, or `None` if the
-/// job was too overloaded to stop.
-fn predecessor(
-    scenario: &Scenario,
+/// Lets the job begin with the tasks of `rescaled-from`. Returns their numbers after its rescale.
+fn take_rescale(
+    scenario: &mut Scenario,
     registry: &Registry,
-    log: &InputLog,
-    seed: u64,
-) -> Result<Option<Predecessor>, Diagnostic> {
-    let mut fault_free = stop_halfway(scenario);
-    fault_free.topology.parallelism.extend(std::mem::take(&mut fault_free.rescaled_from));
-    (fault_free.faults, fault_free.chaos, fault_free.queries) = (Vec::new(), Vec::new(), None);
-    fault_free.rare_events = Share(0);
-    // The scenario's checkpoint timeout must not make this savepoint fail.
-    fault_free.checkpoint.timeout = fault_free.checkpoint.timeout.max(Span::secs(10));
-    let setup = Setup::build(&fault_free, registry, seed, |calm, _| {
-        let plan = faults::plan(calm, seed, records::duration(log))?;
-        Ok((Input::from(log.clone()), plan))
-    })?;
-    let (_, savepoint) = Run::new(setup.clone()).finish_with_savepoint();
-    Ok(savepoint.map(|savepoint| (savepoint, Arc::new(setup))))
+) -> Result<Option<BTreeMap<String, u16>>, Diagnostic> {
+    if scenario.rescaled_from.is_empty() {
+        return Ok(None);
+    }
+    let topology = scenario.initial_topology(registry, None)?;
+    let before = std::mem::take(&mut scenario.rescaled_from);
+    // The key for all chains of a jar is no component.
+    let is_for_all = before.keys().any(|name| topology.find(name).is_none());
+    let changed = topology
+        .components()
+        .iter()
+        .filter(|it| is_for_all || before.contains_key(it.name.as_str()));
+    let after = changed.map(|it| (it.name.to_string(), it.parallelism)).collect();
+    scenario.topology.parallelism.extend(before);
+    Ok(Some(after))
 }
 
 /// Adapts a scenario to run on the machines of `host`, without faults of its own.

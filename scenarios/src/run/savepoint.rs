@@ -1,8 +1,6 @@
-//! A savepoint as a value that one run produces and another run starts from.
+//! A savepoint as a value that one deployment produces and a later one starts from.
 //!
-//! The value is self-contained: it holds the state of every task and of the checkers. A later
-//! deployment in the same world starts from such a value, too. Another run publishes to a new
-//! receiver, and its output is checked together with the output before the savepoint.
+//! The value is self-contained: it holds the state of every task and of the checkers.
 //!
 //! A retained checkpoint works too: its files are merged, and the new run owns the copy. A
 //! checkpoint with in-flight data is rejected, because that data belongs to the channels between
@@ -22,14 +20,11 @@ use stormglass_cluster::model::files::{FileRef, SnapshotHandle};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_flink_host::session::Session;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::payload::Payload;
-use stormglass_sim::units::{Between, Share};
 
 use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
-use crate::outcome::rows::SinkRows;
 
 pub(super) mod old_run;
 pub(super) mod start_effects;
@@ -47,25 +42,12 @@ pub struct Savepoint {
     pub(super) is_for_changed_job: bool,
     /// Whether it has only the offsets of its checkpoint.
     pub(super) has_only_offsets: bool,
-    file_count: usize,
     /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
     pub(crate) checkers: CheckerSnapshot,
     pub(crate) auditor: Auditor,
     /// The calls of hosted chains, from which a JVM has their snapshots.
     pub(crate) session: Session,
-    /// The changes that sinks had made visible, as far as the run has recorded them.
-    pub(crate) rows: Vec<SinkRows>,
-    /// The sinks of which `rows` has all changes.
-    pub(crate) complete_sinks: Vec<String>,
-}
-
-/// Returns the scenario with a single operation: stop with a savepoint when half of the input has
-/// arrived.
-pub fn stop_halfway(scenario: &Scenario) -> Scenario {
-    let at = Time::Share(Between::just(Share::percent(50)));
-    let stop = OperationSpec { at, operation: Operation::StopWithSavepoint {}, patience: None };
-    Scenario { operations: vec![stop], ..scenario.clone() }
 }
 
 impl Savepoint {
@@ -87,7 +69,6 @@ impl Savepoint {
             let handle = SnapshotHandle { inline: Some(data), files: vec![], ..(**part).clone() };
             Ok(Arc::new(handle))
         };
-        let file_count = completed.parts.iter().map(|part| part.files.len()).sum();
         let completed = CompletedCheckpoint {
             // The next run sees an ordinary savepoint, taken before its first generation.
             kind: CheckpointKind::Savepoint,
@@ -101,68 +82,16 @@ impl Savepoint {
             topology: Arc::clone(topology),
             is_for_changed_job: false,
             has_only_offsets: false,
-            file_count,
             log: log.clone(),
             checkers,
             auditor,
             session: Session::default(),
-            rows: Vec::new(),
-            complete_sinks: Vec::new(),
         })
     }
 
     /// Returns the checkpoint id. The next run continues numbering from it.
     pub fn checkpoint(&self) -> CheckpointId {
         self.completed.checkpoint
-    }
-
-    /// Returns the number of files in the durable store that were merged into this savepoint.
-    pub fn file_count(&self) -> usize {
-        self.file_count
-    }
-
-    /// Returns the name and parallelism of each component at the time of the savepoint.
-    pub fn tasks(&self) -> impl Iterator<Item = (&str, usize)> {
-        let components = self.topology.components().iter();
-        components.map(|component| (component.name.as_str(), component.parallelism.into()))
-    }
-
-    /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
-    pub(crate) fn check_compatible(
-        &self,
-        scenario: &Scenario,
-        topology: &Topology,
-    ) -> Result<(), Diagnostic> {
-        let fail = |path: &str, message: String, help: &str| {
-            Err(scenario.origin.error_at_value(path, message).help(help))
-        };
-        let (saved, requested) = (self.topology.max_parallelism(), topology.max_parallelism());
-        if saved != requested {
-            let message = format!("the savepoint has {saved} key groups, the topology {requested}");
-            let help =
-                "key groups are what moves: set `topology.max-parallelism` once for all runs";
-            return fail("topology.max-parallelism", message, help);
-        }
-        let names = topology.components().iter().map(|component| &*component.name);
-        if !names.eq(self.tasks().map(|(name, _)| name)) {
-            let names: Vec<&str> = self.tasks().map(|(name, _)| name).collect();
-            let message = "the savepoint is of another topology".to_string();
-            return fail("topology.name", message, &format!("it has {}", names.join(", ")));
-        }
-        Ok(())
-    }
-
-    /// Checks that the savepoint has all rows that `sink` published before it.
-    pub(crate) fn check_has_rows(&self, sink: &str) -> Result<(), Diagnostic> {
-        if self.complete_sinks.iter().any(|complete| complete == sink) {
-            return Ok(());
-        }
-        let message = format!(
-            "the scenario expects rows of `{sink}`, but the savepoint lacks those that were \
-             published before it"
-        );
-        let help = "stop the first run with a savepoint and record all its rows, or expect no rows";
-        Err(Diagnostic::new("", message).help(help))
     }
 
     /// Returns the checker state with which a job starts.

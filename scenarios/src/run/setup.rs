@@ -55,10 +55,8 @@ pub struct Setup {
     /// Whether the run ends soon after the first violation. The final checks still run, and may
     /// find other violations.
     pub fail_fast: bool,
-    /// The savepoint from which the job starts, if any.
+    /// Within a run: the state from which the current deployment has started, if any.
     pub savepoint: Option<Arc<Savepoint>>,
-    /// With `rescaled-from`: the run that took the savepoint. It is repeated to obtain its rows.
-    pub predecessor: Option<Arc<Setup>>,
     /// With the operation `upgrade`: all deployments. `topology` is that of the last, or within a
     /// run that of the current one.
     pub upgrade: Option<UpgradeSetup>,
@@ -104,9 +102,6 @@ pub struct RecordOptions {
     /// The whole tables of sinks, for the checkers. Otherwise a large run keeps their checksums,
     /// and repeats itself with this option if one is wrong.
     pub tables: bool,
-    /// The checkers' state at each retained checkpoint, which
-    /// [`Run::retained`](super::Run::retained) needs.
-    pub snapshots: bool,
     /// The number of times that each disabled planted bug was reached.
     pub disabled_bugs: bool,
     /// The number of times that each hard input has arrived at a built-in operator.
@@ -269,11 +264,10 @@ impl Setup {
 
     /// Whether the checkers forget the rows of sinks. No other run may continue from them then.
     pub(super) fn uses_checksums(&self) -> bool {
-        let hands_over = self.record.snapshots || !self.plan.operations.is_empty();
+        let hands_over = !self.plan.operations.is_empty();
         self.log.len() >= MIN_RECORDS_FOR_CHECKSUMS
             && !(self.record.tables || hands_over || self.compares_visible_rows())
             && !self.evaluates_queries()
-            && self.savepoint.is_none()
             && self.upgrade.is_none()
     }
 
@@ -294,21 +288,11 @@ impl Setup {
     }
 
     /// Whether this run records every row that it publishes to `sink`.
-    fn keeps_all_rows(&self, sink: &str) -> bool {
+    pub(super) fn has_all_rows(&self, sink: &str) -> bool {
         self.record.rows == RowRecording::All
             || self.topology.externals().next().is_some()
             || self.expected.iter().any(|rows| rows.sink == sink)
             || self.compares_visible_rows()
-    }
-
-    /// Whether the recorded rows of `sink` are complete, including those from before the savepoint.
-    pub(super) fn has_all_rows(&self, sink: &str) -> bool {
-        let inherited = self
-            .savepoint
-            .as_ref()
-            .filter(|_| self.predecessor.is_none() && self.upgrade.is_none());
-        self.keeps_all_rows(sink)
-            && inherited.is_none_or(|savepoint| savepoint.check_has_rows(sink).is_ok())
     }
 
     /// Whether visible rows are compared with the whole input, because no oracle has all of them.
@@ -332,15 +316,8 @@ impl Setup {
         if !keeps_first && read.is_none() && !self.needs_all_rows() {
             return None;
         }
-        let keeps_all = |sink: &str| self.keeps_all_rows(sink) || read == Some(sink);
-        let mut recorder = RowRecorder::new(&self.scenario, &self.topology, keeps_first, keeps_all);
-        if let Some(savepoint) = self.savepoint.as_ref().filter(|_| self.needs_all_rows()) {
-            let rerun = |run: &Setup| {
-                run.clone().recording(|record| record.rows = RowRecording::All).run().rows
-            };
-            let repeated = self.predecessor.as_deref().map(rerun);
-            recorder.inherit(repeated.as_ref().unwrap_or(&savepoint.rows));
-        }
+        let keeps_all = |sink: &str| self.has_all_rows(sink) || read == Some(sink);
+        let recorder = RowRecorder::new(&self.scenario, &self.topology, keeps_first, keeps_all);
         Some(Box::new(recorder))
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn compare_with_whole_input(
         recent.map(|change| change.row.values.to_vec()).collect()
     };
     // Each start but the first counts as a restart.
-    let is_continued = cluster.setup.savepoint.is_some() || cluster.setup.deployment() > 0;
+    let is_continued = cluster.setup.deployment() > 0;
     let first = u64::from(first_generation(cluster.setup.deployment()).0);
     let clock = clock_range(cluster);
     let elapsed = match moves_clock(&cluster.setup) {
@@ -102,26 +102,22 @@ fn moves_clock(setup: &Setup) -> bool {
     })
 }
 
-/// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, if another
-/// job has set the clocks, or if a savepoint has readings of another run.
+/// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, or if another
+/// job has set the clocks.
 fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
-    let Setup { scenario, savepoint, upgrade, .. } = &*cluster.setup;
-    let has_one_clock = savepoint.is_none() || upgrade.is_some();
+    let Setup { scenario, .. } = &*cluster.setup;
     let elapsed = cluster.world.now().since(Instant::ZERO);
     let lead = scenario.clock.offset + elapsed.scale(scenario.clock.drift.0.into(), 1_000_000);
     let first = scenario.clock_epoch().as_millis();
     let range = ClockRange { first, last: first + (elapsed + lead).as_millis() + 1 };
-    (!moves_clock(&cluster.setup) && has_one_clock && cluster.role == JobRole::First)
-        .then_some(range)
+    (!moves_clock(&cluster.setup) && cluster.role == JobRole::First).then_some(range)
 }
 
 /// Returns the same run of a SQL job with state that does not expire.
 pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
     let oracle = JobOracle::of(&origin.topology)?;
     if let Some(hosted) = &oracle.hosted {
-        // State can have expired before a savepoint.
-        let lasting_job =
-            Some(hosted.without_expiry().ok()?.filter(|_| origin.savepoint.is_none())?);
+        let lasting_job = Some(hosted.without_expiry().ok()??);
         let record = RecordOptions::default();
         return Some(Setup { lasting_job, record, fail_fast: false, ..origin.clone() });
     }

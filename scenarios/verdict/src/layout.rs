@@ -72,7 +72,9 @@ impl ClusterLayout {
             workers: cluster.workers,
             slots: cluster.slots,
             clients: cluster.clients,
-            operators: u16::from(!scenario.operations.is_empty()),
+            operators: u16::from(
+                !scenario.operations.is_empty() || !scenario.rescaled_from.is_empty(),
+            ),
             query_clients: scenario.queries.as_ref().map_or(0, |queries| queries.clients),
             table_nodes: cluster.table_nodes,
             services: cluster

@@ -227,6 +227,23 @@ impl Operation {
     /// The name in `allow-hazards` that accepts wrong state after an upgrade.
     pub const UPGRADE_HAZARD: &str = "upgrade";
 
+    /// Returns an upgrade that changes only the numbers of tasks.
+    pub fn rescale(parallelism: BTreeMap<String, u16>) -> Operation {
+        Operation::Upgrade {
+            stop: None,
+            from: None,
+            job_id: None,
+            downtime: None,
+            name: None,
+            settings: TopologySettings::default(),
+            sql: None,
+            query: None,
+            jar: None,
+            parallelism,
+            ignore_unclaimed_state: false,
+        }
+    }
+
     pub const fn is_upgrade(&self) -> bool {
         matches!(self, Operation::Upgrade { .. })
     }

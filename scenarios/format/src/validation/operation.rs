@@ -78,9 +78,6 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             if !earlier.all(|other| always_precedes(scenario, other, spec)) {
                 let help = "list them in order, at times of one kind that do not overlap";
                 invalid("", "the upgrade may come before an earlier one in the list", help)
-            } else if !scenario.rescaled_from.is_empty() {
-                let help = "write `upgrade.parallelism` instead of `rescaled-from`";
-                invalid("", "the job already starts from a savepoint", help)
             } else if !scenario.submissions.is_empty() {
                 let message = "an upgrade replaces the workers that submitted topologies share";
                 invalid("", message, "remove `submit`")

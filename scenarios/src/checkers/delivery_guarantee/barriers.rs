@@ -64,7 +64,7 @@ use expiry::{ExpiryCause, ExpiryChecker};
 use lineage::Lineage;
 use restore::RestoreChecker;
 use retained::RetainedStates;
-use snapshot::{CheckerSnapshot, SnapshotUnavailable, Snapshots, StartPoints};
+use snapshot::{CheckerSnapshot, StartPoints};
 use staging::{PublishResult, Staging};
 
 #[derive(Clone, Debug)]
@@ -82,7 +82,6 @@ pub(crate) struct BarrierChecker {
     pub(crate) oracle: Oracle,
     restores: RestoreChecker,
     retained: RetainedStates,
-    snapshots: Snapshots,
     staging: Staging,
     expiry: ExpiryChecker,
     direct: DirectSinkChecker,
@@ -133,7 +132,6 @@ impl BarrierChecker {
             oracle,
             restores: RestoreChecker::default(),
             retained: RetainedStates::new(run),
-            snapshots: Snapshots::default(),
             staging: Staging::default(),
             expiry: ExpiryChecker::new(&run.scenario),
             direct: DirectSinkChecker::new(run),
@@ -184,7 +182,6 @@ impl BarrierChecker {
         self.expiry.on_checkpoint_completed(checkpoint);
         self.mark_expired_lost();
         self.retained.save(checkpoint, kind, &self.lineage, &self.oracle);
-        self.snapshots.save(checkpoint, kind, &self.lineage, &self.oracle);
         if let Some(points) = &mut self.start_points {
             points.save(checkpoint, kind, &self.lineage, &self.oracle);
         }
@@ -244,7 +241,6 @@ impl BarrierChecker {
         if !restores.on_unreadable(retained.data_destroyed, event) {
             return self.oracle.disable();
         }
-        self.snapshots.remove(checkpoint);
         self.direct.sums.is_incomparable = true;
         match retained.fall_back(checkpoint) {
             Some(before) => {
@@ -316,7 +312,6 @@ impl BarrierChecker {
             return self.oracle.outputs.on_published_early(transaction, outputs);
         };
         let transaction = (task, generation, covering);
-        self.snapshots.on_published(transaction, outputs);
         if self.oracle.outputs.close_if_equal(transaction, outputs) {
             return;
         }
@@ -764,21 +759,6 @@ impl RecoveryChecker for BarrierChecker {
             log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
         let earlier = || self.earlier.iter().find_map(|old| old.checker.lost_outputs());
         destroyed.or_else(|| self.expiry.undecided.clone()).or_else(earlier)
-    }
-
-    fn final_snapshot(&self) -> Option<CheckerSnapshot> {
-        self.is_stopped.then(|| self.last_snapshot())
-    }
-
-    fn snapshot_at(
-        &self,
-        checkpoint: CheckpointId,
-    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
-        self.snapshots.get(checkpoint, self.unpublished())
-    }
-
-    fn keep_snapshots(&mut self, max_count: u16) {
-        self.snapshots.enable(max_count);
     }
 
     fn inherit(&mut self, savepoint: CheckpointId, snapshot: &CheckerSnapshot) {

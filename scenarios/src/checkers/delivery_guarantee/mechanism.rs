@@ -19,7 +19,7 @@ use stormglass_verdict::finding::Witness;
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
+use super::barriers::snapshot::CheckerSnapshot;
 use crate::checkers::checker::FaultEffects;
 use crate::outcome::{DuplicateFacts, Why};
 
@@ -169,18 +169,6 @@ pub(crate) trait RecoveryChecker {
         None
     }
 
-    /// Returns the checker snapshot at the savepoint that ended the job, if the job has ended.
-    fn final_snapshot(&self) -> Option<CheckerSnapshot> {
-        None
-    }
-    fn snapshot_at(
-        &self,
-        _checkpoint: CheckpointId,
-    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
-        Err(SnapshotUnavailable::Unknown)
-    }
-    /// Starts keeping a checker snapshot for each retained checkpoint, up to the given number.
-    fn keep_snapshots(&mut self, _max_count: u16) {}
     /// Initializes the checker for a run that starts from another run's savepoint.
     fn inherit(&mut self, _savepoint: CheckpointId, _snapshot: &CheckerSnapshot) {}
 }

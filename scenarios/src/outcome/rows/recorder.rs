@@ -160,17 +160,6 @@ impl RowRecorder {
         }
     }
 
-    /// Starts with the changes of the run that took the savepoint.
-    pub(crate) fn inherit(&mut self, earlier: &[SinkRows]) {
-        for sink in self.sinks.iter_mut().flatten().filter(|sink| sink.limit == usize::MAX) {
-            let same = earlier.iter().filter(|rows| rows.sink == sink.rows.sink);
-            let changes: Vec<VisibleChange> = same.flat_map(|rows| rows.changes.clone()).collect();
-            changes.into_iter().for_each(|change| sink.push(change));
-            sink.close_sums();
-            sink.rows.inherited = sink.rows.changes.len();
-        }
-    }
-
     /// Continues the tables of the deployment before.
     pub(crate) fn succeed(&mut self, old: RowRecorder) {
         for mut old in old.sinks.into_iter().flatten() {

@@ -233,7 +233,7 @@ fn primary_input(
     }
     let upstream_loader = relative_loader(from, loader);
     let setup = Setup::draw(&upstream, registry, &upstream_loader, seed, &readers)?;
-    if setup.savepoint.is_some() || setup.upgrade.is_some() {
+    if setup.upgrade.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
         let help = "read a scenario without `rescaled-from` and `upgrade`".to_string();
         return Err(error_at("from", message, help));

@@ -67,7 +67,7 @@ fn with_checkpoints_each_record_of_a_queue_counts_once() {
     for settings in kinds {
         assert_eq!(outputs(settings), 180, "{settings:?}");
     }
-    assert!(outputs(&["rescaled-from.words=3"]) < 180);
+    assert_eq!(outputs(&["rescaled-from.words=3"]), 180);
 }
 
 #[test]

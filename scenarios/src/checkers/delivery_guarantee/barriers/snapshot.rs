@@ -1,21 +1,16 @@
-//! Checker state that one run hands to the next: the records that have taken effect and the
-//! oracle's state, as of the savepoint or checkpoint between the runs.
-//!
-//! A retained checkpoint is older than the end of its run. The outputs that it covers become
-//! visible after it completes, so they are added to its snapshot later. Nothing else is.
+//! Checker state that one deployment hands to the next: the records that have taken effect and the
+//! oracle's state, as of the savepoint or checkpoint between them.
 
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::CheckpointId;
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::epochs::{Oracle, OracleSnapshot};
-use stormglass_reference::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 
 use super::lineage::Lineage;
-use crate::protocol_state::retention::Retention;
 
 /// The checkers' state as of a savepoint or checkpoint.
 #[derive(Clone, Debug)]
@@ -111,81 +106,6 @@ impl StartPoints {
         if let Some((_, saved)) = self.savepoint.as_ref().filter(|_| self.is_savepoint_last) {
             self.has_restarted_behind_savepoint |= self.published != saved.offsets();
             self.published = saved.offsets().to_vec();
-        }
-    }
-}
-
-/// Checker snapshots for the checkpoints that the run retains. Kept only on request.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Snapshots {
-    /// `None` unless snapshots were requested.
-    retained: Option<Retention<RetainedSnapshot>>,
-}
-
-#[derive(Clone, Debug)]
-struct RetainedSnapshot {
-    snapshot: CheckerSnapshot,
-    /// Covered outputs that are not visible yet.
-    unpublished: ExpectedOutputs,
-}
-
-/// Reason why a checker snapshot cannot be handed to another run.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum SnapshotUnavailable {
-    /// No snapshot was kept for the checkpoint.
-    Unknown,
-    /// A task has outputs that are not visible yet.
-    Unpublished(TaskId),
-}
-
-impl Snapshots {
-    pub(crate) fn save(
-        &mut self,
-        checkpoint: CheckpointId,
-        kind: CheckpointKind,
-        lineage: &Lineage,
-        oracle: &Oracle,
-    ) {
-        if let Some(retained) = &mut self.retained {
-            let snapshot = CheckerSnapshot::new(lineage, oracle);
-            let unpublished = oracle.outputs.clone();
-            retained.push(checkpoint, kind, RetainedSnapshot { snapshot, unpublished });
-        }
-    }
-
-    /// Adds published outputs to the snapshots of the checkpoints that cover them.
-    pub(crate) fn on_published(&mut self, key: TransactionKey, outputs: &[SinkOutput]) {
-        let (task, _, checkpoint) = key;
-        for retained in self.retained.iter_mut().flat_map(|kept| kept.since(checkpoint)) {
-            // Ignore mismatches: the checkers of this run report them.
-            retained.snapshot.lineage.on_published(task, outputs);
-            outputs.iter().for_each(|output| drop(retained.unpublished.check_output(key, *output)));
-        }
-    }
-
-    pub(crate) fn remove(&mut self, checkpoint: CheckpointId) {
-        self.retained.iter_mut().for_each(|kept| kept.remove(checkpoint));
-    }
-
-    /// Starts keeping up to `max_count` snapshots.
-    pub(super) fn enable(&mut self, max_count: u16) {
-        self.retained = Some(Retention::new(max_count));
-    }
-
-    /// Returns the snapshot at a checkpoint, or the reason why it is unavailable. `unpublished` is
-    /// a transaction that is not visible yet and that the oracle does not track.
-    pub(super) fn get(
-        &self,
-        checkpoint: CheckpointId,
-        unpublished: Option<TransactionKey>,
-    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
-        let retained = self.retained.as_ref().and_then(|kept| kept.get(checkpoint));
-        let kept = retained.ok_or(SnapshotUnavailable::Unknown)?;
-        let oracle_task = kept.unpublished.pending().map(|(task, ..)| task);
-        let unpublished = unpublished.filter(|(.., ends)| *ends <= checkpoint);
-        match oracle_task.or(unpublished.map(|(task, ..)| task)) {
-            Some(task) => Err(SnapshotUnavailable::Unpublished(task)),
-            None => Ok(kept.snapshot.clone()),
         }
     }
 }
