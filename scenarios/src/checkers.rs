@@ -527,7 +527,7 @@ impl Checkers {
     }
 
     /// Returns the time and cause of the job's permanent failure.
-    fn failure(&self) -> Option<&(Instant, Why)> {
+    pub(crate) fn failure(&self) -> Option<&(Instant, Why)> {
         self.common.restart_delay.permanent_failure().or(self.common.poison_input.fatal_error())
     }
 
@@ -613,7 +613,7 @@ impl Checkers {
         if let Some(why) = self.common.undecided().or(self.input_blocked.as_ref()) {
             return Some(Unjudged::undecided(why.clone()));
         }
-        if let Some((_, why)) = self.failure() {
+        if let Some((_, why)) = self.failure().filter(|_| !self.defers_commits) {
             return Some(Unjudged::job_failed(why.clone()));
         }
         if self.standstill.is_some() && self.common.activity.is_inactive() {

@@ -16,6 +16,8 @@ fn old_job(upgrade: &UpgradeFacts) -> String {
         StopMode::Drain => "drained",
         StopMode::Cancel => "cancelled",
     };
+    let failure = upgrade.failed_at.map(|at| format!("failed for good at {}, ", instant(at)));
+    let end = failure.unwrap_or_default() + end;
     let (late, at) = (count(upgrade.late), instant(upgrade.stopped_at));
     format!("{}; {records}, {late} late, {restarts}; {end} at {at}", upgrade.verdict)
 }

@@ -13,6 +13,9 @@ pub struct UpgradeFacts {
     pub stop: StopMode,
     pub from: StartFrom,
     pub job_id: JobIdentity,
+    /// Time from which the old job could not recover.
+    #[serde(rename = "failed_ns", serialize_with = "super::optional_instant")]
+    pub failed_at: Option<Instant>,
     #[serde(rename = "stopped_ns", serialize_with = "super::instant")]
     pub stopped_at: Instant,
     /// Time at which the new job was submitted.
@@ -94,6 +97,7 @@ impl UpgradeFacts {
             job_id: how.job_id,
             stopped_at,
             at,
+            failed_at: None,
             reading_at: None,
             caught_up_at: None,
             savepoint: None,

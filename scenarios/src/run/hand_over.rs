@@ -36,6 +36,7 @@ pub(super) fn judge(
     }
     let mut saved = saved_progress(old);
     let mut facts = UpgradeFacts::new(how, stopped_at, old.world.now(), &outcome);
+    facts.failed_at = old.world.watcher().checkers.failure().map(|(at, _)| *at);
     let is_changed = how.changes_job && !is_same_sql_job(&old.setup.topology, &next.topology);
     let prepared = starting_point(old, next, how.from, &saved).and_then(|mut origin| {
         facts.savepoint = origin.as_ref().map(|origin| origin.checkpoint().0);

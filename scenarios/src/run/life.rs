@@ -46,8 +46,7 @@ impl Setup {
     /// Narrows the setup of a life, or of one of its deployments, to the deployment at `index`.
     pub(super) fn select_deployment(&mut self, index: usize) {
         let Some(life) = &mut self.upgrade else { return };
-        let mut slices = life.operations.split_inclusive(|planned| planned.operation.is_upgrade());
-        self.plan.operations = slices.nth(index).unwrap_or_default().to_vec();
+        self.plan.operations = life.operations_of(index).to_vec();
         self.topology = Arc::clone(&life.topologies[index]);
         life.old_run.take_if(|_| index == 0);
         (life.index, self.savepoint) = (index, None);

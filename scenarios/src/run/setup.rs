@@ -12,7 +12,7 @@ use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
-    Guarantee, HandOver, InputSource, JobIdentity, Metric, Scenario, StopMode,
+    Guarantee, HandOver, InputSource, JobIdentity, Metric, Scenario,
 };
 use stormglass_inputs::records;
 use stormglass_inputs::rows::ExpectedRows;
@@ -79,6 +79,11 @@ pub struct UpgradeSetup {
 }
 
 impl UpgradeSetup {
+    pub(super) fn operations_of(&self, deployment: usize) -> &[PlannedOperation] {
+        let mut slices = self.operations.split_inclusive(|planned| planned.operation.is_upgrade());
+        slices.nth(deployment).unwrap_or_default()
+    }
+
     fn hand_overs(&self) -> impl Iterator<Item = HandOver> {
         self.operations.iter().filter_map(|planned| planned.operation.hand_over())
     }
@@ -213,13 +218,18 @@ impl Setup {
     }
 
     pub(super) fn deployments(&self) -> Deployments {
-        let Some(life) = &self.upgrade else { return Deployments::single(&self.topology) };
+        let drains =
+            |own: &[PlannedOperation]| own.iter().any(|planned| planned.operation.drains());
+        let Some(life) = &self.upgrade else {
+            let (topology, drains) = (Arc::clone(&self.topology), drains(&self.plan.operations));
+            return Deployments(Arc::new([DeployedJob { topology, job_id: 0, drains }]));
+        };
         let jobs = life.topologies.iter().enumerate().map(|(index, topology)| {
             let earlier = life.hand_overs().take(index);
             DeployedJob {
                 topology: Arc::clone(topology),
                 job_id: earlier.filter(|how| how.job_id == JobIdentity::New).count() as u16,
-                drains: life.hand_overs().nth(index).is_some_and(|how| how.stop == StopMode::Drain),
+                drains: drains(life.operations_of(index)),
             }
         });
         Deployments(jobs.collect())

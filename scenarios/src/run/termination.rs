@@ -1,5 +1,6 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
+use stormglass_format::scenario::StopMode;
 use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::pending::Pending;
@@ -123,10 +124,14 @@ impl Progress {
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
     pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
-        if cluster.setup.next_hand_over().is_some() && self.has_finished(cluster) {
+        let stop = cluster.setup.next_hand_over().map(|how| how.stop);
+        // A job that has failed takes no savepoint, but it can be cancelled.
+        let is_replaced =
+            stop == Some(StopMode::Cancel) && observer.checkers.aborted_at().is_some();
+        if is_replaced || stop.is_some() && self.has_finished(cluster) {
             let requested = cluster.setup.plan.operations.last().map_or(now, |upgrade| upgrade.at);
             let deadline = self.deadline(faults).max(requested.max(self.advanced_at) + self.lull);
-            return observer.checkers.has_fatal_error() || now >= deadline;
+            return observer.checkers.has_fatal_error() && !is_replaced || now >= deadline;
         }
         if let Some(at) = observer.checkers.aborted_at() {
             return observer.checkers.has_fatal_error() || now >= at + grace_period(cluster);

@@ -52,7 +52,11 @@ pub enum Operation {
     /// Takes a savepoint: a checkpoint that the engine never deletes.
     Savepoint {},
     /// Stops the job with a savepoint. The rest of the input is not processed.
-    StopWithSavepoint {},
+    StopWithSavepoint {
+        /// Whether the final watermark first closes all windows. If absent, false.
+        #[setting(default)]
+        drain: Option<bool>,
+    },
     /// Ends the job, and deploys it again against the same services, changed or not. State is
     /// matched by the names of components and states. Absent keys of the job stay as they are.
     Upgrade {
@@ -244,6 +248,15 @@ impl Operation {
         }
     }
 
+    /// Whether it ends event time before it stops the job.
+    pub const fn drains(&self) -> bool {
+        matches!(
+            self,
+            Operation::StopWithSavepoint { drain: Some(true) }
+                | Operation::Upgrade { stop: Some(StopMode::Drain), .. }
+        )
+    }
+
     pub const fn is_upgrade(&self) -> bool {
         matches!(self, Operation::Upgrade { .. })
     }
@@ -310,7 +323,8 @@ impl Operation {
             Operation::Leave { who } => format!("{who} leaves"),
             Operation::Join { who } => format!("{who} joins"),
             Operation::Savepoint {} => "savepoint".to_string(),
-            Operation::StopWithSavepoint {} => "stop with savepoint".to_string(),
+            Operation::StopWithSavepoint { drain: Some(true) } => "drain and stop".to_string(),
+            Operation::StopWithSavepoint { .. } => "stop with savepoint".to_string(),
             Operation::Upgrade { .. } => {
                 self.hand_over().map(HandOver::describe).unwrap_or_default()
             }

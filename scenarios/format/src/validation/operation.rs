@@ -64,7 +64,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             let message = "there is no other coordinator that could lead";
             invalid("", message, "raise `cluster.coordinators`")
         }
-        Operation::StopWithSavepoint {} if !is_last(scenario, spec) => {
+        Operation::StopWithSavepoint { .. } if !is_last(scenario, spec) => {
             let message = "other operations may come after the job has stopped";
             invalid("", message, "move it behind all other operations")
         }
@@ -108,7 +108,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
         }
         Operation::Transfer {}
         | Operation::Savepoint {}
-        | Operation::StopWithSavepoint {}
+        | Operation::StopWithSavepoint { .. }
         | Operation::Deactivate {}
         | Operation::Activate {}
         | Operation::Kill {} => Ok(()),

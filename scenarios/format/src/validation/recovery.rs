@@ -63,7 +63,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     let name = scenario.recovery.name();
     use Operation::{Savepoint, StopWithSavepoint, Upgrade};
-    if operations.any(|asked| matches!(asked, Savepoint {} | StopWithSavepoint {} | Upgrade { .. }))
+    if operations
+        .any(|asked| matches!(asked, Savepoint {} | StopWithSavepoint { .. } | Upgrade { .. }))
     {
         let help = "savepoints need recovery = \"checkpoints\"";
         return invalid("recovery", format!("there are no savepoints with \"{name}\""), help);

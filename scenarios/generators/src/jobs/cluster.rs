@@ -460,8 +460,10 @@ const OPERATION: &[ClusterOption] = options! {
         "operation += { at = '20%..50%', savepoint = {} }",
         "operation += { at = '40%..70%', savepoint = {} }",
     ],
-    "stop", 2:
-        ["operation += { at = '85%..95%', <<|patience = '300ms', >>stop-with-savepoint = {} }"],
+    "stop", 2: [
+        "operation += { at = '85%..95%', <<|patience = '300ms', >>stop-with-savepoint = \
+         {<<| drain = true >>} }",
+    ],
     "deactivate", 1, "deactivation-forgotten": [
         "operation += { at = '20%..40%', deactivate = {} }",
         "operation += { at = '70%..90%', activate = {} }",

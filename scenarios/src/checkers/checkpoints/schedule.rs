@@ -167,7 +167,12 @@ impl Checker for ScheduleChecker {
             None => (self.settings.interval_during_backlog)
                 .is_some_and(|longer| longer.is_zero() || !has_passed(longer, last.at)),
         };
-        if is_due && !awaits_backlog && !self.is_full() && !awaits_savepoint && self.off_for.is_none() {
+        if is_due
+            && !awaits_backlog
+            && !self.is_full()
+            && !awaits_savepoint
+            && self.off_for.is_none()
+        {
             let waited = snapshot.now.since(last.at);
             let finding = ClusterFinding::NotTriggered { waited, interval };
             findings.report(Subject::COORDINATOR, finding.for_process(leader), [last]);

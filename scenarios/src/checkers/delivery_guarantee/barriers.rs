@@ -115,9 +115,7 @@ impl BarrierChecker {
         let exactly_once = run.scenario.barriers.mode == Guarantee::ExactlyOnce;
         let mut oracle = Oracle::new(Arc::clone(&dataflow), log.clone());
         oracle.saves_rows = run.scenario.state.backend == StateBackend::Remote;
-        let mut stops =
-            run.scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
-        if stops.any(|how| how.stop == stormglass_format::scenario::StopMode::Drain) {
+        if run.scenario.operations.iter().any(|spec| spec.operation.drains()) {
             oracle.allow_drain();
         }
         if !exactly_once {

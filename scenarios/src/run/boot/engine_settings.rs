@@ -275,7 +275,7 @@ pub(super) fn script(
                 ClientOperation::Command(Command::Cancel)
             }
             Operation::Savepoint {} => ClientOperation::Savepoint(savepoint_kind(scenario)),
-            Operation::StopWithSavepoint {} | Operation::Upgrade { .. } => {
+            Operation::StopWithSavepoint { .. } | Operation::Upgrade { .. } => {
                 ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)
             }
             Operation::Coordinators { voters, learners } => {

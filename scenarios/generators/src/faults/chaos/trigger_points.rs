@@ -135,7 +135,7 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
         Operation::Transfer {} => needed == Precondition::Transfer,
         Operation::Coordinators { .. } => needed == Precondition::MembershipChange,
         Operation::Rebalance { .. } => needed == Precondition::Rebalance,
-        Operation::StopWithSavepoint {} => needed == Precondition::StopWithSavepoint,
+        Operation::StopWithSavepoint { .. } => needed == Precondition::StopWithSavepoint,
         _ => false,
     })
 }
