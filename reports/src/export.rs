@@ -105,11 +105,13 @@ impl OutputArgs {
         let mut buffered = Vec::new();
         let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
         let mut outcome =
-            Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
-                clock.set(now);
+            Run::new(setup).finish_with_listener(needs_observations, |run, observations| {
+                clock.set(run.now());
+                let mut names = names.clone();
                 for (stamp, observation) in
                     observations.iter().filter(|(stamp, _)| window.contains(&stamp.time))
                 {
+                    names.topology = run.topology_at(stamp.time);
                     buffered.extend(needs_buffer.then_some((*stamp, *observation)));
                     for (format, output) in &mut outputs {
                         if *format == Format::Jsonl {
@@ -131,8 +133,9 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    let events =
-                        buffered.iter().map(|(stamp, event)| (*stamp, names.observation(event)));
+                    let events = buffered.iter().map(|(stamp, event)| {
+                        (*stamp, names.at(&outcome, stamp.time).observation(event))
+                    });
                     let log = shiviz::log(past, &Vec::from_iter(events), |node| names.node(node));
                     output.write(log.as_bytes());
                 }

@@ -23,7 +23,7 @@ use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::causality::CausalLog;
 use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::finding::{
-    Finding, Invariant, Subject, UserText, Violation, Witness, named,
+    Finding, FindingTopology, Invariant, Subject, UserText, Violation, Witness, named,
 };
 use stormglass_verdict::pending::UnfinishedRun;
 
@@ -154,6 +154,9 @@ pub struct RunOutcome {
     /// requested.
     #[serde(skip)]
     pub control_events: Vec<(Stamp, Observation)>,
+    /// The topology that each of `upgrades` has ended.
+    #[serde(skip)]
+    pub old_topologies: Vec<FindingTopology>,
     /// The cause of each kernel event, by event number. `None` unless requested.
     #[serde(skip)]
     pub causes: Option<Arc<CausalLog>>,

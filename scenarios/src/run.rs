@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use limits::Limits;
+use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
@@ -351,20 +352,19 @@ impl Run {
         self.conclude(panicked.err())
     }
 
-    /// Like [`Run::finish`], but calls `listen` every virtual second with the current time. If
+    /// Like [`Run::finish`], but calls `listen` every virtual second with the run. If
     /// `with_observations` is set, it also receives the observations since the last call, which are
-    /// not kept. They are those of the last deployment, whose topology names their tasks.
+    /// not kept. [`Run::topology_at`] names their tasks.
     pub fn finish_with_listener(
         mut self,
         with_observations: bool,
-        mut listen: impl FnMut(Instant, &[(Stamp, Observation)]),
+        mut listen: impl FnMut(&Run, &[(Stamp, Observation)]),
     ) -> RunOutcome {
         self.observer_mut().buffered = with_observations.then(Vec::new);
         let mut notify = |run: &mut Run| {
             let buffer = run.observer_mut().buffered.as_mut();
             let observations = buffer.map(std::mem::take).unwrap_or_default();
-            let is_last = run.first.cluster.setup.next_hand_over().is_none();
-            listen(run.now(), if is_last { &observations[..] } else { &[] });
+            listen(run, &observations);
         };
         let panicked = catch_unwind(AssertUnwindSafe(|| {
             while self.advance(self.now() + Span::secs(1)) {
@@ -524,6 +524,15 @@ impl Run {
     /// Returns the true virtual time, unaffected by clock faults.
     pub fn now(&self) -> Instant {
         self.first.cluster.world.now()
+    }
+
+    /// Returns the topology to which the events at an earlier time refer.
+    pub fn topology_at(&self, at: Instant) -> &Topology {
+        let setup = &self.first.cluster.setup;
+        match setup.old_run().filter(|old| at <= old.start.at) {
+            Some(old) => old.outcome.old_topology_at(at).unwrap_or(&old.start.old.topology),
+            None => &setup.topology,
+        }
     }
 
     pub fn digest(&self) -> Digest {

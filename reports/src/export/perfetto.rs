@@ -116,10 +116,11 @@ fn add_checkpoint_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &
         let Some(granted) = granted else { continue };
         let nodes: BTreeMap<TaskId, NodeId> = granted.tasks.iter().copied().collect();
         let end = checkpoint.end.map_or(input.outcome.ended, |(at, _)| at);
+        let names = input.names.at(input.outcome, checkpoint.triggered);
         for part in &checkpoint.parts {
             let Some(node) = nodes.get(&part.task) else { continue };
             let (process, id) = (input.names.node(*node), checkpoint.checkpoint);
-            let track = format!("{} checkpoints", input.names.topology.task_name(part.task));
+            let track = format!("{} checkpoints", names.topology.task_name(part.task));
             if let Some(from) = part.aligning {
                 let until = part.snapshot.unwrap_or(end);
                 tracks.add_clipped(&process, &track, from..until, format!("{id} alignment"));
@@ -138,15 +139,16 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
     // End of each task's last batch, so that batches do not overlap.
     let mut busy_until: BTreeMap<TaskId, Instant> = BTreeMap::new();
     while let Some(((stamp, observation), _)) = rest.split_first() {
-        let process = input.names.node(stamp.node);
+        let names = input.names.at(input.outcome, stamp.time);
+        let process = names.node(stamp.node);
         let arrows =
             flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
         let Observation::Executed { task, .. } = *observation else {
             let mut slice =
                 Slice::instant(stamp.time, facts::name(observation).to_string(), arrows);
-            slice.annotations = facts::facts(observation, input.names);
+            slice.annotations = facts::facts(observation, &names);
             let track = match task_of(observation) {
-                Some(task) => input.names.topology.task_name(task),
+                Some(task) => names.topology.task_name(task),
                 None => "events".to_string(),
             };
             tracks.add(&process, &track, slice);
@@ -169,14 +171,14 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
             matches!(observation, Observation::Executed { .. })
         };
         let tuples = batch.iter().filter(is_tuple).count() as u64;
-        let each = input.names.topology.component_of(task).busy_time();
+        let each = names.topology.component_of(task).busy_time();
         let duration = (each * tuples).max(MIN_BATCH_DURATION);
         let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
         busy_until.insert(task, from + duration);
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);
         slice.until = Some(from + duration);
-        slice.annotations = facts::facts(observation, input.names);
-        tracks.add(&process, &input.names.topology.task_name(task), slice);
+        slice.annotations = facts::facts(observation, &names);
+        tracks.add(&process, &names.topology.task_name(task), slice);
     }
 }
 

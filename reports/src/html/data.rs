@@ -86,8 +86,29 @@ struct SeriesColumns {
     lag: Vec<u64>,
 }
 
-fn tasks(report: &Report<'_>) -> impl Iterator<Item = TaskId> + use<> {
-    (1..=report.topology.tasks()).map(TaskId)
+/// The tasks of all deployments, those of the last one first.
+struct TaskList<'a> {
+    outcome: &'a RunOutcome,
+    names: Vec<String>,
+}
+
+impl<'a> TaskList<'a> {
+    fn new(report: &Report<'a>) -> Self {
+        let old = report.outcome.old_topologies.iter().map(|old| &*old.topology);
+        let mut names = Vec::new();
+        for topology in [report.topology].into_iter().chain(old) {
+            let own = (1..=topology.tasks()).map(|task| topology.task_name(TaskId(task)));
+            let added = Vec::from_iter(own.filter(|name| !names.contains(name)));
+            names.extend(added);
+        }
+        TaskList { outcome: report.outcome, names }
+    }
+
+    fn index_of(&self, task: TaskId, at: Instant) -> usize {
+        let old = self.outcome.old_topology_at(at).map(|topology| topology.task_name(task));
+        let index = old.and_then(|old| self.names.iter().position(|name| *name == old));
+        index.unwrap_or(usize::from(task.0) - 1)
+    }
 }
 
 pub(super) const fn micros(at: Instant) -> u64 {
@@ -140,14 +161,15 @@ impl ChartData {
             story: observation_columns(&shown, &lanes, &events),
             events,
         };
+        let tasks = TaskList::new(report);
         ChartData {
             timeline,
-            tasks: tasks(report).map(|task| names.topology.task_name(task)).collect(),
             recoveries: outcome.recoveries.iter().flat_map(recovery_stages).collect(),
             generations: (history.generations.iter())
-                .map(|generation| lanes.generation(report, generation))
+                .map(|generation| lanes.generation(&tasks, generation))
                 .collect(),
-            checkpoints: history.checkpoints.iter().map(checkpoint).collect(),
+            checkpoints: history.checkpoints.iter().map(|it| checkpoint(&tasks, it)).collect(),
+            tasks: tasks.names,
             series: series_columns(&history.series),
             omitted: entries.len() - shown.len(),
             job,
@@ -159,7 +181,7 @@ impl ChartData {
 fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: &Names<'_>) {
     for witness in outcome.violations().iter().flat_map(|violation| &violation.events) {
         let Witness { at, node, observation, .. } = *witness;
-        let description = names.observation(&observation);
+        let description = names.at(outcome, at).observation(&observation);
         let is_same = |entry: &&mut TimelineEvent| {
             (entry.at, entry.node, &entry.description) == (at, Some(node), &description)
         };
@@ -211,17 +233,21 @@ impl Lanes {
 
     fn generation(
         &self,
-        report: &Report<'_>,
+        tasks: &TaskList<'_>,
         generation: &recording::GenerationHistory,
     ) -> GenerationJson {
-        let nodes: BTreeMap<_, _> = generation.tasks.iter().copied().collect();
+        let placed = generation
+            .tasks
+            .iter()
+            .map(|(task, node)| (tasks.index_of(*task, generation.granted), *node));
+        let nodes: BTreeMap<_, _> = placed.collect();
         let node_index = |task| nodes.get(&task).map_or(-1, |node| self.index_of(*node));
         GenerationJson {
             id: generation.generation.0,
             granted: micros(generation.granted),
             running: optional_micros(generation.running),
             restore: generation.restore.map_or(-1, |id| id.0.into()),
-            tasks: tasks(report).map(node_index).collect(),
+            tasks: (0..tasks.names.len()).map(node_index).collect(),
         }
     }
 }
@@ -266,13 +292,13 @@ fn recovery_stages(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> V
     beginnings.zip(&recovery.stages).map(stage).collect()
 }
 
-fn checkpoint(history: &recording::CheckpointHistory) -> CheckpointJson {
+fn checkpoint(tasks: &TaskList<'_>, history: &recording::CheckpointHistory) -> CheckpointJson {
     let since = |at: Option<Instant>| {
         at.map_or(-1, |at| (at.since(history.triggered).as_nanos() / 1_000) as i64)
     };
     let part = |part: &recording::TaskCheckpointHistory| {
         [
-            i64::from(part.task.0) - 1,
+            tasks.index_of(part.task, history.triggered) as i64,
             since(part.aligning),
             since(part.snapshot),
             since(part.barriers_sent),

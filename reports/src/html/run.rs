@@ -111,6 +111,7 @@ fn lead(report: &Report<'_>) -> String {
 fn witnesses(report: &Report<'_>, violation: &Violation) -> Vec<String> {
     let names = report.names();
     let lines = violation.events.iter().map(|event| {
+        let names = names.at(report.outcome, event.at);
         let text = names.observation_in_words(event.node, &event.observation);
         format!("{}, {}: {text}", words::instant(event.at), names.node(event.node))
     });
@@ -244,6 +245,7 @@ fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
             }
             None => (TableCell::new("in progress", ""), None),
         };
+        let topology = report.outcome.old_topology_at(history.triggered).unwrap_or(report.topology);
         let acked = history.parts.iter().filter_map(|part| part.acked.zip(Some(part.task)));
         let cells = [
             history.checkpoint.0.to_string(),
@@ -253,7 +255,7 @@ fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> Section {
             end.map_or("-".to_string(), |at| words::span(at.since(history.triggered))),
             bytes.map_or("-".to_string(), words::bytes),
             acked.clone().count().to_string(),
-            acked.max().map_or("-".to_string(), |(_, task)| report.topology.task_name(task)),
+            acked.max().map_or("-".to_string(), |(_, task)| topology.task_name(task)),
         ];
         let mut row = row(Some((history.triggered, end.unwrap_or(report.outcome.ended))), cells);
         row.cells.push(result);

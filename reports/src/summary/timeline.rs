@@ -115,6 +115,7 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
         while let Some(fault) = faults.next_if(|fault| fault.at < stamp.time) {
             events.push(fault);
         }
+        let names = names.at(report.outcome, stamp.time);
         let (node, symbol, description) = event(stamp.node, observation, &names);
         let event = Some(stamp.event);
         events.push(TimelineEvent { at: stamp.time, node: Some(node), symbol, description, event });

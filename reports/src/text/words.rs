@@ -1,5 +1,7 @@
 //! Human-readable formatting of numbers, durations and observations.
 
+use std::borrow::Cow;
+
 use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{BEGINNING, END};
@@ -11,9 +13,11 @@ use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_cluster::raft::ReplicaId;
 use stormglass_format::scenario::{MetricValue, Role, Scenario, ScenarioScript};
 pub use stormglass_harness::text::words::*;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
 use stormglass_sql::timestamp_text;
 use stormglass_verdict::layout::ClusterLayout;
 
@@ -68,6 +72,14 @@ impl<'a> Names<'a> {
             topology,
             trace: None,
             script: scenario.origin.script(),
+        }
+    }
+
+    /// Returns the names of the deployment that ran at a time.
+    pub fn at<'b>(&'b self, outcome: &'b RunOutcome, time: Instant) -> Cow<'b, Names<'b>> {
+        match outcome.old_topology_at(time) {
+            Some(topology) => Cow::Owned(Names { topology, trace: None, ..self.clone() }),
+            None => Cow::Borrowed(self),
         }
     }
 

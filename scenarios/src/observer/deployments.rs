@@ -66,7 +66,7 @@ impl RunObserver {
         (self.triggers, self.count, self.counts) = (old.triggers, old.count, old.counts);
         (self.fired, self.effective_requests) = (old.fired, old.effective_requests);
         (self.buffered, self.queue, self.submitted) = (old.buffered, old.queue, old.submitted);
-        self.earlier = old.earlier;
+        (self.earlier, self.control_events) = (old.earlier, old.control_events);
         self.earlier.push(old.topology);
         self.arm_triggers();
     }

@@ -1,6 +1,7 @@
 //! Facts about an upgrade: the old job, and the effect on each state.
 
 use serde::{Serialize, Serializer};
+use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{HandOver, JobIdentity, StartFrom, StopMode};
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Names;
@@ -108,6 +109,14 @@ impl UpgradeFacts {
             has_started: false,
             states: Vec::new(),
         }
+    }
+}
+
+impl RunOutcome {
+    /// Returns the topology to which the events at a time refer, unless it is the last.
+    pub fn old_topology_at(&self, at: Instant) -> Option<&Topology> {
+        let index = self.upgrades.iter().position(|upgrade| at <= upgrade.at)?;
+        Some(&self.old_topologies[index].topology)
     }
 }
 

@@ -123,7 +123,6 @@ impl SimulatedCluster {
         let old = std::mem::replace(self.world.watcher_mut(), new);
         let start = &setup.old_run().expect("a deployment has ended").start;
         self.world.watcher_mut().succeed(old, start);
-        self.world.watcher_mut().buffered.iter_mut().for_each(Vec::clear);
         self.setup = Arc::new(setup);
     }
 

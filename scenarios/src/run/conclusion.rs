@@ -117,6 +117,7 @@ pub(super) fn outcome(
         topic: cluster.setup.topic.clone(),
         submitted: Vec::new(),
         upgrades: Vec::new(),
+        old_topologies: Vec::new(),
         faults: faults.outcomes(cluster),
         restarts,
         recoveries,

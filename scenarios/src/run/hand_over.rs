@@ -228,7 +228,7 @@ fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {
 pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
     let Some(life) = &cluster.setup.upgrade else { return };
     new.plan.operations.clone_from(&life.operations);
-    let Some(OldRun { outcome: old, facts, .. }) = cluster.setup.old_run() else { return };
+    let Some(OldRun { outcome: old, facts, start, .. }) = cluster.setup.old_run() else { return };
     let metrics = &cluster.world.watcher().metrics;
     let (reading_at, is_complete) =
         (metrics.reading_at, cluster.world.watcher().checkers.recovery.has_finished());
@@ -237,6 +237,11 @@ pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
         .and_then(|catch_up| catch_up.caught_up_at(is_complete));
     new.upgrades.clone_from(&old.upgrades);
     new.upgrades.push(UpgradeFacts { reading_at, caught_up_at, ..facts.clone() });
+    new.old_topologies = old.old_topologies.iter().chain([&start.old]).cloned().collect();
+    if let Some((history, before)) = new.recording.as_mut().zip(old.recording.as_ref()) {
+        history.checkpoints.splice(..0, before.checkpoints.iter().cloned());
+        history.generations.splice(..0, before.generations.iter().cloned());
+    }
     new.errors.extend(old.errors.iter().cloned());
     if old.verdict != Verdict::Holds {
         (new.verdict, new.checks) = (old.verdict.clone(), old.checks.clone());

@@ -28,6 +28,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     let outcome = setup.recording(|record| record.history = true).run();
     let checkpoints = outcome.recording.iter().flat_map(|recording| &recording.checkpoints);
     let completed = checkpoints
+        .filter(|checkpoint| outcome.old_topology_at(checkpoint.triggered).is_none())
         .filter(|checkpoint| matches!(checkpoint.end, Some((_, CheckpointEnd::Completed { .. }))));
     if completed.clone().next().is_none() {
         let problem = Diagnostic::new(

@@ -83,10 +83,13 @@ type RowSet = u128;
 /// A short chain has only the latest observation of each kind; a long one also keeps earlier ones.
 /// The chain is empty if no invariant is broken.
 pub fn chain(setup: &Setup, is_long: bool) -> (RunOutcome, CausalChain) {
-    let outcome = setup
+    let mut outcome = setup
         .clone()
         .recording(|record| (record.control_events, record.causes) = (true, true))
         .run();
+    // The links name the tasks of the last deployment.
+    let deployed = outcome.upgrades.last().map(|upgrade| upgrade.at);
+    outcome.control_events.retain(|(stamp, _)| Some(stamp.time) > deployed);
     let (Some(violation), Some(past)) = (outcome.violations().first(), &outcome.causes) else {
         return (outcome, CausalChain::default());
     };
