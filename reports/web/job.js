@@ -56,7 +56,7 @@ listen("layout", () => {
 });
 
 // The tasks, which move between the processes.
-const chips = D.tasks.map((name, task) => element("span", { title: name, style: `--own:var(--${J.components[componentOf[task]]?.colour ?? "muted"})` }, name));
+const chips = D.tasks.map((name, task) => element("span", { title: name, style: `--own:var(--${J.components[componentOf[task]]?.colour ?? "soft"})` }, name));
 $("processes").classList.toggle("many", processes.length > 40 || chips.length > 60);
 for (const node of new Set(D.generations.flatMap(g => g.tasks))) processes[node]?.style.setProperty("flex", "4 1 150px");
 let placed;

@@ -255,7 +255,7 @@ impl<'a> RowTables<'a> {
     }
 
     fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
-        let changes = &sink.changes[sink.inherited..];
+        let changes = &sink.changes;
         // The sinks of other jobs are not in this topology, and have no lives.
         let component = self.report.topology.find(&sink.sink);
         let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);

@@ -20,13 +20,12 @@ const MAX_LISTED_ROWS: usize = 10;
 
 /// Renders the first rows of each sink that published any.
 pub fn preview(report: &Report<'_>) -> String {
-    let sinks = report.outcome.rows.iter().filter(|rows| rows.changes.len() > rows.inherited);
+    let sinks = report.outcome.rows.iter().filter(|rows| !rows.changes.is_empty());
     sinks.map(|rows| sink_preview(report, rows)).collect::<Vec<_>>().join("\n")
 }
 
 fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
-    let new_changes = &rows.changes[rows.inherited..];
-    let shown = &new_changes[..new_changes.len().min(FIRST_ROWS)];
+    let shown = &rows.changes[..rows.changes.len().min(FIRST_ROWS)];
     let published = report.outcome.published.get(&rows.sink).copied();
     let is_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
     let heading = match is_all {
@@ -67,7 +66,7 @@ fn render_folded(columns: &[Column], margin: usize, terminal: Terminal) -> Strin
 /// their sizes.
 pub(crate) fn brief(report: &Report<'_>, lines: usize) -> String {
     let terminal = report.terminal;
-    let sinks = report.outcome.rows.iter().filter(|rows| rows.changes.len() > rows.inherited);
+    let sinks = report.outcome.rows.iter().filter(|rows| !rows.changes.is_empty());
     let samples = Vec::from_iter(sinks.map(|rows| SinkSample::new(report, rows)));
     let tables = |rows| String::from_iter(samples.iter().map(|sink| sink.table(rows, terminal)));
     let single_lines = String::from_iter(samples.iter().map(|sink| sink.line(terminal)));
@@ -199,15 +198,11 @@ fn render(columns: &[Column], indent: usize, terminal: Terminal) -> String {
 pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterator<Item = String> {
     let mut changes = Vec::new();
     for rows in sinks {
-        let within =
-            rows.changes.iter().enumerate().filter(|(_, change)| window.contains(&change.at));
-        changes.extend(within.map(|(index, change)| (index >= rows.inherited, &rows.sink, change)));
+        let within = rows.changes.iter().filter(|change| window.contains(&change.at));
+        changes.extend(within.map(|change| (&rows.sink, change)));
     }
-    // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
-    changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
-    changes
-        .into_iter()
-        .map(|(_, sink, change)| change.row.change_line(sink, change.at, change.kind))
+    changes.sort_by_key(|(_, change)| change.at);
+    changes.into_iter().map(|(sink, change)| change.row.change_line(sink, change.at, change.kind))
 }
 
 /// Returns the changes of all sinks as the keys and values of their records. A sink that cannot be

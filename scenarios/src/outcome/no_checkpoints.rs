@@ -72,7 +72,7 @@ impl RunOutcome {
     fn withdraw_rows(&mut self, sink: &str) {
         self.published.insert(sink.into(), 0);
         for rows in self.rows.iter_mut().filter(|rows| rows.sink == sink) {
-            rows.changes.truncate(rows.inherited);
+            rows.changes.clear();
             rows.files.iter_mut().for_each(Vec::clear);
         }
     }

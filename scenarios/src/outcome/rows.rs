@@ -55,8 +55,6 @@ pub struct SinkRows {
     pub fields: Vec<RowField>,
     /// The changes, in the order in which they became visible.
     pub changes: Vec<VisibleChange>,
-    /// Number of leading changes that predate the savepoint from which the run started.
-    pub inherited: usize,
     /// The visible files of a `filesystem` table, each with the time of its commit.
     pub files: Option<Vec<(Instant, VisibleFile)>>,
 }

@@ -104,7 +104,7 @@ impl Run {
         };
         let is_cut_short = panicked.is_err() || self.first.cluster.world.exceeded().is_some();
         let outcome = match index == 0 || is_cut_short {
-            true => Ok(self.conclude(panicked.err()).0),
+            true => Ok(self.conclude(panicked.err())),
             false => catch_unwind(AssertUnwindSafe(|| {
                 let first = &mut self.first.cluster;
                 self.submitted
