@@ -85,3 +85,15 @@ fn a_job_with_fewer_tasks_after_a_rescale_is_exported() {
     );
     assert_eq!(output.code, Some(0), "{output:?}");
 }
+
+#[test]
+fn a_rescale_finds_its_place_and_the_timeline_has_all_deployments() {
+    let folder = Folder::new("rescale_among_operations");
+    let operations = "operation=[{ at = '6s', upgrade = {} }, { at = '9s', kill = {} }]";
+    let job = ["input.words.count=200", "input.rate=10/s", "fault=[]", operations];
+    let mut words = vec!["run", "word-count", "--rescale", "count=1", "--timeline"];
+    words.extend(job.iter().flat_map(|setting| ["--set", *setting]));
+    let output = folder.run(&words);
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(output.out.lines().filter(|line| line.contains(" is granted")).count(), 5);
+}

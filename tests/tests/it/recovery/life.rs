@@ -50,3 +50,29 @@ fn a_sink_that_knows_commits_by_job_id_repeats_them_under_a_new_one() {
     assert_holds(&run(case, &[cancel, by_id, "operation.1.upgrade.job-id=same"]));
     assert_eq!(run(case, &[cancel, by_id]).violations()[0].invariant(), Invariant::NoDuplicate);
 }
+
+#[test]
+fn queues_and_tables_follow_their_components() {
+    assert_holds(&run(include_str!("../../../cases/renamed-components.toml"), &[]));
+}
+
+#[test]
+fn a_job_that_has_failed_for_good_starts_again() {
+    let failure = ["restart-strategy.none={}", "fault=[{ at = '3s', crash.who = 'worker' }]"];
+    let outcome = run(IN_DOUBT, &[&failure[..], &["operation.1.at=10s"]].concat());
+    assert_holds(&outcome);
+    assert!(outcome.upgrades[0].failed_at.is_some());
+    assert_eq!(outcome.published["publish"], 200);
+}
+
+#[test]
+fn a_last_stop_can_close_the_windows() {
+    let published = |drain: bool| {
+        let stop = format!("operation=[{{ at = '5s', stop-with-savepoint.drain = {drain} }}]");
+        let windows = "topology={ name = 'page-views', settings.window = '1min' }";
+        let outcome = run(IN_DOUBT, &[windows, "fault=[]", "services={}", &stop]);
+        assert_holds(&outcome);
+        outcome.published["publish"]
+    };
+    assert!(published(true) > published(false));
+}
