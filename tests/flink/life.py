@@ -100,7 +100,9 @@ def kill():
         times[f"{failover}, recovery time"] = max([on_time, *late_commits(folder)]) - killed
         running = min(at for line in Path("delays").read_text().split("\n")[:-1]
                       if (at := int(line.split()[0]) / 1000) > killed + 2)
-        print(f"  {failover}: first record after {running - killed:.1f} s", flush=True)
+        print(f"  {failover}: first record after {running - killed:.1f} s, caught up after "
+              f"{on_time - killed:.1f} s, next checkpoint after {checkpoint - killed:.1f} s",
+              flush=True)
     cancel(job)
     return times
 
