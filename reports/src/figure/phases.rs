@@ -4,7 +4,7 @@ use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::GridAxis;
 use stormglass_studies::sweep::statistics::Summary;
 
-use super::shape::{describe_line, to_point};
+use super::shape::{FALLBACK_RELATIVE_DIFF, describe_line, to_point};
 use super::titles::capitalize;
 use crate::figure::input::{FigureInput, with_readable_name};
 use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
@@ -32,10 +32,11 @@ pub struct RecoveryBreakdown {
 }
 
 impl RecoveryBreakdown {
-    fn longest_phase(&self) -> &'static str {
-        let phases = self.phases.into_iter().zip(PHASES);
-        let longest = phases.max_by(|(a, _), (b, _)| a.total_cmp(b));
-        longest.map_or("", |(_, (measure, ..))| measure.label())
+    /// Returns the longest phase, with those that are nearly as long.
+    fn longest_phases(&self) -> Vec<&'static str> {
+        let least = self.phases.into_iter().fold(0.0, f64::max) * (1.0 - FALLBACK_RELATIVE_DIFF);
+        let longest = self.phases.into_iter().zip(PHASES).filter(|(length, _)| *length > least);
+        longest.map(|(_, (measure, ..))| measure.label()).collect()
     }
 
     /// Returns the share of replay and catch-up in the sum of the phase medians.
@@ -59,8 +60,8 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
     let samples: u64 = known.iter().map(|breakdown| breakdown.total.samples).sum();
     let subtitle = format!(
         "Scenario {}, by {}: time from a fault until outputs are as timely as without faults. \
-         Bars: median of each phase. Marks: median and 5th to 95th percentile of the total. The \
-         longest recovery of each of {} runs.",
+         Bars: median of each phase; medians need not add up. Marks: median and 5th to 95th \
+         percentile of the total. The longest recovery of each of {} runs.",
         input.scenario.name,
         axis.name,
         crate::text::words::count(samples)
@@ -131,12 +132,19 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
             format!("{trend}; from {x} on most of it is replay and catch-up")
         }
         None => {
-            let longest = last.longest_phase();
-            let place = match breakdowns.iter().all(|bar| bar.longest_phase() == longest) {
+            let longest = last.longest_phases();
+            let place = match breakdowns.iter().all(|bar| bar.longest_phases() == longest) {
                 true => String::new(),
                 false => format!("at {} ", quantity(last.x, axis.unit)),
             };
-            format!("{trend}; {place}the longest phase is {longest}")
+            match &longest[..] {
+                [] => trend,
+                [only] => format!("{trend}; {place}the longest phase is {only}"),
+                [others @ .., last] => {
+                    let others = others.join(", ");
+                    format!("{trend}; {place}the longest phases are {others} and {last}")
+                }
+            }
         }
     }
 }

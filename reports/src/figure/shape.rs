@@ -29,7 +29,7 @@ pub enum LineShape {
 /// Minimum significant difference, as a share of the larger value.
 const MIN_RELATIVE_DIFF: f64 = 0.03;
 /// Replaces [`MIN_RELATIVE_DIFF`] if a standard error is unknown.
-const FALLBACK_RELATIVE_DIFF: f64 = 0.13;
+pub(super) const FALLBACK_RELATIVE_DIFF: f64 = 0.13;
 /// Minimum significant difference, in standard errors.
 const MIN_STANDARD_ERRORS: f64 = 3.0;
 

@@ -22,6 +22,20 @@ fn flat(text: &str) -> String {
 }
 
 #[test]
+fn the_wait_for_a_commit_is_not_called_catch_up() {
+    let folder = Folder::new("commit_wait");
+    let job = include_str!("../../../tests/cases/recovery-waits-for-checkpoint.toml");
+    folder.write("job.toml", job);
+    let command = "stormglass run job.toml --seed 7 --set checkpoint.interval=120s";
+    let text = flat(&folder.shell(command).out);
+    assert!(text.contains("s of it commit wait"), "{text}");
+    let run: Value = serde_json::from_str(&folder.shell(&format!("{command} --json")).out).unwrap();
+    let seconds = |key: &str| run["recoveries"][0][key].as_f64().unwrap() / 1e9;
+    let (total, wait) = (seconds("recovery_time_ns"), seconds("commit_wait_ns"));
+    assert!(wait > 60.0 && (total - wait - 50.0).abs() < 5.0, "{wait} s of {total} s");
+}
+
+#[test]
 fn open_cells_are_counted() {
     let sql = "CREATE TABLE t (k INT); SELECT k, RAND() FROM t";
     let folder = query("open_cells", sql, "1\n");

@@ -46,5 +46,8 @@ fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
     );
     let waiting = title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.0, 1.0, 9.0])]);
     assert!(waiting.ends_with("; at 10 s the longest phase is commit wait"), "{waiting}");
+    let tie = title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.0, 9.2, 9.0])]);
+    assert!(tie.ends_with("the longest phases are catch-up and commit wait"), "{tie}");
+    assert!(!title(&axis(), &[recoveries(1.0, []), recoveries(10.0, [])]).contains("phase"));
     assert_eq!(title(&axis(), &[]), "No run has a known recovery time");
 }
