@@ -100,6 +100,20 @@ fn each_option_can_be_set_without_a_file() {
 }
 
 #[test]
+fn a_script_has_the_checkpoint_timer_of_its_flink() {
+    for (set, setting, expected) in [
+        ("", "recovery=checkpoints", "flink"),
+        ("", "topology.flink-version='1.20'", "flink-random"),
+        ("SET 'jobmanager.scheduler' = 'adaptive';", "recovery=checkpoints", "flink-adaptive"),
+        ("", "recovery=micro-batches", "full-interval"),
+    ] {
+        let keys = ScenarioScript::own_scenario("job.sql", &format!("{set}{JOB}"));
+        let scenario = Scenario::from_tree(keys, "job.sql", &[setting.into()]).unwrap();
+        assert_eq!(scenario.checkpoint.timer.to_string(), expected, "{set}{setting}");
+    }
+}
+
+#[test]
 fn a_scenario_without_a_script_gets_the_same_keys() {
     let yaml = "execution.checkpointing.tolerable-failed-checkpoints: 3\nheartbeat.timeout: 1 min";
     let config = FlinkConfig::parse(yaml, "config.yaml", FlinkVersion::Any).unwrap();

@@ -9,13 +9,14 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
+use stormglass_sql::FlinkVersion;
 use stormglass_topologies::Registry;
 
 use super::{JobTopic, stand_in, topics_of};
 use crate::problem::Diagnostic;
 use crate::scenario::{
-    FileReader, InputSource, JarSettings, OperationSpec, SourceText, first_topic, is_jar,
-    parse_shipped, release_of,
+    FileReader, InputSource, JarSettings, OperationSpec, SourceText, first_topic, flink_version,
+    is_jar, parse_shipped, release_of,
 };
 
 /// The cluster recovers quickly, so that a short input has room for several failures.
@@ -58,9 +59,12 @@ pub(crate) fn add_keys(
     let jobs = jar.load_all(&operations.map_err(locate)?.unwrap_or_default(), &origin, registry)?;
     let graphs = Vec::from_iter(jobs.iter().map(|job| &job.graph));
     let implied = ImpliedKeys { origin: &origin, jar: &jar, graphs, read };
-    let Some(text) = origin.hosted_script() else { return origin.with_keys_of_jar(implied.all()?) };
+    let release = release_of(&jobs[0].flink);
+    let Some(text) = origin.hosted_script() else {
+        return origin.with_keys_of_jar(implied.all(flink_version(release).unwrap_or_default())?);
+    };
     let mut keys = TreeNode::default();
-    keys.set("topology.flink-version", release_of(&jobs[0].flink));
+    keys.set("topology.flink-version", release);
     if jar.varies {
         keys.set("draw", implied.draws());
     }
@@ -79,7 +83,7 @@ pub(super) struct ImpliedKeys<'a> {
 }
 
 impl ImpliedKeys<'_> {
-    pub(super) fn all(&self) -> Result<TreeNode, Diagnostic> {
+    pub(super) fn all(&self, version: FlinkVersion) -> Result<TreeNode, Diagnostic> {
         use JobSinkKind::{KafkaAtLeastOnce, KafkaNoGuarantee};
         let mut keys = parse_shipped(CLUSTER);
         let name = Path::new(&self.jar.file).file_stem().unwrap_or_default().to_string_lossy();
@@ -92,6 +96,7 @@ impl ImpliedKeys<'_> {
         }
         self.set_times(&mut keys);
         self.set_restart_strategy(&mut keys)?;
+        keys.set("checkpoint.timer", FlinkOptions::new(version).checkpoint_timer());
         if self.jar.varies {
             keys.set("draw", self.draws());
             keys = keys.concat(parse_shipped(include_str!("faults.toml")));
@@ -122,7 +127,7 @@ impl ImpliedKeys<'_> {
     fn outage_of_kafka(&self) -> Option<TreeNode> {
         let timeout = self.transaction_timeout().filter(|it| *it < FLINK_HEARTBEAT_TIMEOUT)?;
         Some(parse_shipped(&format!(
-            "on = {{ event = 'checkpoint-completed', nth = '1..2' }}
+            "on = {{ event = 'checkpoint-completed', nth = '2..3' }}
             chance = '35%'
             isolate = {{ who = 'receiver', for = '{}ms' }}",
             timeout.as_millis()

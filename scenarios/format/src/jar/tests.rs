@@ -34,7 +34,7 @@ fn scenario(settings: &[&str]) -> Result<Scenario, Diagnostic> {
     let jar = JarSettings::read(origin.document().unwrap().find("topology.jar").unwrap()).unwrap();
     let (graph, read) = (graph(), |_: &str| Ok("{\"partition\":4}\n".repeat(60)));
     let keys = ImpliedKeys { origin: &origin, jar: &jar, graphs: vec![&graph], read: &read };
-    let implied = origin.with_keys_of_jar(keys.all()?)?;
+    let implied = origin.with_keys_of_jar(keys.all(Default::default())?)?;
     Scenario::parse_with(implied.text_and_settings().unwrap().0, "shop.jar", settings)
 }
 
@@ -47,6 +47,7 @@ fn each_source_gets_a_topic_that_lasts_six_seconds() {
     let bound = bind_topics(&scenario, &graph()).unwrap();
     assert_eq!([&bound["shop.orders"], &bound["taxes"]], ["input", "taxes"]);
     assert_eq!(scenario.faults.len(), 1);
+    assert_eq!(scenario.checkpoint.timer.to_string(), "flink");
 }
 
 #[test]

@@ -257,6 +257,9 @@ impl ScenarioScript {
             "checkpoint.interval",
             if is_off { Span::ZERO } else { self.checkpoint_interval() },
         );
+        if has_barriers {
+            keys.set("checkpoint.timer", self.options.checkpoint_timer());
+        }
         if has_barriers && !self.is_hosted {
             keys.set("checkpoint.event-time", false);
         }

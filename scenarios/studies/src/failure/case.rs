@@ -27,8 +27,9 @@ use crate::planted_bugs;
 /// Prefix of the digest of the records that an upstream job reads. Older cases have the digest of
 /// its topic instead, which depends on the timing of the engine, and is not compared.
 const UPSTREAM_DIGEST: &str = "upstream:";
-/// Since this version, an option of Flink acts from `SET` as from `config.yaml`.
-const SET_RULES: u32 = 2;
+/// Since version 2, an option of Flink acts from `SET` as from `config.yaml`. Since version 3, the
+/// checkpoints of a script come when Flink's do.
+const SET_RULES: u32 = 3;
 
 #[cfg(test)]
 mod tests;
@@ -162,10 +163,11 @@ impl Case {
     /// If the scenario is not valid for this version of the program.
     pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
         let mut settings = self.settings.clone();
-        if self.set_rules.is_none()
+        if self.set_rules < Some(SET_RULES)
             && let Some(rules) = SourceText::legacy_rules(&self.scenario, &settings)
         {
-            settings.push(rules.to_string());
+            settings.insert(0, "checkpoint.timer=full-interval".into());
+            settings.extend(self.set_rules.is_none().then(|| rules.to_string()));
         }
         Scenario::parse_with(&self.scenario, &self.source, &settings)
     }

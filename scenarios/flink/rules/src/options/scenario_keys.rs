@@ -34,21 +34,21 @@ impl FlinkOptions {
             if option.key == table::CHECKPOINT_MODE && self.is_at_least_once() {
                 keys.push(ScenarioKey { option, key: "guarantee", value: "at-least-once".into() });
             }
-            if option.key == table::SCHEDULER
-                && let Some(timer) = self.checkpoint_timer()
-            {
+            // The profile of a whole cluster has the timer `flink` already.
+            let timer = self.checkpoint_timer();
+            if option.key == table::SCHEDULER && self.has_defaults && timer != "flink" {
                 keys.push(ScenarioKey { option, key: "checkpoint.timer", value: timer.into() });
             }
         }
         keys
     }
 
-    /// Returns the timer of a cluster, if it is not that of the profile `flink`.
-    fn checkpoint_timer(&self) -> Option<&'static str> {
+    /// Returns the `checkpoint.timer` of the release and its scheduler.
+    pub fn checkpoint_timer(&self) -> &'static str {
         match self.version {
-            _ if !self.has_defaults => None,
-            FlinkVersion::V1_20 => Some("flink-random"),
-            _ => self.value(table::SCHEDULER).is("adaptive").then_some("flink-adaptive"),
+            FlinkVersion::V1_20 => "flink-random",
+            _ if self.value(table::SCHEDULER).is("adaptive") => "flink-adaptive",
+            _ => "flink",
         }
     }
 
