@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use stormglass_api::planted::RareEvent;
-use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_api::topology::{Component, ComponentKind, Grouping};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
@@ -210,14 +210,20 @@ impl CheckpointCoordinator {
     /// Describes the start that has just ended. Of several tasks, the first runs as soon as it is
     /// deployed, because a source has next to no state. Flink runs a chain as one task.
     fn task_start(&self, env: &Env) -> TaskStart {
-        let components = env.cluster().topology.components();
+        let topology = &env.cluster().topology;
         let is_restarted = |task: &TaskId| env.job.survivors.spared.get(*task).is_none();
         let (mut sources, mut is_chain) = (0, true);
-        for component in components {
+        for component in topology.components() {
             let tasks = component.tasks().filter(is_restarted).count();
-            let is_keyed = component.inputs.iter().any(|input| !input.key.is_empty());
+            let is_chained = component.inputs.iter().all(|input| match input.grouping {
+                Grouping::Forward => true,
+                // The readers of a hosted source, and the steps of a query that have no key.
+                Grouping::Custom(_) if component.is_hosted() => true,
+                Grouping::Global | Grouping::Shuffle if topology.is_sql() => true,
+                _ => matches!(component.kind, ComponentKind::Sink(_)),
+            });
             sources += if component.inputs.is_empty() { tasks } else { 0 };
-            is_chain &= tasks <= usize::from(!is_keyed);
+            is_chain &= tasks <= usize::from(is_chained);
         }
         let (all, costs) = (env.cx.now(), env.cluster().control.replacement);
         let deployed = self.replaced_at + costs.deploy_cpu + costs.init_time;

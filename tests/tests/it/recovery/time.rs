@@ -163,3 +163,20 @@ fn a_later_failover_of_flink_keeps_the_rhythm_of_commits() {
     let waits = Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.phases()[5]));
     assert!(waits[0] > Span::secs(80) && waits[1].is_zero(), "{:#?}", outcome.recoveries);
 }
+
+#[test]
+fn only_a_single_chain_takes_a_checkpoint_right_after_its_first_failover() {
+    for (exchange, waits) in [("forward", false), ("hash", true), ("rebalance", true)] {
+        let job = format!(
+            "name = 'one'
+            input = {{ rate = '5/s', partitions = 1, for = '90s' }}
+            checkpoint = {{ interval = '30s', timer = 'flink' }}
+            fault = [{{ at = '40s', crash.who = 'worker-of:work' }}]
+            topology.name = 'one'
+            topology.vertices.read.tasks = 1
+            topology.vertices.work = {{ tasks = 1, inputs.read = '{exchange}' }}"
+        );
+        let outcome = measured(&job, &[]);
+        assert_eq!(outcome.checkpoints.completed, if waits { 4 } else { 5 }, "{exchange}");
+    }
+}
