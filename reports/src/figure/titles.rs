@@ -304,7 +304,7 @@ fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 }
 
 /// Returns the x value at which `upper` falls below `lower`, interpolated logarithmically. Returns
-/// the last x value if it never does, and `None` if it does not start above `lower`.
+/// infinity if it never does, and `None` if it does not start above `lower`.
 fn crossing(upper: &[DataPoint], lower: &[DataPoint]) -> Option<f64> {
     let log_ratio = |point: &DataPoint| {
         let other = lower.iter().find(|other| other.x == point.x)?;
@@ -313,7 +313,7 @@ fn crossing(upper: &[DataPoint], lower: &[DataPoint]) -> Option<f64> {
     let log_ratios: Vec<(f64, f64)> = upper.iter().filter_map(log_ratio).collect();
     let ahead = log_ratios.iter().take_while(|(_, lead)| *lead > 0.0).count();
     let (x, lead) = *log_ratios.get(ahead.checked_sub(1)?)?;
-    let Some((next, behind)) = log_ratios.get(ahead) else { return Some(x) };
+    let Some((next, behind)) = log_ratios.get(ahead) else { return Some(f64::INFINITY) };
     Some(x * libm::pow(next / x, lead / (lead - behind)))
 }
 
@@ -323,6 +323,8 @@ fn remote_state_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     for panel in panels.iter().filter(|panel| panel.measure == Measure::Throughput) {
         let [stores, disk] = &panel.series[..] else { return None };
         match crossing(&series_points(stores, panel.measure), &series_points(disk, panel.measure)) {
+            // No point shows where the local disk is faster.
+            Some(x) if x.is_infinite() => return None,
             Some(x) => remote.push(format!("{} (with {})", quantity(x, axis.unit), panel.facet)),
             None => local.push(panel.facet.as_str()),
         }

@@ -229,7 +229,9 @@ impl Report<'_> {
         let replayed = plural(self.outcome.flow.replayed, "record");
         let phases = self.outcome.longest_recovery().map(|recovery| recovery.phases());
         let wait = match phases {
-            Some([.., wait]) if time.known().is_some() && wait >= NOTABLE_COMMIT_WAIT => {
+            Some([.., wait]) if wait < NOTABLE_COMMIT_WAIT => String::new(),
+            Some([.., wait]) if time.known() == Some(wait) => ", all of it commit wait".into(),
+            Some([.., wait]) if time.known().is_some() => {
                 format!(", {} of it commit wait", words::span(wait))
             }
             _ => String::new(),

@@ -241,6 +241,7 @@ fn remote_state_title_names_the_break_even_latency() {
         "Keep state that is larger than memory in the stores while the network's latency is below \
          31.6 ms (with a slow disk); else, and with a fast disk, on the local disk"
     );
+    assert!(title_with([40.0, 30.0, 20.0]).starts_with("Throughput"));
 }
 
 /// Snapshots the titles of all shipped line figures for four data shapes: interior extreme, slope,
