@@ -440,6 +440,10 @@ impl Worker {
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
             Token::EndOfInput => self.report_finished_sources(cx),
+            Token::Load(lane, millis) => {
+                cx.spend(lane, Span::millis(millis.into()));
+                cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
+            }
             Token::Restored => {
                 assert!(self.restoring_tasks > 0, "each restore ends once");
                 self.restoring_tasks -= 1;

@@ -85,7 +85,14 @@ impl FileDownload {
 
     /// Loads these files after the last has arrived. Loading overlaps with the download.
     pub(crate) fn load(&self, files: &[Payload], env: &mut Env) {
-        load_state(self.task, files.iter().map(Payload::size).sum(), self.started_at, env);
+        let loaded_at = self.started_at + load_time(files.iter().map(Payload::size).sum(), env);
+        let remaining = loaded_at.since(env.cx.now());
+        if !remaining.is_zero() {
+            let lane = env.lane(self.task);
+            env.cx.spend(lane, remaining);
+            env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
+            *env.restoring_tasks += 1;
+        }
     }
 
     /// Requests each incomplete file that has no request in flight.
@@ -223,17 +230,19 @@ impl File {
     }
 }
 
-/// Keeps a task busy until it has loaded `bytes` of state, for which it has had the time `since`.
-fn load_state(task: TaskId, bytes: u64, since: Instant, env: &mut Env) {
-    let Some(rate) = env.cluster.control.replacement.restore_rate else { return };
-    let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate.max(1));
-    let remaining = (since + Span(nanos as u64)).since(env.cx.now());
-    if !remaining.is_zero() {
-        let lane = env.lane(task);
-        env.cx.spend(lane, remaining);
-        env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
-        *env.restoring_tasks += 1;
-    }
+fn load_time(bytes: u64, env: &Env) -> Span {
+    let rate = env.cluster.control.replacement.restore_rate;
+    rate.map_or(Span::ZERO, |rate| Span::secs(1).scale(bytes, rate.max(1)))
+}
+
+/// Lets a task download and load `bytes` of a savepoint. One handler deploys all tasks of a worker,
+/// so each loads in an event of its own, in parallel with the others.
+fn load_savepoint(task: TaskId, bytes: u64, download: Span, env: &mut Env) {
+    let (lane, millis) = (env.lane(task), load_time(bytes, env).as_millis());
+    let load = Token::Load(lane, u32::try_from(millis).unwrap_or(u32::MAX));
+    env.cx.set_timer(lane, Span::ZERO, load.pack());
+    env.cx.set_timer(lane, download, Token::Restored.pack());
+    *env.restoring_tasks += 2;
 }
 
 /// Returns a task's state if `completed` is the savepoint that the job started from. The state is
@@ -300,6 +309,6 @@ pub(crate) fn rescaled_snapshot(
         snapshot.operator = source_state.encode(component, &cluster.recovery);
     }
     (snapshot.positions, snapshot.groups) = (ascending(snapshot.positions), key_groups.into());
-    load_state(task, snapshot.encode().size(), env.cx.now(), env);
+    load_savepoint(task, snapshot.encode().size(), origin.download_time, env);
     Some(snapshot)
 }

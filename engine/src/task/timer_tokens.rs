@@ -2,6 +2,7 @@
 //! bits for a task, and 32 bits for a generation.
 
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_sim::node::Lane;
 
 /// Purpose of a task's timer, with its kind in the token.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,7 +37,9 @@ pub(crate) enum Token {
     Reconnect(u16, Generation),
     /// Resend requests that an object store throttled.
     Resend(Generation),
-    /// A task has finished loading files into its state.
+    /// Load a task's share of a savepoint, for this number of milliseconds.
+    Load(Lane, u32),
+    /// A task has finished loading its state, or downloading a savepoint.
     Restored,
     /// The tasks of a deployment have initialized.
     Initialized(Generation),
@@ -58,6 +61,7 @@ impl Token {
             Token::FindLeader => pack(4, 0, Generation(0)),
             Token::Reconnect(store, generation) => pack(5, store, generation),
             Token::Resend(generation) => pack(13, 0, generation),
+            Token::Load(lane, millis) => pack(25, lane.0, Generation(millis)),
             Token::Restored => pack(15, 0, Generation(0)),
             Token::Initialized(generation) => pack(16, 0, generation),
             Token::EndOfInput => pack(24, 0, Generation(0)),
@@ -78,6 +82,7 @@ impl Token {
             15 => Token::Restored,
             16 => Token::Initialized(generation),
             24 => Token::EndOfInput,
+            25 => Token::Load(Lane(number), token as u32),
             32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
             kind => {
                 let timers = [

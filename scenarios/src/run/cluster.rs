@@ -280,7 +280,7 @@ fn deploy(
     world: &mut World<Node, RunObserver>,
 ) {
     let Setup { scenario, topology, plan, savepoint, .. } = setup;
-    let origin = savepoint.as_ref().map(|savepoint| savepoint.origin(topology));
+    let origin = savepoint.as_ref().map(|savepoint| savepoint.origin(scenario, topology));
     let deployment = DeploymentSetup { origin, deployments: setup.deployments(), inherited };
     boot::boot(layout, scenario, topology, &own_input(setup, layout), plan, deployment, world);
 }

@@ -20,8 +20,10 @@ use stormglass_cluster::model::files::{FileRef, SnapshotHandle};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_flink_host::session::Session;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Role, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::payload::Payload;
+use stormglass_sim::time::Span;
 
 use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
@@ -103,8 +105,32 @@ impl Savepoint {
         Cow::Owned(self.checkers.upgraded(job, &self.log, &saved.collect::<Vec<_>>()))
     }
 
+    /// Returns the time that the busiest store or worker machine needs to transfer the state, if
+    /// files and tasks are spread evenly.
+    fn download_time(&self, scenario: &Scenario, topology: &Topology) -> Span {
+        let Scenario { cluster, disk, network, .. } = scenario;
+        let (mut sent, mut received) = (0, 0);
+        for new in topology.components() {
+            let Some(old) = counterpart(&self.topology, new) else { continue };
+            let parts =
+                old.tasks().filter_map(|task| self.completed.parts[task.index()].inline.as_ref());
+            let bytes: u64 = parts.map(Payload::size).sum();
+            let largest_share =
+                |tasks: u64, machines: u64| bytes / tasks * tasks.div_ceil(machines.max(1));
+            sent += largest_share(old.parallelism.into(), cluster.members(Role::Store).into());
+            received += largest_share(new.parallelism.into(), cluster.workers.into());
+        }
+        let limits = [
+            (sent, Some(disk.bandwidth)),
+            (sent, network.bandwidth),
+            (received, network.worker_bandwidth.or(network.bandwidth)),
+        ];
+        let times = limits.map(|(bytes, rate)| Some(Span::secs(1).scale(bytes, rate?.0.max(1))));
+        times.into_iter().flatten().max().unwrap_or_default()
+    }
+
     /// Converts the savepoint to the engine's representation.
-    pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
+    pub(crate) fn origin(&self, scenario: &Scenario, topology: &Topology) -> Arc<InitialSavepoint> {
         // Tasks are numbered from 1, and their snapshots from 0.
         let tasks = |component: &Component| {
             component.first_task.0 - 1..component.first_task.0 - 1 + component.parallelism
@@ -117,6 +143,7 @@ impl Savepoint {
             completed: Arc::clone(&self.completed),
             component_ranges: saved.map(|saved| saved.map_or(0..0, tasks)).collect(),
             drops_unclaimed: self.is_for_changed_job,
+            download_time: self.download_time(scenario, topology),
         })
     }
 }

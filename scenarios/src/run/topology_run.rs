@@ -135,6 +135,9 @@ impl TopologyRun {
 
 fn is_loading_state(cluster: &SimulatedCluster) -> bool {
     let mut workers = cluster.current_workers();
-    workers
-        .any(|(node, worker)| worker.is_loading_state() && cluster.world.is_working(node.machine))
+    // The download of a savepoint keeps no machine busy.
+    let may_download = cluster.setup.savepoint.is_some();
+    workers.any(|(node, worker)| {
+        worker.is_loading_state() && (may_download || cluster.world.is_working(node.machine))
+    })
 }

@@ -174,6 +174,8 @@ pub struct InitialSavepoint {
     pub component_ranges: Vec<Range<u16>>,
     /// Whether saved states that a bolt does not declare are dropped. Otherwise its restore fails.
     pub drops_unclaimed: bool,
+    /// Time in which all tasks fetch their shares.
+    pub download_time: Span,
 }
 
 impl InitialSavepoint {

@@ -76,3 +76,22 @@ fn a_last_stop_can_close_the_windows() {
     };
     assert!(published(true) > published(false));
 }
+
+#[test]
+fn a_start_waits_for_the_download_and_loads_its_tasks_in_parallel() {
+    let job = "name = 'large'
+        input = { rate = '10/s', for = '60s' }
+        cluster = { workers = 1, cores = 4, restore-bandwidth = '100MB/s' }
+        checkpoint = { interval = '20s', timeout = '1min' }
+        operation = [{ at = '30s', upgrade = {} }]
+        [topology]
+        name = 'large'
+        vertices.read = { tasks = 1 }
+        vertices.score = { tasks = 4, inputs.read = 'hash', state = '2GB', sink = 'idempotent' }";
+    for (disk, seconds) in [("disk.bandwidth=200MB/s", 10.0), ("disk.bandwidth=2GB/s", 5.0)] {
+        let outcome = run(job, &[disk]);
+        assert_holds(&outcome);
+        let start = outcome.upgrades[0].reading_at.unwrap().since(outcome.upgrades[0].at);
+        assert!((start.as_secs_f64() - seconds).abs() < 1.0, "{disk}: {start}");
+    }
+}
