@@ -273,7 +273,7 @@ pub struct Scenario {
     #[setting(default, not_drawn = "it only abbreviates other keys")]
     pub base: Option<ScenarioBase>,
     /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
-    /// "query", "script" or "shipped". The other keys of the scenario override those of the job.
+    /// "query", "script", "shipped" or "life". The other keys of the scenario override its own.
     #[setting(default, structural)]
     pub generate: Option<JobKind>,
     /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
@@ -305,6 +305,8 @@ pub enum JobKind {
     Script,
     /// A shipped topology.
     Shipped,
+    /// Any of these, with two to four deployments.
+    Life,
 }
 
 /// Default of `phases.lull`, the time that the job has to finish after the faults and the input.

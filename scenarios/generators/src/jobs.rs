@@ -157,9 +157,11 @@ pub fn validate(scenario: Scenario) -> Result<Scenario, Diagnostic> {
 /// scenario override those of the job.
 pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, Diagnostic> {
     let overrides = template.origin.settings_except("generate");
-    let kind = template.generate.filter(|kind| *kind != JobKind::Any).map(JobKind::name);
-    let allowed =
-        |(dimension, name): Feature| dimension != "job" || kind.is_none_or(|kind| kind == name);
+    let allowed = |feature @ (dimension, name): Feature| match template.generate {
+        None | Some(JobKind::Any) => true,
+        Some(JobKind::Life) => cluster::life::allows(feature),
+        Some(kind) => dimension != "job" || kind.name() == name,
+    };
     let job = GeneratedJob::try_draw(seed, &allowed, &overrides).map_err(|problem| {
         // The job takes all keys as overrides. The error belongs where the user wrote one.
         let place = problem.location.as_ref().filter(|_| problem.source == "--set");

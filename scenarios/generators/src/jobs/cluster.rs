@@ -9,7 +9,7 @@ use super::draft::{
 };
 use super::{connectors, faults, keys};
 
-mod life;
+pub(super) mod life;
 
 /// A name, the alternatives, and the jobs to which they apply.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
@@ -57,7 +57,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         }),
     ],
     &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, takes_faults)],
-    &[("life", life::LIFE, |draft| may_restart(draft) && life::is_possible(draft))],
+    &[("life", life::LIFE, life::is_possible)],
     &[
         ("restart", RESTART, takes_faults),
         ("limits", LIMITS, may_restart),
@@ -125,6 +125,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         draft.weighted("coordinators", &[("one", 3, 1), ("three", 4, 3), ("four", 1, 4)]);
     draft.set("cluster.coordinators", coordinators);
     for group in DIMENSIONS {
+        life::check_if_required(draft)?;
         if group.len() > 1
             && let Some(whole) = with_whole_group(draft, group)
         {

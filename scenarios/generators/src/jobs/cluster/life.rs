@@ -1,22 +1,48 @@
 //! Lives of a job: up to four deployments, with any way to stop and to start.
 
 use stormglass_api::topology::{Component, Grouping};
+use stormglass_format::problem::Diagnostic;
 
-use crate::jobs::draft::{ClusterOption, Draft, NO_ERRORS, components, options};
+use super::{ENGINE_CASE, SERVICE_CASE, may_restart};
+use crate::jobs::draft::{ClusterOption, Draft, Feature, NO_ERRORS, components, options};
 
 /// Times of the upgrades. Each of the first ones can be left out.
 const TIMES: [&str; 3] = ["15%..30%", "40%..55%", "60%..80%"];
 
 pub(super) const LIFE: &[ClusterOption] = options! {
     "one deployment", 1: [],
-    "several deployments", 1: [] => draw,
+    "several deployments", 2: [] => draw,
 };
 
+const ONE: Feature = ("life", LIFE[0].name);
+const SEVERAL: Feature = ("life", LIFE[1].name);
+
+/// Whether a job that must have several deployments may draw a feature.
+pub(crate) fn allows(feature: Feature) -> bool {
+    match feature {
+        ("run", name) => name == "any faults",
+        (SERVICE_CASE | ENGINE_CASE, name) => name == "none",
+        ("operation", name) => !matches!(name, "stop" | "upgrade" | "rescale"),
+        _ => feature != ONE,
+    }
+}
+
+/// Refuses a draft that must have several deployments, and can no longer get them.
+pub(super) fn check_if_required(draft: &Draft<'_>) -> Result<(), Diagnostic> {
+    let is_required = (draft.allowed)(SEVERAL) && !(draft.allowed)(ONE);
+    if !is_required || draft.scenario.is_none() || draft.has(SEVERAL) || is_possible(draft) {
+        return Ok(());
+    }
+    let message = "`generate = \"life\"` needs checkpoints, and draws its own upgrades";
+    Err(Diagnostic::new("", message.to_string()).help("leave out `recovery` and `operation`"))
+}
+
 pub(super) fn is_possible(draft: &Draft<'_>) -> bool {
-    draft.scenario.as_ref().is_some_and(|scenario| {
-        scenario.recovery.takes_checkpoints()
-            && scenario.operations.iter().all(|spec| !spec.operation.is_upgrade())
-    })
+    may_restart(draft)
+        && draft.scenario.as_ref().is_some_and(|scenario| {
+            scenario.recovery.takes_checkpoints()
+                && scenario.operations.iter().all(|spec| !spec.operation.is_upgrade())
+        })
 }
 
 fn draw(draft: &mut Draft<'_>) {
@@ -24,28 +50,36 @@ fn draw(draft: &mut Draft<'_>) {
     if has_savepoint {
         draft.add("operation", "{ at = '5%..10%', savepoint = {} }");
     }
+    let mut is_savepoint_bypassed = false;
     let left_out = *draft.pick(&[0, 0, 1, 2]);
     for at in &TIMES[left_out..] {
         let stop = draft.expand("<<cancel|cancel|cancel|savepoint|savepoint|drain>>");
         has_savepoint |= stop != "cancel";
         let mut from =
             draft.expand("<<checkpoint|checkpoint|savepoint|savepoint|offsets|nothing>>");
-        // Tuples in flight belong to the channels of the old job.
-        let has_checkpoint = stop != "cancel" || !draft.sets("checkpoint.alignment");
-        if from == "savepoint" && !has_savepoint || from == "checkpoint" && !has_checkpoint {
+        let rewinds = |from: &str| from == "nothing" || from == "savepoint" && stop == "cancel";
+        if from == "savepoint" && !has_savepoint {
             from = "nothing".into();
         }
-        if from == "offsets"
-            || from == "nothing"
-            || stop == "drain"
-            || stop == "cancel" && from == "savepoint"
-        {
+        if rewinds(&from) && draft.has(("medium", "expiring segments")) {
+            from = "checkpoint".into();
+        }
+        if rewinds(&from) || from == "offsets" || stop == "drain" {
             allow_damage(draft);
         }
+        // These starts skip records whose transactions nobody commits.
+        is_savepoint_bypassed = from == "nothing" || is_savepoint_bypassed && stop == "cancel";
+        if from == "offsets" || from == "savepoint" && is_savepoint_bypassed {
+            let settings = &mut draft.job.settings;
+            settings.retain(|key, rows| !key.starts_with("expected-rows") || rows == "'none'");
+        }
+        // Tuples in flight belong to the channels between the old tasks.
+        let keeps_tasks =
+            stop == "cancel" && from == "checkpoint" && draft.sets("checkpoint.alignment");
         let mut keys =
             draft.expand("<<|, job-id = 'same'|, job-id = 'new'>><<||, downtime = '1s'>>");
         for name in components(draft, is_scalable) {
-            if draft.between(0, 2) == 0 {
+            if draft.between(0, 2) == 0 && !keeps_tasks {
                 keys += &format!(", parallelism.{name} = {}", draft.between(1, 4));
             }
         }

@@ -55,7 +55,8 @@ pub(super) fn drawn(job: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String>
     // `generate` is a key of the scenarios that generate this job.
     let generate = KEYS.iter().find(|key| key.key == "generate").unwrap();
     let kinds = job.features.iter().filter(|(dimension, _)| *dimension == "job");
-    for kind in kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]) {
+    let life = job.features.get(&("life", "several deployments")).map(|_| JobKind::Life.name());
+    for kind in kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]).chain(life) {
         names.extend([generate.id.clone(), value_name(generate, kind)]);
     }
     names
