@@ -280,6 +280,10 @@ pub(crate) fn rescaled_snapshot(
         }
         let owned = part.groups.iter().filter(|saved| groups.contains(&saved.group.0));
         owned.for_each(|group| insert_group(&mut key_groups, group.clone()));
+        // Only a job with the same tasks starts from a checkpoint with in-flight data.
+        if old_index == index {
+            snapshot.in_flight = part.in_flight;
+        }
         if snapshot.states.is_empty() {
             snapshot.states = part.states;
         }

@@ -116,6 +116,7 @@ pub struct OracleSnapshot {
     spout_state: Vec<Vec<Value>>,
     watermarks: TupleWatermarks,
     late: Vec<LateEntry>,
+    in_flight: Vec<in_flight::InFlightTuple>,
     results: Vec<SinkResults>,
     reversed: Option<Box<ReorderedEvaluator>>,
     is_disabled: bool,
@@ -207,6 +208,7 @@ impl Oracle {
             spout_state: self.spout_state.clone(),
             watermarks: self.watermarks.clone(),
             late: self.late.clone(),
+            in_flight: if self.is_disabled { Vec::new() } else { self.in_flight.clone() },
             results,
             reversed,
             is_disabled: self.is_disabled,
@@ -229,6 +231,7 @@ impl Oracle {
         self.spout_state.clone_from(&from.spout_state);
         self.watermarks.clone_from(&from.watermarks);
         self.late.clone_from(&from.late);
+        self.in_flight.clone_from(&from.in_flight);
         for (time, from) in self.spout_watermarks.iter_mut().zip(&from.spout_watermarks) {
             if let (Some(time), Some(from)) = (time, from) {
                 time.inherit(from);

@@ -21,7 +21,7 @@ pub(crate) struct Succession {
     pub(crate) resumed: Option<CheckpointId>,
     /// Whether the results are no longer those of one job over the whole input.
     pub(crate) mixes_results: bool,
-    /// Whether rows keep the earlier values that a rewound deployment has written.
+    /// Whether rows keep earlier values: a rewound job has written them, or updates are lost.
     pub(crate) outdates_rows: bool,
 }
 

@@ -45,6 +45,8 @@ pub(super) fn judge(
             facts.states = match_states(origin, &next.topology, how.ignores_unclaimed)?;
             origin.is_for_changed_job |=
                 how.changes_job && facts.states.iter().any(|it| it.effect != UpgradeEffect::Kept);
+            let has_channels = origin.check_channels(&next.topology);
+            has_channels.map_err(|problem| Why::NoCheckpoint { why: Name(problem.message) })?;
         }
         refusal(&facts.states).map_or(Ok(origin), Err)
     });
@@ -115,6 +117,9 @@ fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
     {
         saved.committed_by = Some(*id);
         saved.committed = SpoutOffsets::new(&setup.topology, offsets);
+    }
+    if !points.published.is_empty() {
+        saved.in_flight.clone_from(&points.in_flight);
     }
     saved.published.raise_to(SpoutOffsets::new(&setup.topology, &points.published));
     saved
@@ -190,7 +195,8 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
     let start =
         JobStart { job, offsets, reached, saved, restores_state: succession.restored.is_some() };
     let mut effects = start.effects();
-    succession.outdates_rows = next.topology.sinks().any(|sink| start.outdates_rows(sink));
+    succession.outdates_rows = next.topology.sinks().any(|sink| start.outdates_rows(sink))
+        || next.topology.components().iter().any(|it| start.lost_in_flight(it).is_some());
     succession.mixes_results |= start.skips_records() || succession.outdates_rows;
     if how.stop == StopMode::Drain {
         let drained = start_effects::of_drain(&checkers.dataflow, |spout: &Component| {

@@ -3,8 +3,8 @@
 //! The value is self-contained: it holds the state of every task and of the checkers.
 //!
 //! A retained checkpoint works too: its files are merged, and the new run owns the copy. A
-//! checkpoint with in-flight data is rejected, because that data belongs to the channels between
-//! the old tasks. Flink likewise cannot restore such a checkpoint into a different job graph.
+//! checkpoint with in-flight data needs the same tasks, because that data belongs to their
+//! channels. Flink can also rescale from it, but cannot change the job graph.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Savepoint {
     /// Collects a completed savepoint or checkpoint. `read` returns an intact copy of a file.
     ///
     /// # Errors
-    /// If a file is lost or corrupt, or the checkpoint contains in-flight data.
+    /// If a file is lost or corrupt.
     pub(crate) fn new(
         completed: &CompletedCheckpoint,
         topology: &Arc<Topology>,
@@ -94,6 +94,21 @@ impl Savepoint {
     /// Returns the checkpoint id. The next run continues numbering from it.
     pub fn checkpoint(&self) -> CheckpointId {
         self.completed.checkpoint
+    }
+
+    /// Checks that a job has the channels of the tuples in flight, if there are any.
+    pub(super) fn check_channels(&self, job: &Topology) -> Result<(), Diagnostic> {
+        let mut pairs = self.topology.components().iter().zip(job.components());
+        let has_same_tasks =
+            !self.is_for_changed_job && pairs.all(|(old, new)| old.parallelism == new.parallelism);
+        let parts = self.completed.parts.iter();
+        let mut snapshots = parts.filter_map(|part| Snapshot::decode(part.inline.as_ref()?));
+        if has_same_tasks || snapshots.all(|snapshot| snapshot.in_flight.is_empty()) {
+            return Ok(());
+        }
+        let why = "its tuples in flight are restored only into the same job and parallelism; stop \
+                   with a savepoint";
+        Err(not_restorable(self.checkpoint(), why))
     }
 
     /// Returns the checker state with which a job starts.
@@ -149,7 +164,7 @@ impl Savepoint {
 }
 
 /// Reads a task's snapshot, which is inline, in one file, or in a base file plus increments. Fails
-/// if a file is lost or corrupt, or the snapshot contains in-flight data.
+/// if a file is lost or corrupt.
 fn read_snapshot(
     part: &SnapshotHandle,
     read: &impl Fn(&FileRef) -> Option<Payload>,
@@ -167,15 +182,12 @@ fn read_snapshot(
             files.and_then(Snapshot::merge).ok_or_else(damaged)?.encode()
         }
     };
-    let snapshot = Snapshot::decode(&data).ok_or_else(damaged)?;
-    match snapshot.in_flight.is_empty() {
-        true => Ok(data),
-        false => Err(format!("tuples were in flight at task {}", part.task.0)),
-    }
+    Snapshot::decode(&data).ok_or_else(damaged)?;
+    Ok(data)
 }
 
 /// Returns the error for a checkpoint that no run can start from.
 pub(crate) fn not_restorable(checkpoint: CheckpointId, why: &str) -> Diagnostic {
     let message = format!("no run can start from checkpoint {}: {why}", checkpoint.0);
-    Diagnostic::new("", message).help("a savepoint waits for what is in flight: end with one")
+    Diagnostic::new("", message)
 }

@@ -1,11 +1,13 @@
 //! Checks the in-flight tuples in a checkpoint, and carries them over to the next epoch.
 
+use std::collections::BTreeMap;
+
 use stormglass_api::ids::{Child, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::sorted::ColdSort;
-use stormglass_verdict::finding::{Finding, TupleId, Violation, Witness};
+use stormglass_verdict::finding::{ElementKind, Finding, TupleId, Violation, Witness};
 use stormglass_verdict::pending::Pending;
 
 use super::Oracle;
@@ -39,6 +41,15 @@ impl Oracle {
     pub fn pending_in_flight(&self) -> Option<Pending> {
         let tuples = self.in_flight.len() as u64;
         (!self.is_drained()).then_some(Pending::InFlight { tuples })
+    }
+
+    /// Counts the in-flight tuples of the last completed checkpoint by the name of their emitter.
+    pub fn in_flight_counts(&self) -> BTreeMap<String, u64> {
+        let (components, mut counts) = (self.dataflow.topology.components(), BTreeMap::new());
+        for tuple in self.in_flight.iter().filter(|it| matches!(it.sent.kind, ElementKind::Tuple)) {
+            *counts.entry(components[tuple.component].name.to_string()).or_default() += 1;
+        }
+        counts
     }
 
     /// Puts the in-flight tuples of the last checkpoint at the front of their channels.

@@ -36,6 +36,8 @@ pub(crate) struct SavedProgress {
     pub committed: SpoutOffsets,
     /// The highest offsets whose outputs any deployment was to commit.
     pub published: SpoutOffsets,
+    /// The number of tuples in flight at the last commit, by the name of their emitter.
+    pub in_flight: BTreeMap<String, u64>,
 }
 
 /// The next offsets, by the name of a spout and partition.

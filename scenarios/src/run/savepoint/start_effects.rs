@@ -71,6 +71,12 @@ impl JobStart<'_> {
         self.job.topology.spouts().filter(reaches).map(|spout| count(self, spout)).sum()
     }
 
+    /// Returns the number of tuples of a component that only the unused checkpoint has.
+    pub(crate) fn lost_in_flight(&self, component: &Component) -> Option<u64> {
+        let count = self.saved.in_flight.get(component.name.as_str()).copied();
+        count.filter(|_| !self.restores_state && self.total(component, Self::skipped) > 0)
+    }
+
     pub(crate) fn skips_records(&self) -> bool {
         self.job.topology.spouts().any(|spout| self.skipped(spout) > 0)
     }
@@ -107,6 +113,9 @@ impl JobStart<'_> {
                 ComponentKind::Sink(Delivery::Aggregating) => add("outputs", CountedTwice, again),
                 ComponentKind::Sink(_) => add("outputs", Repeated, again),
                 _ => {}
+            }
+            if let Some(count) = self.lost_in_flight(component) {
+                add("tuples in flight", Lost, format!("the unaligned checkpoint has {count}"));
             }
             let skipped = self.total(component, Self::skipped);
             let partitions = component.has_partition_state.then_some("partition state");

@@ -1,6 +1,7 @@
 //! Checker state that one deployment hands to the next: the records that have taken effect and the
 //! oracle's state, as of the savepoint or checkpoint between them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::ids::CheckpointId;
@@ -77,6 +78,8 @@ pub(crate) struct StartPoints {
     pub(crate) committed: Option<(CheckpointId, Vec<Vec<u64>>)>,
     /// The offsets of the last checkpoint or savepoint whose outputs were to be committed.
     pub(crate) published: Vec<Vec<u64>>,
+    /// The number of its tuples in flight, by the name of their emitter.
+    pub(crate) in_flight: BTreeMap<String, u64>,
     /// Whether the job has restarted between its savepoint and the next checkpoint.
     pub(crate) has_restarted_behind_savepoint: bool,
     is_savepoint_last: bool,
@@ -99,6 +102,7 @@ impl StartPoints {
         }
         if kind.notifies_tasks() {
             self.published.clone_from(&oracle.positions);
+            self.in_flight = oracle.in_flight_counts();
         }
     }
 
