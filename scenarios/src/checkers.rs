@@ -241,6 +241,9 @@ impl Checkers {
         self.recovery.inherit(savepoint, snapshot);
         // The replays of the earlier run are unknown.
         self.whole_input.exact = None;
+        if snapshot.stems_from_offsets() {
+            self.whole_input.on_start_from_offsets(log);
+        }
         self.common.databases.inherit(log, snapshot.positions());
     }
 

@@ -121,7 +121,9 @@ impl Report<'_> {
         let is_established = results.iter().all(|result| {
             result.deviations.is_empty() && (result.open_cells < result.cells || result.cells == 0)
         });
+        let is_partial = results.iter().any(|result| result.gap == Some(Skipped::Upgraded));
         is_established.then_some(match results.iter().any(|result| result.open_cells > 0) {
+            _ if is_partial => "the last job's own rows are those that its records allow",
             true => "the result is one that the script allows",
             false => "the result is what the script means",
         })

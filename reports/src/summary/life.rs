@@ -1,11 +1,14 @@
 //! The deployments of a job, and what each upgrade does to its state.
 
 use stormglass_format::scenario::{StartFrom, StopMode};
-use stormglass_scenarios::outcome::{UpgradeEffect, UpgradeFacts};
+use stormglass_scenarios::outcome::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
 use super::Report;
 use crate::page::labelled;
 use crate::text::words::{count, instant, plural, unless_empty};
+
+/// Number of kept states above which only the JSON lists them.
+const MAX_KEPT_STATES: usize = 12;
 
 fn old_job(upgrade: &UpgradeFacts) -> String {
     let (records, restarts) =
@@ -47,7 +50,14 @@ impl Report<'_> {
             out += if number > 1 { "\n" } else { "" };
             out += &self.heading(&title);
             out += &(line("old job", &old_job(upgrade)) + &line("new job", &new_job(upgrade)));
-            for (index, state) in upgrade.states.iter().enumerate() {
+            let is_kept = |state: &&UpgradedState| state.effect == UpgradeEffect::Kept;
+            let kept = upgrade.states.iter().filter(is_kept).count();
+            let is_long = kept > MAX_KEPT_STATES;
+            if is_long {
+                out += &line("states", &format!("{kept} are kept"));
+            }
+            let listed = upgrade.states.iter().filter(|state| !(is_long && is_kept(state)));
+            for (index, state) in (usize::from(is_long)..).zip(listed) {
                 let (effect, reason) = (state.effect.name(), unless_empty(": ", &state.reason, ""));
                 let text = format!("`{}` of {}: {effect}{reason}", state.state, state.component);
                 out += &line(if index == 0 { "states" } else { "" }, &text);

@@ -67,6 +67,8 @@ pub struct Oracle {
     operator_state: Vec<Vec<Value>>,
     /// By component, then partition: the next record to read; empty unless a spout.
     pub positions: Vec<Vec<u64>>,
+    /// The positions at which the state was empty. Empty unless the job has started from offsets.
+    first_positions: Vec<Vec<u64>>,
     /// By component: records that a queue has removed, so that the spout may skip them.
     pub removed: Vec<BTreeSet<Root>>,
     /// By component: the removed records that the spout has skipped.
@@ -96,7 +98,7 @@ pub struct Oracle {
     pub reversed: Option<Box<ReorderedEvaluator>>,
     /// Whether the oracle has stopped evaluating and only tracks spout offsets.
     pub is_disabled: bool,
-    /// Whether the job has started from the savepoint of a different job.
+    /// Whether the job has started from the state of a different or drained job.
     pub is_upgraded: bool,
     /// Whether a task may save single rows instead of its key groups.
     pub saves_rows: bool,
@@ -110,6 +112,7 @@ pub struct OracleSnapshot {
     /// By component, then by task.
     operator_state: Vec<Vec<Vec<Value>>>,
     pub positions: Vec<Vec<u64>>,
+    pub first_positions: Vec<Vec<u64>>,
     removed: Vec<BTreeSet<Root>>,
     skipped: Vec<BTreeSet<Root>>,
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
@@ -166,6 +169,7 @@ impl Oracle {
             operator_state,
             tables: topology.components().iter().map(table).collect(),
             positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
+            first_positions: Vec::new(),
             skipped: vec![BTreeSet::new(); topology.components().len()],
             removed: vec![BTreeSet::new(); topology.components().len()],
             spout_state: topology.components().iter().map(spout_state).collect(),
@@ -202,6 +206,7 @@ impl Oracle {
             tables,
             operator_state,
             positions,
+            first_positions: self.first_positions.clone(),
             removed: self.removed.clone(),
             skipped: self.skipped.clone(),
             spout_watermarks: self.spout_watermarks.clone(),
@@ -220,6 +225,7 @@ impl Oracle {
     pub fn inherit(&mut self, from: &OracleSnapshot) {
         self.tables.clone_from(&from.tables);
         self.positions.clone_from(&from.positions);
+        self.first_positions.clone_from(&from.first_positions);
         self.skipped.clone_from(&from.skipped);
         // The queues of the new run have all records again.
         for ((removed, before), next) in
@@ -310,12 +316,13 @@ impl Oracle {
     pub fn ordered_run(&self) -> OrderedRun<'_> {
         let topology = &self.dataflow.topology;
         let waiting = topology.sinks().filter(|sink| self.watermark_before(sink) < END);
+        let unread = |it: &Component| &self.unread_records(it) | &self.records_before_start(it);
         OrderedRun {
             reversed: self.reversed.as_deref(),
             state: &self.tables,
             results: &self.results,
             watermarks: &self.watermarks,
-            unread: topology.components().iter().map(|it| self.unread_records(it)).collect(),
+            unread: topology.components().iter().map(unread).collect(),
             waiting_sinks: waiting.map(|sink| sink.id).collect(),
         }
     }

@@ -41,7 +41,7 @@ pub struct OrderedRun<'a> {
     pub state: &'a [Option<Arc<OracleTable>>],
     pub results: &'a [SinkResults],
     pub watermarks: &'a TupleWatermarks,
-    /// The records that a queue has removed before they took effect.
+    /// The records that a queue has removed before they took effect, or that a start has skipped.
     pub unread: Vec<BTreeSet<Root>>,
     /// The sinks behind a bolt that has not got the final watermark.
     pub waiting_sinks: Vec<ComponentId>,

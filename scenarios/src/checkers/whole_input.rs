@@ -58,6 +58,11 @@ impl WholeInputCheck {
         }
     }
 
+    /// Takes the input as the spouts have read it, because offsets refer to that.
+    pub(crate) fn on_start_from_offsets(&mut self, log: &InputLog) {
+        self.input = log.clone();
+    }
+
     /// Compares the table of each sink that has a reference, and records whether the check ran.
     pub(crate) fn finish(
         &mut self,

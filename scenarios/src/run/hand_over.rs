@@ -89,6 +89,7 @@ pub(super) fn judge(
         restored: origin.filter(|it| !it.has_only_offsets).map(Savepoint::checkpoint),
         resumed: origin.map(Savepoint::checkpoint),
         outdates_rows: false,
+        restores_drained: false,
         mixes_results: is_changed || origin.is_some_and(|it| it.is_for_changed_job),
     };
     let warnings = old.setup.old_run().map_or(Vec::new(), |earlier| earlier.warnings.clone());
@@ -192,21 +193,27 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
     let last = checkers.recovery.barriers().last_snapshot();
     let reached = SpoutOffsets::new(&old.setup.topology, last.offsets());
     saved.is_savepoint_bypassed |= succession.restored.is_none();
+    let has_more = |spout: &Component| {
+        let mut read =
+            last.offsets()[usize::from(spout.id.0)].iter().zip(next.log.partitions.iter());
+        next.log.is_unbounded || read.any(|(next, partition)| *next < partition.len())
+    };
+    let drained = match how.stop {
+        StopMode::Drain => start_effects::of_drain(&checkers.dataflow, has_more),
+        _ => Vec::new(),
+    };
+    if !drained.is_empty() {
+        saved.drained = checkers.recovery.barriers().last_completed();
+        succession.mixes_results = true;
+    }
+    succession.restores_drained = saved.drained.is_some() && succession.restored == saved.drained;
     let start =
         JobStart { job, offsets, reached, saved, restores_state: succession.restored.is_some() };
     let mut effects = start.effects();
     succession.outdates_rows = next.topology.sinks().any(|sink| start.outdates_rows(sink))
         || next.topology.components().iter().any(|it| start.lost_in_flight(it).is_some());
     succession.mixes_results |= start.skips_records() || succession.outdates_rows;
-    if how.stop == StopMode::Drain {
-        let drained = start_effects::of_drain(&checkers.dataflow, |spout: &Component| {
-            let mut read =
-                last.offsets()[usize::from(spout.id.0)].iter().zip(next.log.partitions.iter());
-            next.log.is_unbounded || read.any(|(next, partition)| *next < partition.len())
-        });
-        succession.mixes_results |= !drained.is_empty();
-        effects.extend(drained);
-    }
+    effects.extend(drained);
     let found = match succession.restored {
         None if how.stop != StopMode::Drain => start.abandoned_files(&next.scenario),
         Some(id) if saved.savepoint.as_ref().is_some_and(|it| it.checkpoint() == id) => {
@@ -240,7 +247,8 @@ pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
         (metrics.reading_at, cluster.world.watcher().checkers.recovery.has_finished());
     let caught_up_at = reading_at
         .and(metrics.after_upgrade.as_ref())
-        .and_then(|catch_up| catch_up.caught_up_at(is_complete));
+        .and_then(|catch_up| catch_up.caught_up_at(is_complete))
+        .and_then(|at| reading_at.max(Some(at)));
     new.upgrades.clone_from(&old.upgrades);
     new.upgrades.push(UpgradeFacts { reading_at, caught_up_at, ..facts.clone() });
     new.old_topologies = old.old_topologies.iter().chain([&start.old]).cloned().collect();
@@ -265,8 +273,10 @@ pub(super) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
     let Some(old) = setup.old_run().filter(|_| setup.next_hand_over().is_none()) else { return };
     outcome.warnings.extend(old.warnings.iter().cloned());
     for lost in cluster.world.watcher().checkers.recovery.barriers().skipped_outputs() {
-        let reason =
-            format!("{} of them lie before the offsets, and were not committed", lost.outputs);
+        let reason = format!(
+            "{} of them were not committed, and a later start skips their records",
+            lost.outputs
+        );
         let state = UpgradedState::new(&lost.sink, "outputs", UpgradeEffect::Lost, reason);
         outcome.upgrades[lost.deployment].states.push(state);
     }

@@ -63,6 +63,7 @@ pub(super) fn compare_with_whole_input(
         clock,
         elapsed,
         suspends_expiry: cluster.setup.lasting_job.is_some(),
+        is_plan_checked_later: cluster.setup.next_hand_over().is_some_and(|how| !how.changes_job),
         outputs: &outputs,
         rows_since_restart: &rows_since_restart,
         without_expiry,

@@ -46,7 +46,11 @@ impl Oracle {
     /// Counts the in-flight tuples of the last completed checkpoint by the name of their emitter.
     pub fn in_flight_counts(&self) -> BTreeMap<String, u64> {
         let (components, mut counts) = (self.dataflow.topology.components(), BTreeMap::new());
-        for tuple in self.in_flight.iter().filter(|it| matches!(it.sent.kind, ElementKind::Tuple)) {
+        for tuple in self
+            .in_flight
+            .iter()
+            .filter(|it| matches!(it.sent.kind, ElementKind::Tuple | ElementKind::TimerResult(_)))
+        {
             *counts.entry(components[tuple.component].name.to_string()).or_default() += 1;
         }
         counts

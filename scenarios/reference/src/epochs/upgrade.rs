@@ -1,5 +1,6 @@
 //! The state that a changed job must have after it has restored a savepoint.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_api::ids::{Partition, Root};
@@ -12,6 +13,14 @@ use super::{Oracle, OracleSnapshot};
 use crate::dataflow::Dataflow;
 
 impl Oracle {
+    /// Returns the records of a spout that lie before the offsets from which the job has started.
+    pub fn records_before_start(&self, spout: &Component) -> BTreeSet<Root> {
+        let first = self.first_positions.get(usize::from(spout.id.0)).into_iter().flatten();
+        let own = (0..=u16::MAX).zip(first).filter(|(at, _)| spout.partitions.contains(at));
+        own.flat_map(|(at, first)| (0..*first).map(move |offset| Root::new(Partition(at), offset)))
+            .collect()
+    }
+
     /// Notes the records that queues have removed under the deployment before: dead letters, and
     /// those that its checkpoints have covered beyond the start of this one.
     pub fn take_over_queues(&mut self, old: &Oracle) {

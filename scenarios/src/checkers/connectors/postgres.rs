@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::ids::{Generation, Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Observation;
 use stormglass_connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
@@ -30,8 +31,10 @@ use crate::checkers::succession::Succession;
 pub(crate) struct DatabaseViewChecker {
     receiver: NodeId,
     views: Vec<View>,
-    /// Whether a start has left old rows in the copy, which is reported as its damage.
-    is_outdated: bool,
+    deployment: usize,
+    /// The last deployment whose start has left old rows in the copy, which is its reported damage.
+    /// The copy is then compared as if it had been right at that start.
+    first_compared: usize,
 }
 
 /// The tables of one database and their copy. Keys and rows are fingerprints.
@@ -98,11 +101,20 @@ impl Checker for DatabaseViewChecker {
             let versions = last_write_wins(topology, sink).then(BTreeMap::new);
             Some(View { writers, partitions, tables, copy: BTreeMap::new(), versions })
         });
-        DatabaseViewChecker { receiver: run.receiver, views: views.collect(), is_outdated: false }
+        DatabaseViewChecker {
+            receiver: run.receiver,
+            views: views.collect(),
+            deployment: 0,
+            first_compared: 0,
+        }
     }
 
     fn succeed(&mut self, old: Self, start: &Succession) {
-        self.is_outdated = start.outdates_rows || old.is_outdated && start.resumed.is_some();
+        (self.deployment, self.first_compared) = (old.deployment + 1, old.first_compared);
+        if start.outdates_rows {
+            self.first_compared = self.deployment;
+            return;
+        }
         for (view, old) in self.views.iter_mut().zip(old.views) {
             (view.copy, view.versions) = (old.copy, old.versions);
         }
@@ -111,6 +123,7 @@ impl Checker for DatabaseViewChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         if let Observation::Upserted { task, generation, sequence, key, print, .. } =
             event.observation
+            && deployment_of(generation) >= self.first_compared
         {
             for view in self.views.iter_mut().filter(|view| view.writers.contains(&task.0)) {
                 if let Some(versions) = &mut view.versions {
@@ -142,9 +155,6 @@ impl DatabaseViewChecker {
     /// changes are applied and visible.
     pub(crate) fn compare(&self, is_complete: bool, findings: &mut Findings) {
         for View { tables, copy, .. } in &self.views {
-            if self.is_outdated {
-                return findings.record_check(CheckKind::View, Err(Skipped::Upgraded));
-            }
             let result = is_complete.then_some(()).ok_or(Skipped::Unfinished);
             findings.record_check(CheckKind::View, result);
             let keys: BTreeSet<&u64> = tables.keys().chain(copy.keys()).collect();

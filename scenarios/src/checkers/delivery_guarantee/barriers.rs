@@ -93,6 +93,8 @@ pub(crate) struct BarrierChecker {
     pub(crate) start_points: Option<Box<StartPoints>>,
     /// Whether a later deployment checks that the covered outputs become visible.
     pub(crate) defers_commits: bool,
+    /// Whether any start so far has mixed the results of different executions.
+    mixes_results: bool,
     earlier: Vec<EarlierDeployment>,
 }
 
@@ -138,6 +140,7 @@ impl BarrierChecker {
             is_stopped: false,
             start_points: run.has_upgrades().then(Box::default),
             defers_commits: false,
+            mixes_results: false,
             earlier: Vec::new(),
             dataflow,
             log,
@@ -660,6 +663,14 @@ impl RecoveryChecker for BarrierChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         let Oracle { results, watermarks, late, is_disabled, .. } = &self.oracle;
         (!is_disabled).then_some(OracleResults { results, watermarks, late })
+    }
+
+    fn has_mixed_results(&self) -> bool {
+        self.mixes_results || !self.skipped_outputs().is_empty()
+    }
+
+    fn records_before_start(&self, spout: &Component) -> BTreeSet<Root> {
+        self.oracle.records_before_start(spout)
     }
 
     fn is_upgraded(&self) -> bool {

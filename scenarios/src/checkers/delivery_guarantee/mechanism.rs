@@ -118,7 +118,15 @@ pub(crate) trait RecoveryChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
     }
-    /// Whether the job has started from the savepoint of a different job.
+    /// Whether the sinks can have, or lack, rows of deployments that this one does not continue.
+    fn has_mixed_results(&self) -> bool {
+        false
+    }
+    /// Returns the records of a spout that a start from offsets has skipped.
+    fn records_before_start(&self, _spout: &Component) -> BTreeSet<Root> {
+        BTreeSet::new()
+    }
+    /// Whether the job has started from the state of a different or drained job.
     fn is_upgraded(&self) -> bool {
         false
     }

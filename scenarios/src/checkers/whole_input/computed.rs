@@ -82,12 +82,10 @@ fn expected_rows(
     let late = &Vec::from_iter(run.late.iter().map(|entry| &entry.1));
     let whole = WholeRun { sink: &sink.name, input, in_order, late };
     let rows = reference.table(&whole).map_err(abstained)?;
-    if gaps.is_empty() {
-        return Ok(rows);
-    }
+    let Some(why) = run.cause_of(gaps).filter(|_| !gaps.is_empty()) else { return Ok(rows) };
     whole.with_records(|records| {
         let read = records.iter().filter(|it| gaps.removal(it.spout, it.position).is_none());
-        reference.rows(&Vec::from_iter(read.copied())).ok_or(Skipped::InputRemoved)
+        reference.rows(&Vec::from_iter(read.copied())).ok_or_else(|| why.clone())
     })
 }
 

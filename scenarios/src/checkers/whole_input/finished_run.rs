@@ -43,6 +43,8 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) elapsed: Span,
     /// Whether this is the second run of a script on Flink, in which no state expires.
     pub(crate) suspends_expiry: bool,
+    /// Whether the next deployment runs the same job, and so checks its plan.
+    pub(crate) is_plan_checked_later: bool,
     /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
     /// them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
@@ -70,7 +72,7 @@ impl FinishedRun<'_> {
     }
 
     /// Returns the table that readers see. `None` if it was not recorded, or if the check `outputs`
-    /// demands that it is the oracle's.
+    /// demands that it is the oracle's. That check also accounts for the rows of other deployments.
     pub(super) fn visible_table(
         &self,
         reference: &dyn WholeInput,
@@ -78,7 +80,7 @@ impl FinishedRun<'_> {
     ) -> Option<SinkResults> {
         let is_direct =
             matches!(sink.kind, ComponentKind::Sink(Delivery::Plain | Delivery::Idempotent));
-        if !is_direct && self.oracle_table(sink).is_some() {
+        if !is_direct && self.oracle_table(sink).is_some() || self.recovery.has_mixed_results() {
             return None;
         }
         let mut table = SinkResults::default();
@@ -92,7 +94,9 @@ impl FinishedRun<'_> {
             self.recovery.has_finished() || self.recovery.has_stopped_after_completing(sink);
         if !has_read_all {
             Err(Skipped::Unfinished)
-        } else if self.recovery.is_upgraded() {
+        } else if self.recovery.is_upgraded()
+            || self.recovery.has_mixed_results() && self.oracle_table(sink).is_none()
+        {
             Err(Skipped::Upgraded)
         } else {
             Ok(())
@@ -161,7 +165,9 @@ impl FinishedRun<'_> {
         let removal = self.oracle_table(sink).map_or(Removal::PerhapsRead, |_| Removal::Unread);
         let mut gaps = InputGaps::default();
         for spout in self.dataflow.upstream(sink) {
-            for root in self.recovery.removed_records(spout) {
+            for root in
+                &self.recovery.removed_records(spout) | &self.recovery.records_before_start(spout)
+            {
                 let records = gaps.removed.entry(spout.name.to_string()).or_default();
                 records.insert(spout.position_of(root), removal);
             }
@@ -185,7 +191,9 @@ impl FinishedRun<'_> {
 
     /// Returns the reason to skip a check that cannot account for these gaps, if there are any.
     pub(super) fn cause_of(&self, gaps: &InputGaps) -> Option<Skipped> {
-        if gaps.is_empty() {
+        if self.recovery.has_mixed_results() {
+            Some(Skipped::Upgraded)
+        } else if gaps.is_empty() {
             None
         } else if self.input.is_unbounded && gaps.removed.is_empty() {
             Some(Skipped::Endless)

@@ -69,6 +69,7 @@ impl<'a> SqlCheck<'a> {
             }
             // A control run on Flink takes as long as the run, and would judge no row of it.
             Err(Skipped::Unfinished) if self.oracle.hosted.is_some() => {}
+            Err(Skipped::Unfinished) if self.run.end.is_plan_checked_later => {}
             Err(why) if findings.violations().is_empty() => {
                 results.extend(self.judge_without_table(sink, oracle, why, findings));
             }
@@ -136,7 +137,8 @@ impl<'a> SqlCheck<'a> {
         self.run.check_table_is_final(sink)?;
         let gaps = self.run.gaps(sink);
         let (gap, lacks_records) = (self.run.cause_of(&gaps), !gaps.removed.is_empty());
-        let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(Skipped::InputRemoved)?;
+        let why = gap.clone().unwrap_or(Skipped::InputRemoved);
+        let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(why)?;
         let visible = self.run.visible_table(oracle, sink);
         // The oracle's table lacks the outputs of failed attempts, which are judged separately.
         let lasting = self.run.oracle_table(sink);

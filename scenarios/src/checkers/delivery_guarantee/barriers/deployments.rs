@@ -23,7 +23,7 @@ pub(super) struct EarlierDeployment {
     owner: FindingTopology,
     /// The oldest checkpoint that a later deployment has restored.
     restored: Option<CheckpointId>,
-    /// The oldest checkpoint at whose offsets a later deployment has started.
+    /// The checkpoint at whose offsets the next deployment has started.
     resumed: Option<CheckpointId>,
 }
 
@@ -50,6 +50,17 @@ impl EarlierDeployment {
         }
         let sizes = staging.sizes();
         sizes.filter_map(|(key, outputs)| Some((key.0, outputs, restores.covering(key)?))).collect()
+    }
+
+    /// Whether it has published the outputs of all records that `other` has covered.
+    fn has_overtaken(&self, other: &EarlierDeployment) -> bool {
+        let Some(points) = &self.checker.start_points else { return false };
+        let (reached, covered) =
+            (points.published.concat(), other.checker.oracle.positions.concat());
+        reached.len() == covered.len()
+            && reached.iter().zip(&covered).all(|(reached, covered)| reached >= covered)
+            && self.unpublished().is_empty()
+            && self.checker.expiry.lost().next().is_none()
     }
 
     pub(super) fn pending(&self, new: &Topology) -> Option<Pending> {
@@ -89,7 +100,8 @@ impl BarrierChecker {
     /// Takes over what the deployment before has left in the services.
     pub(crate) fn succeed(&mut self, mut old: BarrierChecker, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
-        self.oracle.is_upgraded |= start.mixes_results || old.oracle.is_upgraded;
+        self.oracle.is_upgraded |= start.restores_drained;
+        self.mixes_results = start.mixes_results || old.mixes_results;
         self.oracle.take_over_queues(&old.oracle);
         self.lineage.exempt_at_sinks(&self.oracle.covered());
         if let Some(checkpoint) = start.resumed {
@@ -98,7 +110,7 @@ impl BarrierChecker {
         let mut direct = std::mem::take(&mut old.direct);
         old.direct.services = direct.services.clone();
         direct.on_ended(&old.dataflow);
-        if start.mixes_results || old.oracle.is_upgraded && start.restored < old.last_completed() {
+        if start.mixes_results || old.mixes_results && start.restored < old.last_completed() {
             direct.unrepeated_until = Some(old.history.generation());
         }
         self.direct.succeed(direct, numbers);
@@ -110,7 +122,6 @@ impl BarrierChecker {
         self.earlier.push(EarlierDeployment { checker: old, owner, restored, resumed });
         for earlier in &mut self.earlier {
             earlier.restored = earlier.restored.min(restored);
-            earlier.resumed = earlier.resumed.min(resumed);
             earlier.checker.restores.on_start_from(restored);
         }
     }
@@ -146,13 +157,33 @@ impl BarrierChecker {
         visible
     }
 
+    /// Returns the checkpoint of each earlier deployment from which the offsets of this one stem.
+    fn ancestors(&self) -> Vec<Option<CheckpointId>> {
+        let mut ancestors = vec![None; self.earlier.len()];
+        let mut wanted = self.earlier.last().and_then(|last| last.resumed);
+        for (index, ancestor) in ancestors.iter_mut().enumerate().rev() {
+            let before = &self.earlier[..index];
+            // The ids of checkpoints rise over the whole life.
+            if before.iter().all(|old| old.checker.last_completed() < wanted) {
+                (*ancestor, wanted) = (wanted, before.last().and_then(|old| old.resumed));
+            }
+        }
+        ancestors
+    }
+
     pub(crate) fn skipped_outputs(&self) -> Vec<SkippedOutputs> {
-        let mut all = Vec::new();
+        let (ancestors, mut all) = (self.ancestors(), Vec::new());
         for (deployment, earlier) in self.earlier.iter().enumerate() {
+            let mut later = self.earlier.iter().zip(&ancestors).skip(deployment + 1);
+            if earlier.resumed < ancestors[deployment]
+                && later.any(|(other, ancestor)| ancestor.is_none() && other.has_overtaken(earlier))
+            {
+                continue;
+            }
             let mut invisible = earlier.unpublished();
             invisible.extend(earlier.checker.expiry.lost());
             invisible.retain(|&(task, _, checkpoint)| {
-                Some(checkpoint) <= earlier.resumed
+                Some(checkpoint) <= ancestors[deployment]
                     && earlier.committer(task, checkpoint, &self.dataflow.topology).is_none()
             });
             for sink in earlier.owner.topology.sinks() {

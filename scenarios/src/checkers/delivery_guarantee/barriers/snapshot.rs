@@ -28,12 +28,16 @@ impl CheckerSnapshot {
     /// Returns the state of a job that starts at these offsets, by component, with nothing else.
     pub(crate) fn at_offsets(job: &Arc<Dataflow>, log: &InputLog, offsets: Vec<Vec<u64>>) -> Self {
         let mut oracle = Oracle::new(Arc::clone(job), log.clone()).snapshot();
-        oracle.positions = offsets;
+        (oracle.first_positions, oracle.positions) = (offsets.clone(), offsets);
         let (partitions, saved) = (log.partitions.len(), vec![None; oracle.positions.len()]);
         let exactly_once = true; // A restore does not take it over.
         let empty = Lineage::new(Arc::clone(job), partitions, exactly_once);
         let lineage = empty.upgraded(job, partitions, &saved, &oracle.positions);
         CheckerSnapshot { lineage, oracle }
+    }
+
+    pub(crate) fn stems_from_offsets(&self) -> bool {
+        !self.oracle.first_positions.is_empty()
     }
 
     /// The offset to read next, by component and partition.
