@@ -126,6 +126,12 @@ pub struct ChainedOperator {
     pub is_keyed: bool,
     /// The part of the key's type whose hash differs between processes, as a sentence.
     pub unstable_key: Option<String>,
+    /// Whether it makes asynchronous calls with a retry strategy.
+    #[serde(default)]
+    pub retries_calls: bool,
+    /// Whether it is the compactor of a `FileSink`.
+    #[serde(default)]
+    pub compacts_files: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -826,6 +826,14 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         },
         Warning::OpenFileChanged { sink: name("archive") },
         Warning::OpenFileAbandoned { sink: name("archive") },
+        Warning::OpenFileHidden { sink: name("archive") },
+        Warning::SavepointClaimed,
+        Warning::RetriesEnded { operator: name("enrich") },
+        Warning::StartsElsewhere {
+            source: name("orders"),
+            position: name("'latest-offset'"),
+            has_offsets: true,
+        },
         Warning::FailoverBehindSavepoint { sink: name("archive") },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];

@@ -16,7 +16,7 @@ use super::cluster::SimulatedCluster;
 use super::savepoint::old_run::{OldRun, SavedProgress, SpoutOffsets};
 use super::savepoint::start_effects::{self, JobStart};
 use super::savepoint::state_match::{self, hosted_state};
-use super::savepoint::{Savepoint, store_export};
+use super::savepoint::{Savepoint, flink_warnings, store_export};
 use super::setup::Setup;
 use crate::checkers::succession::Succession;
 use crate::outcome::{
@@ -105,12 +105,16 @@ fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
     let (setup, checker) = (&old.setup, old.world.watcher().checkers.recovery.barriers());
     let mut saved = setup.old_run().map(|earlier| earlier.saved.clone()).unwrap_or_default();
     let points = checker.start_points.as_deref().expect("the job has an upgrade");
+    if let Some((origin, latest)) = setup.savepoint.as_ref().zip(saved.savepoint.as_ref()) {
+        saved.is_savepoint_subsumed |=
+            origin.checkpoint() == latest.checkpoint() && points.committed.is_some();
+    }
     if let Some((id, snapshot)) = &points.savepoint {
         // The last snapshot also knows the outputs that were published since.
         let is_last = checker.last_completed() == Some(*id);
         let snapshot = if is_last { checker.last_snapshot() } else { snapshot.clone() };
         saved.savepoint = store_export::kept(old, *id, snapshot).ok();
-        saved.is_savepoint_bypassed = false;
+        (saved.is_savepoint_bypassed, saved.is_savepoint_subsumed) = (false, false);
         saved.has_restarted_behind_savepoint = points.has_restarted_behind_savepoint;
     }
     if let Some((id, offsets)) = &points.committed
@@ -214,16 +218,17 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
         || next.topology.components().iter().any(|it| start.lost_in_flight(it).is_some());
     succession.mixes_results |= start.skips_records() || succession.outdates_rows;
     effects.extend(drained);
-    let found = match succession.restored {
-        None if how.stop != StopMode::Drain => start.abandoned_files(&next.scenario),
+    let mut found = match succession.restored {
+        None => flink_warnings::of_empty_state(next, &start, how.stop == StopMode::Drain),
         Some(id) if saved.savepoint.as_ref().is_some_and(|it| it.checkpoint() == id) => {
             // Another execution has overwritten the rows that the savepoint takes for written.
             succession.mixes_results |= saved.is_savepoint_bypassed
                 && next.topology.sinks().any(start_effects::is_idempotent);
-            start.savepoint_warnings(&next.scenario)
+            flink_warnings::of_savepoint(next, &start)
         }
         _ => Vec::new(),
     };
+    found.extend(flink_warnings::of_stop(&old.setup));
     warnings.retain(|known| !found.contains(known));
     warnings.extend(found);
     facts.states.retain(|kept| {
@@ -270,6 +275,12 @@ pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
 /// warning if that is allowed or the run has another failure. An unknown effect is not judged.
 pub(super) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let (setup, scenario) = (&cluster.setup, &cluster.setup.scenario);
+    let checker = &cluster.world.watcher().checkers.recovery;
+    let is_unfinished = setup.log.is_unbounded || !checker.has_finished();
+    let mut operations = setup.plan.operations.iter().map(|planned| &planned.operation);
+    if is_unfinished && operations.any(|it| matches!(it, Operation::StopWithSavepoint { .. })) {
+        outcome.warnings.extend(flink_warnings::of_stop(setup));
+    }
     let Some(old) = setup.old_run().filter(|_| setup.next_hand_over().is_none()) else { return };
     outcome.warnings.extend(old.warnings.iter().cloned());
     for lost in cluster.world.watcher().checkers.recovery.barriers().skipped_outputs() {

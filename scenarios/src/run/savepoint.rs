@@ -28,6 +28,7 @@ use stormglass_sim::time::Span;
 use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 
+pub(super) mod flink_warnings;
 pub(super) mod old_run;
 pub(super) mod start_effects;
 pub(super) mod state_match;

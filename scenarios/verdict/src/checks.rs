@@ -231,8 +231,25 @@ named! {
         or commits a torn row; roll files at each checkpoint, or stop with the savepoint",
     /// A job starts without the state that names the open file of a sink.
     OpenFileAbandoned { sink: Name } = "open-file-abandoned":
-        "on Flink the open file of {sink} stays hidden after a start without state, so its rows \
-        are lost; drain the job, or start from a savepoint",
+        "on Flink the open or uncompacted files of {sink} stay hidden after a start without \
+        state, so their rows are lost; drain the job, or start from a savepoint",
+    /// The last deployment of a job stops without draining.
+    OpenFileHidden { sink: Name } = "open-file-hidden":
+        "on Flink the last rows of {sink} can stay hidden in open or uncompacted files until the \
+        job starts again; stop it with `drain = true`",
+    /// A job starts from a savepoint again, after a checkpoint has subsumed it.
+    SavepointClaimed = "savepoint-claimed":
+        "an earlier job has started from the same savepoint: in the claim mode CLAIM, Flink has \
+        deleted it at that job's first checkpoint, and this start fails; keep NO_CLAIM",
+    /// A job is drained whose asynchronous calls have a retry strategy.
+    RetriesEnded { operator: Name } = "retries-ended":
+        "on Flink a drain gives each waiting retry of {operator} one last attempt: its result is \
+        final, and an exception fails the stop; stop without draining",
+    /// The options of a source choose another start than `upgrade.from`.
+    StartsElsewhere { source: Name, position: Name, has_offsets: bool } = "starts-elsewhere":
+        "without state, Flink starts {source} at {position}, not at {has_offsets:the committed \
+        offsets|the first record}, so it loses or repeats other rows; change its startup mode, or \
+        `upgrade.from`",
     /// A job starts from a savepoint that a restart has restored. Flink takes the last checkpoint.
     FailoverBehindSavepoint { sink: Name } = "failover-behind-savepoint":
         "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \

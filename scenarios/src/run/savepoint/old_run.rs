@@ -31,6 +31,8 @@ pub(crate) struct SavedProgress {
     pub has_restarted_behind_savepoint: bool,
     /// Whether a job without its state has run since that savepoint.
     pub is_savepoint_bypassed: bool,
+    /// Whether a job has started from that savepoint, and completed a checkpoint.
+    pub is_savepoint_subsumed: bool,
     /// The last savepoint for which a drain has fired timers early.
     pub drained: Option<CheckpointId>,
     /// The last checkpoint that has committed offsets.

@@ -1,15 +1,7 @@
-//! The repeats and losses that a start must cause if it does not continue where the job has ended,
-//! and those that Flink's file sink adds.
+//! The repeats and losses that a start must cause if it does not continue where the job has ended.
 
 use stormglass_api::topology::{Component, ComponentKind, Delivery, SourceKind};
-use stormglass_cluster::connector::BoundConnector;
-use stormglass_connectors::part_files::PartFileSettings;
-use stormglass_format::budget::Name;
-use stormglass_format::scenario::Scenario;
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_sql::TableConnector;
-use stormglass_sql::create_table::file_policy::FilePolicy;
-use stormglass_verdict::checks::Warning;
 
 use super::old_run::{SavedProgress, SpoutOffsets};
 use super::state_match::{OFFSETS, cells};
@@ -35,7 +27,7 @@ fn records(count: u64) -> String {
 
 impl JobStart<'_> {
     /// Returns the number of records that a spout reads although their outputs were committed.
-    fn repeated(&self, spout: &Component) -> u64 {
+    pub(super) fn repeated(&self, spout: &Component) -> u64 {
         match spout.source.kind {
             SourceKind::Log => self.saved.published.records_since(&self.offsets, spout),
             _ => 0,
@@ -64,7 +56,7 @@ impl JobStart<'_> {
     }
 
     /// Returns the sum over the spouts whose records reach a component.
-    fn total(&self, component: &Component, count: fn(&Self, &Component) -> u64) -> u64 {
+    pub(super) fn total(&self, component: &Component, count: fn(&Self, &Component) -> u64) -> u64 {
         let reaches = |spout: &&Component| {
             spout.id == component.id || self.job.upstream(component).any(|it| it.id == spout.id)
         };
@@ -128,45 +120,6 @@ impl JobStart<'_> {
             }
         }
         all
-    }
-
-    /// Warns of what Flink does if the job starts from the latest savepoint.
-    pub(crate) fn savepoint_warnings(&self, scenario: &Scenario) -> Vec<Warning> {
-        let has_restarted = self.saved.has_restarted_behind_savepoint;
-        let mut warnings = Vec::new();
-        for component in self.job.topology.sinks() {
-            let sink = Name(component.name.to_string());
-            if !matches!(component.kind, ComponentKind::Sink(Delivery::Transactional)) {
-                continue;
-            }
-            let is_outdated = has_restarted || self.total(component, Self::repeated) > 0;
-            if is_outdated && self.keeps_files_open(scenario, component) {
-                warnings.push(Warning::OpenFileChanged { sink });
-            } else if has_restarted {
-                warnings.push(Warning::FailoverBehindSavepoint { sink });
-            }
-        }
-        warnings
-    }
-
-    /// Warns of the files that Flink never commits if the job starts without state.
-    pub(crate) fn abandoned_files(&self, scenario: &Scenario) -> Vec<Warning> {
-        let sinks = self.job.topology.sinks().filter(|sink| {
-            matches!(sink.kind, ComponentKind::Sink(Delivery::Transactional))
-                && self.total(sink, Self::skipped) > 0
-                && self.keeps_files_open(scenario, sink)
-        });
-        sinks.map(|sink| Warning::OpenFileAbandoned { sink: Name(sink.name.to_string()) }).collect()
-    }
-
-    /// Whether a sink writes to one file across checkpoints.
-    fn keeps_files_open(&self, scenario: &Scenario, sink: &Component) -> bool {
-        let outputs = scenario.origin.script().map_or(Vec::new(), |it| it.script().outputs());
-        let own = outputs.iter().filter(|output| output.sink == sink.name.as_str());
-        own.filter_map(|output| output.target).any(|table| {
-            table.connector == TableConnector::Filesystem
-                && FilePolicy::of(table).is_ok_and(|policy| !policy.rolls_at_checkpoints)
-        }) || sink.service.is_some_and(|id| self.job.topology.service(id).is::<PartFileSettings>())
     }
 }
 

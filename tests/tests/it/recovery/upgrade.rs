@@ -140,10 +140,58 @@ fn a_start_repeats_as_many_outputs_as_it_names() {
 }
 
 #[test]
-fn an_allowed_loss_excuses_no_other() {
-    let mut setup = setup(RUST, "from = 'offsets'", &[ALLOWED, "checkpoint.interval=3s"], 1);
-    setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").unwrap()];
-    assert_eq!(setup.run().verdict.name(), "broken");
+fn an_allowed_loss_or_repeat_excuses_no_other() {
+    let crash = "fault=[{ at = '34s', crash.who = 'worker-1' }]";
+    for upgrade in ["from = 'offsets'", "from = 'nothing'"] {
+        for bug in ["restore-one-too-far", "restored-by-name"] {
+            let mut setup = setup(
+                RUST,
+                upgrade,
+                &[ALLOWED, "checkpoint.interval=3s", "checkpoint.retained=5", crash],
+                1,
+            );
+            setup.bugs = vec![planted_bugs::find_engine_bug(bug).unwrap()];
+            let outcome = setup.run();
+            assert!(outcome.upgrades[0].has_started, "{upgrade}, {bug}");
+            assert!(!outcome.violations().is_empty() && !outcome.verdict.is_hazard(), "{bug}");
+        }
+    }
+}
+
+#[test]
+fn a_start_from_offsets_is_compared_with_the_remaining_records() {
+    let settings = [ALLOWED, "checkpoint.interval=3s"];
+    let outcome = setup(SQL, "from = 'offsets'", &settings, 1).run();
+    assert!(last_count(&outcome) < 400 && outcome.checked(CheckKind::WholeInput));
+    assert!(outcome.results[0].deviations.is_empty() && outcome.results[0].open_cells == 0);
+    let outcome = setup("name = 'word-count'", "from = 'offsets'", &settings, 1).run();
+    assert_holds(&outcome);
+    assert!(outcome.checks.iter().all(|check| check.skipped != Some(Skipped::Upgraded)));
+}
+
+#[test]
+fn tuples_in_flight_are_restored_from_a_checkpoint_and_lost_from_its_offsets() {
+    let settings = [
+        "checkpoint={ interval = '3s', alignment = 'unaligned' }",
+        "flow.batch=1",
+        "topology.cpu.count=105ms",
+    ];
+    let run = |keys: &str| setup(RUST, &format!("stop = 'cancel', {keys}"), &settings, 1).run();
+    assert_eq!(last_count(&run("from = 'checkpoint'")), 400);
+    assert!(effects(&run("from = 'offsets'")).contains("tuples in flight lost"));
+    let rescaled = run("parallelism.count = 3");
+    assert!(matches!(rescaled.unjudged().unwrap().why, Why::NoCheckpoint { .. }));
+}
+
+#[test]
+fn a_start_in_between_aborts_the_transactions_of_a_savepoint() {
+    let life = "operation=[{ at = '10s', savepoint = {} }, \
+        { at = '11s', upgrade = { stop = 'cancel', from = 'nothing' } }, \
+        { at = '14s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
+    let outcome = setup(RUST, "", &[life, "checkpoint.interval=15s"], 1).run();
+    assert!(outcome.verdict.is_hazard());
+    let lost = format!("{} of them", 400 - outcome.published["publish"]);
+    assert!(outcome.upgrades[0].states.last().unwrap().reason.starts_with(&lost));
 }
 
 #[test]
@@ -159,7 +207,7 @@ fn rewound_rows_are_wrong_only_if_no_job_catches_up() {
 }
 
 #[test]
-fn open_files_of_flink_get_a_warning() {
+fn further_losses_on_flink_get_a_warning() {
     let text = "name = 'files'
         topology.script = 'job'
         checkpoint.interval = '3s'
@@ -167,17 +215,24 @@ fn open_files_of_flink_get_a_warning() {
         scripts.job = '''
             CREATE TABLE t (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
             CREATE TABLE o (k INT)
-                WITH ('connector' = 'filesystem', 'path' = '/o', 'format' = 'csv');
+                WITH ('connector' = 'filesystem', 'path' = '/o', 'format' = 'json');
             INSERT INTO o SELECT k FROM t;'''";
+    let twice = "operation=[{ at = '10s', upgrade = {} }, \
+        { at = '20s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
     for (operations, expected) in [
-        (ROLLBACK, Some("open-file-changed")),
-        ("operation=[{ at = '20s', upgrade.from = 'offsets' }]", Some("open-file-abandoned")),
-        ("operation=[{ at = '20s', upgrade = {} }]", None),
+        (ROLLBACK, "open-file-changed"),
+        (twice, "open-file-changed savepoint-claimed"),
+        ("operation=[{ at = '20s', upgrade.from = 'offsets' }]", "open-file-abandoned"),
+        ("operation=[{ at = '20s', upgrade.from = 'nothing' }]", "starts-elsewhere"),
+        ("operation=[{ at = '20s', stop-with-savepoint = {} }]", "open-file-hidden"),
+        ("operation=[{ at = '20s', stop-with-savepoint.drain = true }]", ""),
+        ("operation=[{ at = '20s', upgrade = {} }]", ""),
     ] {
         let scenario = Scenario::parse_with(text, "files.toml", &[operations]).unwrap();
         let outcome = setup_with(&Arc::new(scenario), &Registry::default(), 1).run();
-        let mut names = outcome.warnings.iter().map(Warning::name);
-        assert_eq!(names.find(|name| name.starts_with("open-file")), expected);
+        let names = outcome.warnings.iter().map(Warning::name);
+        let names = Vec::from_iter(names.filter(|name| *name != "upgrade-damage"));
+        assert_eq!(names.join(" "), expected);
     }
 }
 

@@ -11,6 +11,7 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.Obje
 import org.apache.flink.streaming.api.graph.StreamNode;
 import stormglass.connectors.JobSource;
 import stormglass.sandbox.Keys;
+import stormglass.sandbox.Reflection;
 
 /** Operators that run in one task, the head first. `source` is null if it has inputs. */
 record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs, JobSource source) {
@@ -52,9 +53,14 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
                 .putPOJO("inputs", inputs.stream().map(Edge::from).toList());
         for (Node node : nodes) {
             TypeSerializer<?> key = node.stream.getStateKeySerializer();
+            Object factory = node.stream.getOperatorFactory();
+            boolean retries = Reflection.isFlinks(factory, "AsyncWaitOperatorFactory")
+                    && !Reflection.isFlinks(
+                            Reflection.read(factory, "asyncRetryStrategy"), "NoRetryStrategy");
             chain.withArray("operators").addObject()
                     .put("label", node.label()).put("fed_by", node.fedBy)
-                    .put("is_keyed", key != null)
+                    .put("is_keyed", key != null).put("retries_calls", retries)
+                    .put("compacts_files", Reflection.isFlinks(factory, "CompactorOperatorFactory"))
                     .put("unstable_key", key == null ? null : Keys.unstablePart(key));
         }
         if (source != null) {

@@ -1,0 +1,135 @@
+//! Warnings of stops and starts at which Flink loses, hides, tears or repeats further rows.
+
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_connectors::part_files::PartFileSettings;
+use stormglass_flink_host::chain::job_of;
+use stormglass_flink_host::graph::{Chain, ChainedOperator};
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::Operation;
+use stormglass_sql::TableConnector;
+use stormglass_sql::create_table::file_policy::FilePolicy;
+use stormglass_verdict::checks::Warning;
+
+use super::start_effects::JobStart;
+use crate::run::setup::Setup;
+
+/// Returns the warnings for a start from the latest savepoint.
+pub(crate) fn of_savepoint(setup: &Setup, start: &JobStart<'_>) -> Vec<Warning> {
+    let (has_restarted, mut warnings) = (start.saved.has_restarted_behind_savepoint, Vec::new());
+    for sink in committing_sinks(setup) {
+        let is_outdated = has_restarted || start.total(sink, JobStart::repeated) > 0;
+        if is_outdated && keeps_files_open(setup, sink) {
+            warnings.push(Warning::OpenFileChanged { sink: name(sink) });
+        } else if has_restarted {
+            warnings.push(Warning::FailoverBehindSavepoint { sink: name(sink) });
+        }
+    }
+    // The claim mode is usually an option of the command that submits a job.
+    let is_flink_job = setup.scenario.origin.script().is_some() || setup.scenario.has_jar();
+    if is_flink_job && start.saved.is_savepoint_subsumed {
+        warnings.push(Warning::SavepointClaimed);
+    }
+    warnings
+}
+
+/// Returns the warnings for a start from offsets or from nothing.
+pub(crate) fn of_empty_state(
+    setup: &Setup,
+    start: &JobStart<'_>,
+    was_drained: bool,
+) -> Vec<Warning> {
+    let mut warnings = other_start_positions(setup);
+    if !was_drained && start.skips_records() {
+        let sinks = sinks_with_hidden_rows(setup).into_iter();
+        warnings.extend(sinks.map(|sink| Warning::OpenFileAbandoned { sink }));
+    }
+    warnings
+}
+
+/// Returns the warnings for the operation that has ended a deployment before the end of its input.
+pub(crate) fn of_stop(setup: &Setup) -> Vec<Warning> {
+    let operations = || setup.plan.operations.iter().map(|planned| &planned.operation);
+    if operations().any(Operation::drains) {
+        let retrying = hosted_operators(setup, |operator| operator.retries_calls);
+        retrying.map(|operator| Warning::RetriesEnded { operator }).collect()
+    } else if setup.next_hand_over().is_none() {
+        let sinks = sinks_with_hidden_rows(setup).into_iter();
+        sinks.map(|sink| Warning::OpenFileHidden { sink }).collect()
+    } else {
+        Vec::new()
+    }
+}
+
+/// Names the Kafka sources whose own options choose another start than the operation.
+fn other_start_positions(setup: &Setup) -> Vec<Warning> {
+    let has_offsets = setup.savepoint.is_some();
+    let simulated = if has_offsets { "group-offsets" } else { "earliest-offset" };
+    let tables = setup.scenario.origin.script().map_or(Vec::new(), |it| it.script().sources());
+    let mut sources = Vec::new();
+    for table in tables {
+        let mode = match table.connector {
+            TableConnector::Kafka => table.option("scan.startup.mode").unwrap_or("group-offsets"),
+            TableConnector::UpsertKafka => "earliest-offset",
+            _ => continue,
+        };
+        let mode = mode.to_ascii_lowercase();
+        let is_fixed = matches!(&*mode, "specific-offsets" | "timestamp");
+        if mode != simulated && (has_offsets || !is_fixed) {
+            sources.push((table.name.clone(), format!("'{mode}'")));
+        }
+    }
+    let hosted = chains(setup).filter_map(|chain| chain.source.as_ref());
+    for source in hosted.filter(|source| source.has_moving_start && !has_offsets) {
+        sources.push((source.name.clone(), "its latest or committed offsets".into()));
+    }
+    let warn = |(source, position)| Warning::StartsElsewhere {
+        source: Name(source),
+        position: Name(position),
+        has_offsets,
+    };
+    sources.into_iter().map(warn).collect()
+}
+
+/// Returns the sinks that keep rows of a completed checkpoint in open or uncompacted files.
+fn sinks_with_hidden_rows(setup: &Setup) -> Vec<Name> {
+    let sinks = committing_sinks(setup).filter(|sink| {
+        keeps_files_open(setup, sink) || has_policy(setup, sink, |policy| policy.compacts)
+    });
+    sinks.map(name).chain(hosted_operators(setup, |operator| operator.compacts_files)).collect()
+}
+
+fn keeps_files_open(setup: &Setup, sink: &Component) -> bool {
+    has_policy(setup, sink, |policy| !policy.rolls_at_checkpoints)
+        || sink.service.is_some_and(|id| setup.topology.service(id).is::<PartFileSettings>())
+}
+
+fn has_policy(setup: &Setup, sink: &Component, test: fn(&FilePolicy<'_>) -> bool) -> bool {
+    let outputs = setup.scenario.origin.script().map_or(Vec::new(), |it| it.script().outputs());
+    let own = outputs.iter().filter(|output| output.sink == sink.name.as_str());
+    own.filter_map(|output| output.target).any(|table| {
+        table.connector == TableConnector::Filesystem
+            && FilePolicy::of(table).is_ok_and(|policy| test(&policy))
+    })
+}
+
+fn committing_sinks(setup: &Setup) -> impl Iterator<Item = &Component> {
+    let sinks = setup.topology.sinks();
+    sinks.filter(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Transactional)))
+}
+
+fn chains(setup: &Setup) -> impl Iterator<Item = &Chain> {
+    job_of(&setup.topology).into_iter().flat_map(|job| &job.graph.chains)
+}
+
+fn hosted_operators(
+    setup: &Setup,
+    test: fn(&ChainedOperator) -> bool,
+) -> impl Iterator<Item = Name> {
+    let all = chains(setup).flat_map(|chain| &chain.operators);
+    all.filter(move |operator| test(operator)).map(|operator| Name(operator.label.clone()))
+}
+
+fn name(sink: &Component) -> Name {
+    Name(sink.name.to_string())
+}
