@@ -4,7 +4,7 @@
     tests/flink/life.py target/release/stormglass [--predict] [rescale] [kill] [backlog]
 
 Each scenario in `life/` predicts a job of `Life.java`, which is then measured three times. Fails if
-a mean differs by over 20 %. Takes 20 minutes, and needs Java 17, pip and an idle machine.
+a mean differs by over 20 %. Takes 20 minutes, and needs Java 17, pip and two free cores.
 """
 import json
 import subprocess
