@@ -223,9 +223,7 @@ pub(super) fn queries(
 /// starts from one: the rows that Flink then repeats or tears are a warning of that start.
 fn savepoint_kind(scenario: &Scenario) -> CheckpointKind {
     let follows_flink = scenario.checkpoint.timer != control::CheckpointTimer::FullInterval
-        || scenario.checkpoint.are_off()
-        || scenario.origin.script().is_some()
-        || scenario.topology.jar.is_some();
+        || scenario.checkpoint.are_off();
     let has_failovers = scenario.recovery == RecoveryMechanism::Checkpoints
         && scenario.restart_strategy != Some(control::RestartStrategy::NoRestart {});
     let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
