@@ -77,14 +77,3 @@ fn a_source_that_can_skip_records_is_named() {
         assert_shows(&folder.run(&["run", "job.sql"]), 1, &["can skip records"]);
     }
 }
-
-#[test]
-fn the_final_commit_does_not_wait_for_a_lookup_table() {
-    let script = "CREATE TABLE a (id INT, pt AS PROCTIME()) WITH ('connector' = 'datagen');
-        CREATE TABLE b (id INT PRIMARY KEY NOT ENFORCED, v INT)
-            WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/db', 'table-name' = 'b');
-        SELECT a.id, v FROM a LEFT JOIN b FOR SYSTEM_TIME AS OF a.pt ON a.id = b.id;";
-    let folder = job("lookup", &format!("{OFF}{script}"));
-    let output = folder.run(&["run", "job.sql", "--set", "fault=[]", "--set", "topics.b.rate=2/s"]);
-    assert_shows(&output, 0, &["holds"]);
-}

@@ -17,6 +17,7 @@ use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_format::budget::Name;
+use stormglass_inputs::records;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -72,15 +73,6 @@ struct PendingCheckpoint {
     failures_before: u32,
 }
 
-/// Returns the time until the last record of a spout arrives. A lookup table can change later.
-fn streamed_for(run: &RunDescription) -> Span {
-    let is_read =
-        |at: &u16| run.dataflow.topology.spouts().any(|spout| spout.partitions.contains(at));
-    let read = (0..).zip(run.log.partitions.iter()).filter(|(at, _)| is_read(at));
-    let last = read.filter_map(|(_, partition)| partition.arrivals().next_back()).max();
-    last.map_or(Span::ZERO, |last| last.since(Instant::ZERO))
-}
-
 impl Checker for ScheduleChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::CheckpointSchedule, Invariant::Tolerance];
 
@@ -88,7 +80,7 @@ impl Checker for ScheduleChecker {
         ScheduleChecker {
             has_barriers: run.scenario.recovery.takes_checkpoints(),
             settings: run.scenario.checkpoint,
-            off_for: run.scenario.checkpoint.are_off().then(|| streamed_for(run)),
+            off_for: run.scenario.checkpoint.are_off().then(|| records::duration(&run.log)),
             clocks: ClockRates::new(run),
             leader: ServingLeader::default(),
             current: Schedule::default(),
