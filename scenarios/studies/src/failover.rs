@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use serde::Serialize;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario};
+use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario, StateBackend};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::outcome::{
@@ -190,6 +190,10 @@ pub struct FailoverStudy<'a> {
 /// Converts seconds to a duration, rounded up to milliseconds.
 pub fn span(seconds: f64) -> Span {
     Span::millis(libm::ceil(seconds.min(1e9) * 1e3) as u64)
+}
+
+pub fn recovers_locally(Scenario { state, .. }: &Scenario) -> bool {
+    state.local_recovery && matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
 }
 
 /// Returns the vertex with the busiest task, and the share of the time for which that has work.

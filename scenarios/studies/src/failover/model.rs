@@ -11,11 +11,13 @@ use stormglass_sim::units::Bandwidth;
 use super::scheduling::SchedulingSettings;
 use super::{
     FailoverStudy, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState, TriedSettings,
-    WorkerLoss, idle, peak_load, with_fault,
+    WorkerLoss, idle, peak_load, recovers_locally, with_fault,
 };
 
 /// Least time for which a checkpoint is taken to stop processing.
 const MIN_STANDSTILL: f64 = 0.01;
+/// Multiple of its formula that a checkpoint can take without any time for alignment.
+const OVERHEAD: f64 = 1.25;
 /// Share of a recovery by which the estimate for a moment may differ from its simulation.
 const TOLERANCE: f64 = 0.05;
 
@@ -74,8 +76,8 @@ impl SteadyState {
         let formula = checkpoint_time(scenario);
         let mut checkpoint = rescaled(self.checkpoint, checkpoint_time(&self.scenario), formula);
         let is_aligned = |scenario: &Scenario| scenario.barriers.alignment == Alignment::Aligned;
-        if is_aligned(&self.scenario) && !is_aligned(scenario) {
-            checkpoint = checkpoint.min(formula);
+        if is_aligned(&self.scenario) && !is_aligned(scenario) && checkpoint > OVERHEAD * formula {
+            checkpoint = formula;
         }
         let period = (scenario.checkpoint.interval.as_secs_f64())
             .max(checkpoint + scenario.checkpoint.min_pause.as_secs_f64());
@@ -102,9 +104,11 @@ impl TriedSettings {
     fn distance(&self, other: &Scenario) -> impl Ord + use<> {
         let own = &self.scenario;
         (
+            // The cluster decides whether tasks return to their files, and whether a job recovers.
+            (recovers_locally(own) || self.worst.is_err()) && own.cluster != other.cluster,
             own.state.incremental != other.state.incremental,
             own.barriers.alignment != other.barriers.alignment,
-            own.state.local_recovery != other.state.local_recovery,
+            recovers_locally(own) != recovers_locally(other),
             (working_machines(own) - working_machines(other)).abs() as u64,
             own.topology.sinks != other.topology.sinks,
             SchedulingSettings::of(own) != SchedulingSettings::of(other),
@@ -123,16 +127,14 @@ impl FailoverStudy<'_> {
             let size = topology.vertices[name].state.0 as f64;
             (bytes, per_task) = (bytes + size, f64::max(per_task, size / f64::from(flow.tasks)));
         }
-        let download = match (state.backend, self.loss) {
-            (StateBackend::Remote, _) => 0.0,
-            (StateBackend::Log | StateBackend::Embedded, loss) if state.local_recovery => {
-                let lost = if loss == WorkerLoss::Machine { bytes / workers } else { 0.0 };
-                store_time(scenario, lost, 1.0)
-            }
-            _ => store_time(scenario, bytes, workers),
+        let download = match (recovers_locally(scenario), self.loss) {
+            _ if state.backend == StateBackend::Remote => 0.0,
+            (true, WorkerLoss::Process) => 0.0,
+            (true, WorkerLoss::Machine) => store_time(scenario, bytes / workers, 1.0),
+            (false, _) => store_time(scenario, bytes, workers),
         };
         let start = (cluster.deploy_time + cluster.init_time).as_secs_f64().max(MIN_STANDSTILL);
-        let speed = cluster.restore_bandwidth.filter(|_| state.backend != StateBackend::Remote);
+        let speed = cluster.restore_bandwidth.filter(|_| download > 0.0);
         start + download.max(transfer_time(per_task, speed))
     }
 

@@ -9,7 +9,7 @@ use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES, RESERVE, SAFE_LOAD};
 use stormglass_studies::failover::{
-    MAX_LOAD, MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck,
+    MAX_LOAD, MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck, recovers_locally,
 };
 use stormglass_studies::sweep::grid::Unit;
 
@@ -97,7 +97,7 @@ impl AdvicePage<'_> {
             .filter(|trial| trial.is_kept && !matches!(trial.lever, Lever::Machines(..)));
         changes.extend(kept.map(|trial| change(trial.lever, advised)));
         let mut add = |applies: bool, text: String| changes.extend(applies.then_some(text));
-        add(recovers_locally(today) && !recovers_locally(advised), "no local recovery".into());
+        add(recovers_locally(old) && !recovers_locally(new), "no local recovery".into());
         for (name, old, new) in [
             ("checkpoint timeout", old.checkpoint.timeout, new.checkpoint.timeout),
             ("minimum pause", old.checkpoint.min_pause, new.checkpoint.min_pause),
@@ -139,6 +139,9 @@ impl AdvicePage<'_> {
             interval => format_duration(interval),
         });
         row("checkpoints", None, &|settings| {
+            if settings.interval() == 0.0 {
+                return "none".into();
+            }
             let is_incremental = settings.scenario.state.incremental
                 || settings.scenario.state.backend == StateBackend::Remote;
             let is_unaligned = settings.scenario.barriers.alignment == Alignment::Unaligned;
@@ -368,7 +371,7 @@ impl AdvicePage<'_> {
             ),
         );
         warn(
-            recovers_locally(advised) && self.loss == WorkerLoss::Process,
+            recovers_locally(new) && self.loss == WorkerLoss::Process,
             format!(
                 "Local recovery helps only if the killed task manager is back after {}, before \
                  its tasks move, with the same taskmanager.resource-id and process.working-dir. \
@@ -451,11 +454,6 @@ fn working(candidate: &TriedSettings) -> u64 {
 /// Returns the parallelism of the widest vertex.
 fn tasks(candidate: &TriedSettings) -> u16 {
     candidate.scenario.vertex_flows().values().map(|flow| flow.tasks).max().unwrap_or(0)
-}
-
-fn recovers_locally(settings: &TriedSettings) -> bool {
-    let state = &settings.scenario.state;
-    state.local_recovery && matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
 }
 
 fn parallelism(settings: &TriedSettings) -> String {
