@@ -350,11 +350,7 @@ impl<'a> FailoverStudy<'a> {
             _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
                 Err(NoRecovery::Overloaded)
             }
-            Ok(steady) => self.outage(steady, steady.latest_at)?.map(|latest| {
-                let slowest = self.scheduling_times(&scenario).map_or(0.0, |times| times.longest());
-                let worst = latest.with_longest_commit_wait(steady);
-                worst.scheduled_after(slowest.max(worst.scheduled), peak_load(&scenario))
-            }),
+            Ok(steady) => self.worst_outage(steady)?,
             Err(why) => Err(*why),
         };
         let topology = self.setup(&scenario)?.topology.clone();
@@ -367,6 +363,23 @@ impl<'a> FailoverStudy<'a> {
             outages: None,
             is_estimate: false,
         })
+    }
+
+    /// Simulates the failure with the oldest checkpoint. Adds the slowest scheduling and commit.
+    fn worst_outage(&self, steady: &SteadyState) -> Result<Measurement<Outage>, Diagnostic> {
+        let SteadyState { scenario, latest_at, settled_at, checkpoint, .. } = steady;
+        // A simulated task keeps only its newest snapshot on disk, while Flink also keeps that of
+        // the last completed checkpoint. So the failure comes before the trigger, and is moved.
+        let latest = match recovers_locally(scenario) {
+            true => (self.outage(steady, (latest_at - checkpoint).max(*settled_at))?)
+                .map(|earlier| earlier.moved(*latest_at, earlier.scheduled, steady)),
+            false => self.outage(steady, *latest_at)?,
+        };
+        let slowest = self.scheduling_times(scenario).map_or(0.0, |times| times.longest());
+        Ok(latest.map(|latest| {
+            let worst = latest.with_longest_commit_wait(steady);
+            worst.scheduled_after(slowest.max(worst.scheduled), peak_load(scenario))
+        }))
     }
 
     /// Adds the failures at all other moments.

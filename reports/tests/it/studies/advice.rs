@@ -76,6 +76,7 @@ fn advice_for(test: &str, scenario: &str, arguments: &str) -> Value {
     folder.write("job.toml", scenario);
     let (code, advice) = json(&folder, &format!("advise job.toml --mtbf=1d {arguments}"));
     assert_eq!(code, Some(0), "{advice}");
+    assert_eq!(advice["advised"]["estimated"], false);
     advice
 }
 
@@ -135,6 +136,21 @@ fn calls_count_as_load_and_a_backlog_does_not() {
     assert_eq!(advice["today"]["manages_per_s"].as_f64().map(f64::round), Some(2.0));
     assert!(advice["causes"]["calls"].is_string(), "{advice}");
     assert_eq!(advice["advised"]["load"], 0.75);
+}
+
+#[test]
+#[ignore = "slow: a search over settings"]
+fn two_failures_give_the_times_of_all_eight() {
+    let folder = Folder::new("advice-moments");
+    let answers = include_str!("../../../../tests/golden/flink-rest/killed-1.20.json");
+    folder.write("answers.json", answers);
+    let (_, import) = json(&folder, "import flink answers.json -o twin");
+    let (_, advice) = json(&folder, "advise twin/scenario.toml --mtbf=2d");
+    for path in ["/resumed", "/mean", "/typical/recovery", "/worst/recovery"] {
+        let time = |report: &Value| report["recovery"].pointer(path).unwrap().as_f64().unwrap();
+        let ratio = time(&advice["today"]) / time(&import);
+        assert!((0.95..1.05).contains(&ratio), "{path}: {ratio}");
+    }
 }
 
 #[test]

@@ -218,7 +218,7 @@ impl Outage {
     }
 
     /// Estimates the failure at another moment. Commits keep their distance from the restart.
-    fn moved(self, at: f64, scheduled: f64, steady: &SteadyState) -> Outage {
+    pub(super) fn moved(self, at: f64, scheduled: f64, steady: &SteadyState) -> Outage {
         let resumed = scheduled + self.resumed - self.scheduled;
         let catch_up = self.catch_up_factor(steady) * steady.catch_up_time(at, resumed);
         let commit_wait = match steady.is_transactional {

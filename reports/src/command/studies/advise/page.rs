@@ -371,6 +371,12 @@ impl AdvicePage<'_> {
             ),
         );
         warn(
+            recovers_locally(new),
+            "Local state is assumed to outlast a failure during a checkpoint, as in Flink. In \
+             `run`, such a failure downloads all state."
+                .into(),
+        );
+        warn(
             recovers_locally(new) && self.loss == WorkerLoss::Process,
             format!(
                 "Local recovery helps only if the killed task manager is back after {}, before \
