@@ -27,6 +27,13 @@ fn old_job(upgrade: &UpgradeFacts) -> String {
 
 fn new_job(upgrade: &UpgradeFacts) -> String {
     let from = match (upgrade.savepoint, upgrade.from) {
+        _ if upgrade.failed_at.is_some()
+            && upgrade.stop != StopMode::Cancel
+            && !upgrade.has_started =>
+        {
+            return "not started: a failed job takes no savepoint; write `stop = \"cancel\"`"
+                .into();
+        }
         _ if !upgrade.has_started => return "not started".to_string(),
         (None, StartFrom::Nothing) => "nothing".to_string(),
         (None, _) => "nothing, as no checkpoint had completed".to_string(),

@@ -109,5 +109,5 @@ fn a_rescale_finds_its_place_and_the_timeline_has_all_deployments() {
     words.extend(job.iter().flat_map(|setting| ["--set", *setting]));
     let output = folder.run(&words);
     assert_eq!(output.code, Some(0), "{output:?}");
-    assert_eq!(output.out.lines().filter(|line| line.contains(" is granted")).count(), 5);
+    assert_eq!(output.out.lines().filter(|line| line.contains(" assigned to ")).count(), 3);
 }

@@ -58,7 +58,7 @@ fn queues_and_tables_follow_their_components() {
 
 #[test]
 fn a_job_that_has_failed_for_good_starts_again() {
-    let failure = ["restart-strategy.none={}", "fault=[{ at = '3s', crash.who = 'worker' }]"];
+    let failure = ["restart-strategy.none={}", "fault=[{ at = '4s', crash.who = 'worker' }]"];
     let outcome = run(IN_DOUBT, &[&failure[..], &["operation.1.at=10s"]].concat());
     assert_holds(&outcome);
     assert!(outcome.upgrades[0].failed_at.is_some());
