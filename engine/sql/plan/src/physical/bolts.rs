@@ -128,7 +128,7 @@ impl PhysicalPlanner<'_> {
             let emitter_fields = &self.fields[&emitter];
             let keys: Vec<&str> = keys.iter().map(|at| emitter_fields[at + 1].as_str()).collect();
             match keys[..] {
-                [] if is_script => component.global(&emitter, DEFAULT_STREAM),
+                [] if needs_one_task || is_script => component.global(&emitter, DEFAULT_STREAM),
                 [] => component.shuffle(&emitter),
                 _ => component.fields(&emitter, &keys),
             };
