@@ -53,7 +53,11 @@ fn check_fault(scenario: &Scenario, fault: &PlannedFault) -> Result<(), InvalidV
     let resolved_target = fault.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
     let struck =
         resolved_target.transpose().or_else(|error| invalid("", error.message, error.help))?;
-    let target = struck.as_ref().unwrap_or(&fault.target);
+    // A run can resolve the target to the other end of its link.
+    let has_link = |from: &&Target| {
+        fault.action.to().is_none_or(|to| !scenario.cluster.share_machine(from, to))
+    };
+    let target = struck.as_ref().filter(has_link).unwrap_or(&fault.target);
     let tree = fault.trigger.write().concat(fault.action.write_with_target(target));
     let spec = FaultSpec::read(&tree).or_else(|error| invalid("", error.message, error.help))?;
     super::fault::check_action(scenario, &spec).map_err(|wrong| wrong.under(spec.action.name()))

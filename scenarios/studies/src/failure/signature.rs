@@ -33,6 +33,7 @@ impl FailureKey {
                 Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
             }
             Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
+            Finding::UpgradeHarmed { effect, .. } => Some(effect.0.clone()),
             _ => None,
         };
         FailureKey { invariant: violation.invariant(), subject: violation.subject.clone(), message }
