@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::topology::{Component, Topology};
+use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_flink_host::chain::job_of;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, HandOver, Operation, StartFrom, StopMode};
@@ -89,7 +89,7 @@ pub(super) fn judge(
         restored: origin.filter(|it| !it.has_only_offsets).map(Savepoint::checkpoint),
         resumed: origin.map(Savepoint::checkpoint),
         outdates_rows: false,
-        restores_drained: false,
+        restores_other_results: false,
         mixes_results: is_changed || origin.is_some_and(|it| it.is_for_changed_job),
     };
     let warnings = old.setup.old_run().map_or(Vec::new(), |earlier| earlier.warnings.clone());
@@ -145,10 +145,15 @@ fn starting_point(
         true => old.setup.savepoint.as_ref().map(|origin| origin.checkpoint()),
         false => checker.last_completed(),
     };
+    let is_cancelled = old.world.watcher().checkers.killed_at().is_some();
     let own_origin = old.setup.savepoint.as_ref().filter(|it| Some(it.checkpoint()) == last);
     let origin = match (from, own_origin) {
         (StartFrom::Nothing, _) => None,
         (StartFrom::Offsets, _) => offsets(),
+        (StartFrom::Savepoint, _) if saved.savepoint.is_none() && is_cancelled => {
+            let why = "it had no readable savepoint when it was cancelled";
+            return Err(Why::NoCheckpoint { why: Name(why.into()) });
+        }
         (StartFrom::Savepoint, _) => Some(Ok(saved.savepoint.clone().ok_or(Why::NoSavepoint)?)),
         (StartFrom::Checkpoint, Some(origin)) if origin.has_only_offsets => offsets(),
         (StartFrom::Checkpoint, Some(origin)) => Some(Ok(Arc::clone(origin))),
@@ -210,7 +215,9 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
         saved.drained = checkers.recovery.barriers().last_completed();
         succession.mixes_results = true;
     }
-    succession.restores_drained = saved.drained.is_some() && succession.restored == saved.drained;
+    succession.restores_other_results = saved.drained.is_some()
+        && succession.restored == saved.drained
+        || origin.is_some_and(|it| changes_copies(&it.topology, &next.topology));
     let start =
         JobStart { job, offsets, reached, saved, restores_state: succession.restored.is_some() };
     let mut effects = start.effects();
@@ -236,6 +243,17 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
             || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)
     });
     facts.states.extend(effects);
+}
+
+/// Whether a rescale changes the number of copies that an all grouping adds to the results.
+fn changes_copies(old: &Topology, new: &Topology) -> bool {
+    new.components().iter().any(|bolt| {
+        let inputs = || bolt.inputs.iter().filter(|input| !new.is_watermark_input(input));
+        let copied = inputs().filter(|input| matches!(input.grouping, Grouping::All)).count();
+        let only_fills_state = bolt.has_state() && copied < inputs().count();
+        let is_rescaled = old.find(&bolt.name).is_some_and(|it| it.parallelism != bolt.parallelism);
+        copied > 0 && !only_fills_state && is_rescaled
+    })
 }
 
 fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {

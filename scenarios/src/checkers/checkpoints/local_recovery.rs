@@ -16,6 +16,7 @@ use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, Frequent, RunDescription};
+use crate::checkers::succession::Succession;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalRecoveryChecker {
@@ -51,6 +52,10 @@ impl Checker for LocalRecoveryChecker {
             survives_power_loss: state.backend == StateBackend::Embedded,
             ..Default::default()
         }
+    }
+
+    fn succeed(&mut self, old: Self, _: &Succession) {
+        self.faulty_disks = old.faulty_disks;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -5,7 +5,7 @@
 //! Does not verify that a topology resumes reading once it is activated; the progress check covers
 //! that.
 
-use stormglass_api::ids::{Generation, Sender, TaskId};
+use stormglass_api::ids::{Child, Generation, Sender, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -55,7 +55,13 @@ impl Checker for ActivityChecker {
         if self.inactive.is_none() {
             return;
         }
-        if let Some(Observation::Executed { task, from, generation, .. }) = batch.last()
+        // A drain ends the partitions of an inactive spout, and reads nothing.
+        let is_end = |step: &Observation| {
+            matches!(*step, Observation::Executed { child, from, .. }
+                if from == Sender::BROKER && child.0 & Child::end_tick(0).0 == Child::end_tick(0).0)
+        };
+        if let Some(Observation::Executed { task, from, generation, .. }) =
+            batch.iter().rfind(|step| !is_end(step))
             && (self.killed_at.is_some() || *from == Sender::BROKER)
         {
             self.forbidden_execution = Some((*task, *generation));

@@ -141,7 +141,7 @@ fn a_start_repeats_as_many_outputs_as_it_names() {
 
 #[test]
 fn an_allowed_loss_or_repeat_excuses_no_other() {
-    let crash = "fault=[{ at = '34s', crash.who = 'worker-1' }]";
+    let crash = "fault=[{ at = '31s', crash.who = 'worker-1' }]";
     for upgrade in ["from = 'offsets'", "from = 'nothing'"] {
         for bug in ["restore-one-too-far", "restored-by-name"] {
             let mut setup = setup(
@@ -174,7 +174,8 @@ fn tuples_in_flight_are_restored_from_a_checkpoint_and_lost_from_its_offsets() {
     let settings = [
         "checkpoint={ interval = '3s', alignment = 'unaligned' }",
         "flow.batch=1",
-        "topology.cpu.count=105ms",
+        "topology.cpu.count=90ms",
+        "fault=[{ at = '15s', pause = { who = 'broker', for = '2s' } }]",
     ];
     let run = |keys: &str| setup(RUST, &format!("stop = 'cancel', {keys}"), &settings, 1).run();
     assert_eq!(last_count(&run("from = 'checkpoint'")), 400);

@@ -100,7 +100,7 @@ impl BarrierChecker {
     /// Takes over what the deployment before has left in the services.
     pub(crate) fn succeed(&mut self, mut old: BarrierChecker, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
-        self.oracle.is_upgraded |= start.restores_drained;
+        self.oracle.is_upgraded |= start.restores_other_results;
         self.mixes_results = start.mixes_results || old.mixes_results;
         self.oracle.take_over_queues(&old.oracle);
         self.lineage.exempt_at_sinks(&self.oracle.covered());
