@@ -136,7 +136,7 @@ impl ImportPage<'_> {
             let [resumed, mean, worst] =
                 [outages.resumed, outages.mean, outages.worst.recovery].map(format_duration);
             let text = format!(
-                "simulated at a scale of 1:{}, tasks run again after {resumed} and have caught up \
+                "simulated at a scale of 1:{}, tasks run again after {resumed} and have recovered \
                  after {mean} on average, {worst} at worst",
                 count(outages.typical.scale)
             );
