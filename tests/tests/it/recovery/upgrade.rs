@@ -356,6 +356,7 @@ fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
     let text = "name = 'stopped'
         topology.script = 'job'
         topics.few = { rate = '1000/s', rows.count = 20 }
+        checkpoint.timer = 'full-interval'
         operation = [{ at = '8ms', stop-with-savepoint = {} }]
         scripts.job = '''
             CREATE TABLE few (k INT, pt AS PROCTIME())
