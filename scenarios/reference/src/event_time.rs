@@ -155,7 +155,8 @@ impl SpoutWatermarks {
             emitted.watermark = Some(next);
             signals.push(Value::Int(next));
         }
-        if all_idle && !std::mem::replace(&mut emitted.idle, all_idle) {
+        // The final watermark also ends the idleness of a task.
+        if !std::mem::replace(&mut emitted.idle, all_idle) && all_idle {
             signals.push(Value::Bool(false));
         }
         signals
