@@ -65,8 +65,8 @@ fn a_failover_passes_over_a_savepoint() {
     let run = "stormglass run job.sql --allow no-checkpoints -v \
         --set 'operation=[{ at = \"30%\", savepoint = {} }]' \
         --set 'fault=[{ at = \"60%\", crash.who = \"worker\" }]'";
-    for more in ["", "--set checkpoint.interval=1min"] {
-        assert_shows(&folder.shell(&format!("{run} {more}")), 0, &["empty state"]);
+    for (more, start) in [("", "empty state"), ("--set checkpoint.interval=1min", "chk1")] {
+        assert_shows(&folder.shell(&format!("{run} {more}")), 0, &[start]);
     }
 }
 
