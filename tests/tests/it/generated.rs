@@ -123,6 +123,11 @@ fn a_new_leader_may_list_a_write_that_the_old_one_never_reported() {
 }
 
 #[test]
+fn an_idle_source_that_has_skipped_to_its_end_can_be_drained() {
+    run_saved("drain-after-a-skipped-end", 32_067, None);
+}
+
+#[test]
 fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
     run_saved("writes-after-removed-input", 537, None);
 }
