@@ -5,6 +5,7 @@ pub(crate) mod at_least_once;
 pub(crate) mod changelog;
 pub(crate) mod checkpoint_storm;
 pub(crate) mod interval;
+mod life;
 pub(crate) mod manual_acks;
 pub(crate) mod micro_batches;
 pub(crate) mod properties;
