@@ -159,11 +159,17 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }
-    // A stored file arrives at once, so its last tuples wait for all the others.
+    // A file arrives at once, so its last tuples and the next barrier wait for all the others.
     let has_burst = draft.has(("medium", "stored files"))
+        || draft.has(("medium", "local files"))
         || draft.has(("medium of the second topic", "stored files"));
     if is_calm(draft) && has_burst && draft.sets("acking.message-timeout") {
         draft.set("acking.message-timeout", "'30s'");
+    }
+    // A task makes only some 20 conditional updates a second, so a file takes minutes.
+    let is_slow = has_burst && draft.sets("topology.settings.updates");
+    if is_calm(draft) && is_slow && draft.accepted().recovery.takes_checkpoints() {
+        draft.set("checkpoint.timeout", "'5m'");
     }
     draft.validate(draft.overrides)
 }
