@@ -201,7 +201,8 @@ impl Report<'_> {
 
     fn caveats(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
-        let mut caveats = Vec::from_iter(self.missing_comparison().map(String::from));
+        let mut caveats = Vec::from_iter(self.earlier_failures());
+        caveats.extend(self.missing_comparison().map(String::from));
         let unknown = self.scenario.lack_of_meaning();
         caveats.extend(unknown.map(|why| format!("its meaning was not checked: {why}")));
         let unaudited = self.outcome.unaudited_sinks().into_iter();

@@ -79,6 +79,15 @@ impl Report<'_> {
         let mut damage = states.map(|state| state.effect).filter(|effect| effect.is_damage());
         let only_repeats = damage.all(|effect| effect == UpgradeEffect::Repeated);
         let harm = if only_repeats { "repeats outputs" } else { "leaves wrong state" };
-        format!("the upgrade {harm}, which is allowed")
+        let failure = unless_empty("; ", &self.earlier_failures().unwrap_or_default(), "");
+        format!("the upgrade {harm}, which is allowed{failure}")
+    }
+
+    /// Names the failures that only a new deployment has ended, for a run that holds.
+    pub(super) fn earlier_failures(&self) -> Option<String> {
+        let failures = self.outcome.upgrades.iter().filter_map(|upgrade| upgrade.failed_at);
+        let times = Vec::from_iter(failures.map(instant)).join(" and ");
+        (!times.is_empty())
+            .then(|| format!("the job failed for good at {times}, and was deployed again"))
     }
 }
