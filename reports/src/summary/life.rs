@@ -76,9 +76,15 @@ impl Report<'_> {
     /// Returns the first line for a run whose upgrades do damage that is allowed.
     pub(super) fn allowed_upgrade_damage(&self) -> String {
         let states = self.outcome.upgrades.iter().flat_map(|upgrade| &upgrade.states);
-        let mut damage = states.map(|state| state.effect).filter(|effect| effect.is_damage());
-        let only_repeats = damage.all(|effect| effect == UpgradeEffect::Repeated);
-        let harm = if only_repeats { "repeats outputs" } else { "leaves wrong state" };
+        let damage = Vec::from_iter(states.filter(|state| state.effect.is_damage()));
+        let harm = if damage.iter().all(|state| state.effect == UpgradeEffect::Repeated) {
+            "repeats outputs"
+        } else if damage.iter().any(|it| it.effect == UpgradeEffect::Lost && it.state == "outputs")
+        {
+            "loses outputs"
+        } else {
+            "leaves wrong state"
+        };
         let failure = unless_empty("; ", &self.earlier_failures().unwrap_or_default(), "");
         format!("the upgrade {harm}, which is allowed{failure}")
     }
