@@ -51,8 +51,15 @@ fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut R
         && let Some(job) = job_of(&cluster.setup.topology)
     {
         match host.session.match_states(job) {
-            // A job that has started has ignored each unclaimed state.
-            Ok(all) => facts.states = all.into_iter().map(|one| hosted_state(one, true)).collect(),
+            Ok(all) => {
+                use UpgradeEffect::{CountedTwice, EndedEarly, Repeated, Rewound};
+                // The host does not know the effects of the stop and of the starting point.
+                facts.states.retain(|state| {
+                    matches!(state.effect, CountedTwice | EndedEarly | Repeated | Rewound)
+                });
+                // A job that has started has ignored each unclaimed state.
+                facts.states.splice(..0, all.into_iter().map(|one| hosted_state(one, true)));
+            }
             Err(failure) => outcome.warnings.push(Warning::Program {
                 component: Name(job.graph.name.clone()),
                 note: UserText(format!("the states that it has used are not known: {failure}")),
