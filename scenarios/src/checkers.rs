@@ -239,7 +239,7 @@ impl Checkers {
         snapshot: &CheckerSnapshot,
     ) {
         self.recovery.inherit(savepoint, snapshot);
-        // The replays of the earlier run are unknown.
+        // The replays of the earlier deployment are unknown.
         self.whole_input.exact = None;
         if snapshot.stems_from_offsets() {
             self.whole_input.on_start_from_offsets(log);

@@ -68,7 +68,7 @@ pub enum UpgradeEffect {
     Migrated,
     /// Not in the savepoint.
     New,
-    /// Dropped, because the new job does not claim it.
+    /// Not claimed by the new job, or left incomplete by a start that skips records.
     Lost,
     /// A spout has no offsets for a topic that the old job has read.
     Replayed,

@@ -2,7 +2,7 @@
 //!
 //! The value is self-contained: it holds the state of every task and of the checkers.
 //!
-//! A retained checkpoint works too: its files are merged, and the new run owns the copy. A
+//! A retained checkpoint works too: its files are merged, and the new job owns the copy. A
 //! checkpoint with in-flight data needs the same tasks, because that data belongs to their
 //! channels. Flink can also rescale from it, but cannot change the job graph.
 
@@ -34,7 +34,7 @@ pub(super) mod start_effects;
 pub(super) mod state_match;
 pub(super) mod store_export;
 
-/// State that a run hands to the next run of the same job.
+/// State that a deployment hands to a later one of the same job.
 #[derive(Clone, Debug)]
 pub struct Savepoint {
     /// The completed checkpoint, with all task snapshots inline.
@@ -45,7 +45,7 @@ pub struct Savepoint {
     pub(super) is_for_changed_job: bool,
     /// Whether it has only the offsets of its checkpoint.
     pub(super) has_only_offsets: bool,
-    /// The input, which the next run continues to read.
+    /// The input, which the next deployment continues to read.
     pub(crate) log: InputLog,
     pub(crate) checkers: CheckerSnapshot,
     pub(crate) auditor: Auditor,
@@ -73,7 +73,7 @@ impl Savepoint {
             Ok(Arc::new(handle))
         };
         let completed = CompletedCheckpoint {
-            // The next run sees an ordinary savepoint, taken before its first generation.
+            // The next deployment sees an ordinary savepoint, taken before its first generation.
             kind: CheckpointKind::Savepoint,
             generation: Generation(0),
             attempt: Attempt(0),
@@ -92,7 +92,7 @@ impl Savepoint {
         })
     }
 
-    /// Returns the checkpoint id. The next run continues numbering from it.
+    /// Returns the checkpoint id. The next deployment continues numbering from it.
     pub fn checkpoint(&self) -> CheckpointId {
         self.completed.checkpoint
     }
@@ -187,8 +187,8 @@ fn read_snapshot(
     Ok(data)
 }
 
-/// Returns the error for a checkpoint that no run can start from.
+/// Returns the error for a checkpoint that no job can start from.
 pub(crate) fn not_restorable(checkpoint: CheckpointId, why: &str) -> Diagnostic {
-    let message = format!("no run can start from checkpoint {}: {why}", checkpoint.0);
+    let message = format!("no job can start from checkpoint {}: {why}", checkpoint.0);
     Diagnostic::new("", message)
 }
