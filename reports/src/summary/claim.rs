@@ -33,7 +33,7 @@ impl Report<'_> {
     }
 
     /// Returns the limits of the guarantee of a Java job.
-    fn scope_of_guarantee(&self) -> String {
+    pub(super) fn scope_of_guarantee(&self) -> String {
         let sinks =
             Vec::from_iter(self.outcome.warnings.iter().filter_map(|warning| match warning {
                 Warning::GuaranteeEndsAtSink { sink, .. } => Some(sink.0.as_str()),
@@ -199,7 +199,7 @@ impl Report<'_> {
         self.totals_by_cause().into_iter().filter_map(describe).collect()
     }
 
-    fn caveats(&self) -> Vec<String> {
+    pub(super) fn caveats(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
         let mut caveats = Vec::from_iter(self.earlier_failures());
         caveats.extend(self.missing_comparison().map(String::from));

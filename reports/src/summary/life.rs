@@ -85,8 +85,10 @@ impl Report<'_> {
         } else {
             "leaves wrong state"
         };
-        let failure = unless_empty("; ", &self.earlier_failures().unwrap_or_default(), "");
-        format!("the upgrade {harm}, which is allowed{failure}")
+        let otherwise = format!("; otherwise {}", self.scenario.guarantee);
+        let scope = unless_empty(&otherwise, &self.scope_of_guarantee(), "");
+        let claim = format!("the upgrade {harm}, which is allowed{scope}");
+        [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
     }
 
     /// Names the failures that only a new deployment has ended, for a run that holds.

@@ -8,7 +8,7 @@ use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
 use stormglass_flink_rules::{HazardKind, has_moving_start};
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Scenario, StopMode};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
@@ -37,7 +37,12 @@ impl RunOutcome {
 
         let mut effects = Vec::new();
         if !hidden.is_empty() {
-            effects.push(format!("no row of {} is visible while the job runs", hidden.join(", ")));
+            let sinks = hidden.join(", ");
+            let has_committed = self.upgrades.iter().any(|it| it.stop != StopMode::Cancel);
+            effects.push(match has_committed {
+                true => format!("rows of {sinks} become visible only when the job stops"),
+                false => format!("no row of {sinks} is visible while the job runs"),
+            });
         }
         let skipping = sources_with_moving_start(scenario, graph).join(", ");
         if has_failed {

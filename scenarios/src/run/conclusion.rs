@@ -211,6 +211,7 @@ pub(super) fn outcome(
     }
     programs::judge(cluster, &mut outcome);
     hosted::judge(cluster, &mut outcome);
+    hand_over::carry_caveats(&cluster.setup, &mut outcome);
     hand_over::report_damage(cluster, &mut outcome);
     if cluster.setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
         outcome.judge_without_checkpoints(scenario, &cluster.setup.topology);

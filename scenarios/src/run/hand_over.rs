@@ -7,9 +7,10 @@ use stormglass_flink_host::chain::job_of;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, HandOver, Operation, StartFrom, StopMode};
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_verdict::checks::Warning;
+use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, FindingTopology, Subject, UserText, Violation};
 
 use super::cluster::SimulatedCluster;
@@ -93,7 +94,7 @@ pub(super) fn judge(
         mixes_results: is_changed || origin.is_some_and(|it| it.is_for_changed_job),
     };
     let warnings = old.setup.old_run().map_or(Vec::new(), |earlier| earlier.warnings.clone());
-    let mut old_run = OldRun { outcome, facts, start, saved, warnings };
+    let mut old_run = OldRun { outcome, facts, effects: Vec::new(), start, saved, warnings };
     if old_run.facts.has_started {
         add_effects(old, next, how, &mut old_run);
     }
@@ -238,11 +239,8 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
     found.extend(flink_warnings::of_stop(&old.setup));
     warnings.retain(|known| !found.contains(known));
     warnings.extend(found);
-    facts.states.retain(|kept| {
-        kept.effect != UpgradeEffect::Kept
-            || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)
-    });
-    facts.states.extend(effects);
+    start_effects::add_to(&mut facts.states, &effects);
+    old_run.effects = effects;
 }
 
 /// Whether a rescale changes the number of copies that an all grouping adds to the results.
@@ -286,6 +284,51 @@ pub(super) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
         new.recoveries.clone_from(&old.recoveries);
         new.published.clone_from(&old.published);
         new.trace = None;
+    }
+}
+
+/// Adds the warnings and skipped checks of earlier deployments that a later one cannot make up for.
+pub(super) fn carry_caveats(setup: &Setup, new: &mut RunOutcome) {
+    let Some(OldRun { outcome: old, start, .. }) = setup.old_run() else { return };
+    let own = new.warnings.len();
+    for warning in &old.warnings {
+        let mut warning = warning.clone();
+        if let Warning::FallsBehind { job, .. } = &mut warning
+            && job.0 == start.old.topology.name()
+        {
+            job.0 = format!("{} {}", job.0, start.old.name.0);
+        }
+        let Some(subject) = lasting_subject(&warning) else { continue };
+        let is_same =
+            |it: &Warning| it.name() == warning.name() && lasting_subject(it) == Some(subject);
+        if !new.warnings[..own].iter().any(is_same) {
+            new.warnings.push(warning);
+        }
+    }
+    for gap in &old.checks {
+        if matches!(gap.skipped, Some(Skipped::UnknownState { .. })) {
+            new.checks.retain(|it| it.check != gap.check || it.subject != gap.subject);
+            new.checks.push(gap.clone());
+        }
+    }
+    new.checks.cold_sort_by_key(|facts| facts.check);
+}
+
+/// Returns the subject of a warning that outlasts its deployment. The other warnings are about the
+/// scenario or the end of the run, and the last deployment decides them.
+fn lasting_subject(warning: &Warning) -> Option<&str> {
+    match warning {
+        Warning::FallsBehind { job: name, .. }
+        | Warning::GuaranteeEndsAtSink { sink: name, .. }
+        | Warning::Program { component: name, .. }
+        | Warning::RowsTolerated { sink: name, .. }
+        | Warning::RowsAfterCommit { sink: name, .. }
+        | Warning::PartitionCommitFails { sink: name, .. }
+        | Warning::WatermarkStood { bolt: name, .. }
+        | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::MiscasedColumn { table: name, .. } => Some(&name.0),
+        Warning::SettingAssumed { condition } => Some(&condition.0),
+        _ => None,
     }
 }
 

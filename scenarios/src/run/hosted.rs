@@ -10,6 +10,7 @@ use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
 use super::cluster::SimulatedCluster;
+use super::savepoint::start_effects;
 use super::savepoint::state_match::hosted_state;
 use crate::outcome::{RunOutcome, Unjudged, UpgradeEffect, Verdict, Why};
 
@@ -48,17 +49,14 @@ fn update_states(cluster: &SimulatedCluster, host: &ClusterHost, outcome: &mut R
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
     if host.session.has_changed_job()
         && facts.states.iter().any(|state| is_open(state.effect))
+        && let Some(old) = cluster.setup.old_run()
         && let Some(job) = job_of(&cluster.setup.topology)
     {
         match host.session.match_states(job) {
             Ok(all) => {
-                use UpgradeEffect::{CountedTwice, EndedEarly, Repeated, Rewound};
-                // The host does not know the effects of the stop and of the starting point.
-                facts.states.retain(|state| {
-                    matches!(state.effect, CountedTwice | EndedEarly | Repeated | Rewound)
-                });
                 // A job that has started has ignored each unclaimed state.
-                facts.states.splice(..0, all.into_iter().map(|one| hosted_state(one, true)));
+                facts.states = all.into_iter().map(|one| hosted_state(one, true)).collect();
+                start_effects::add_to(&mut facts.states, &old.effects);
             }
             Err(failure) => outcome.warnings.push(Warning::Program {
                 component: Name(job.graph.name.clone()),

@@ -137,6 +137,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
         args.failure.unwrap_or(if is_crash { WorkerLoss::Process } else { WorkerLoss::Machine });
     let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
     status.show("advise: measuring the job");
+    let has_operations = !given.operations.is_empty();
     let mut scenario = if is_measured { measure_vertices(setup)? } else { given };
     if let Some(timeout) =
         args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
@@ -154,7 +155,14 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     let study = FailoverStudy::new(registry, loss, crate::command::job_count(args.jobs), on_run);
     let adviser = Adviser::new(study, goals);
     let advice = adviser.advise(&scenario)?;
-    let page = AdvicePage { advice: &advice, goals, loss, is_measured, out: args.out.as_deref() };
+    let page = AdvicePage {
+        advice: &advice,
+        goals,
+        loss,
+        is_measured,
+        has_operations,
+        out: args.out.as_deref(),
+    };
     let text = if args.json { to_json(&page) } else { page.render(Terminal::of_stdout()) };
     let is_met = goals.are_met(&advice.advised);
     let mut result =

@@ -109,8 +109,9 @@ fn a_latency_that_commits_cannot_meet_needs_another_sink() {
     let (code, advice) = json(
         &Folder::new("advice-sink"),
         "advise --state=50MB --rate=5k/s --bandwidth=1Gbit/s --mtbf=7d --max-recovery=30s \
-         --max-latency=1s --interval=10s",
+         --max-latency=1s --interval=10s --set=operation=[{at='5s',savepoint={}}]",
     );
+    assert!(advice["warnings"].to_string().contains("ignores the scenario's operations"));
     let changes = ["an idempotent sink", "a heartbeat timeout of 7 s", "1 spare worker"];
     assert_eq!((code, &advice["changes"]), (Some(0), &Value::from_iter(changes)));
     let number = |path| advice["advised"].pointer(path).and_then(Value::as_f64).unwrap();

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_api::topology::{Component, Topology};
+use stormglass_api::topology::{Component, SourceKind, Topology};
 use stormglass_verdict::checks::Warning;
 
 use super::Savepoint;
 use crate::checkers::succession::Succession;
-use crate::outcome::{RunOutcome, UpgradeFacts};
+use crate::outcome::{RunOutcome, UpgradeFacts, UpgradedState};
 
 #[derive(Debug)]
 pub(crate) struct OldRun {
     /// The outcome of the life so far, whose verdict holds only if the new job starts.
     pub outcome: RunOutcome,
     pub facts: UpgradeFacts,
+    /// The entries of `facts.states` that follow from the ways to stop and to start.
+    pub effects: Vec<UpgradedState>,
     pub start: Succession,
     pub saved: SavedProgress,
     /// The differences from Flink at all starts so far.
@@ -46,7 +48,22 @@ pub(crate) struct SavedProgress {
 
 /// The next offsets, by the name of a spout and partition.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SpoutOffsets(BTreeMap<(String, u16), u64>);
+pub(crate) struct SpoutOffsets(BTreeMap<OffsetKey, u64>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct OffsetKey {
+    spout: String,
+    partition: u16,
+    /// Spouts share a log, but each has its own queue.
+    is_log: bool,
+}
+
+impl OffsetKey {
+    fn new(spout: &Component, partition: u16) -> Self {
+        let is_log = matches!(spout.source.kind, SourceKind::Log);
+        OffsetKey { spout: spout.name.to_string(), partition, is_log }
+    }
+}
 
 impl SpoutOffsets {
     /// `offsets` are by component and partition.
@@ -54,19 +71,27 @@ impl SpoutOffsets {
         let mut all = BTreeMap::new();
         for (component, offsets) in topology.components().iter().zip(offsets) {
             let own = (0..).zip(offsets).filter(|(at, _)| component.partitions.contains(at));
-            all.extend(own.map(|(at, next)| ((component.name.to_string(), at), *next)));
+            all.extend(own.map(|(at, next)| (OffsetKey::new(component, at), *next)));
         }
         SpoutOffsets(all)
     }
 
     pub(crate) fn get(&self, spout: &Component, partition: u16) -> u64 {
-        self.0.get(&(spout.name.to_string(), partition)).copied().unwrap_or(0)
+        self.find(&OffsetKey::new(spout, partition))
+    }
+
+    /// A spout with an unknown name gets the highest offset among the readers of its topic.
+    fn find(&self, key: &OffsetKey) -> u64 {
+        let readers = self.0.iter().filter(|(it, _)| key.is_log && it.partition == key.partition);
+        self.0.get(key).or_else(|| readers.map(|(_, next)| next).max()).copied().unwrap_or(0)
     }
 
     pub(crate) fn raise_to(&mut self, other: SpoutOffsets) {
+        for (key, own) in &mut self.0 {
+            *own = other.find(key).max(*own);
+        }
         for (key, next) in other.0 {
-            let own = self.0.entry(key).or_default();
-            *own = next.max(*own);
+            self.0.entry(key).or_insert(next);
         }
     }
 

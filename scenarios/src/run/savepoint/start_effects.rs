@@ -141,3 +141,26 @@ pub(crate) fn of_drain(
         })
         .collect()
 }
+
+/// Adds the effects of a start to the matched states. A state that has one is not listed as kept.
+pub(crate) fn add_to(states: &mut Vec<UpgradedState>, effects: &[UpgradedState]) {
+    states.retain(|kept| {
+        kept.effect != UpgradeEffect::Kept
+            || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)
+    });
+    states.extend_from_slice(effects);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loss_at_the_start_overrides_a_match() {
+        let state = |name, effect| UpgradedState::new("count", name, effect, String::new());
+        let (kept, lost) = (UpgradeEffect::Kept, UpgradeEffect::Lost);
+        let mut states = vec![state("total", kept), state("sum", kept)];
+        add_to(&mut states, &[state("total", lost)]);
+        assert_eq!(states, [state("sum", kept), state("total", lost)]);
+    }
+}

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use stormglass::page::Terminal;
+use stormglass::summary::Report;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, setup};
-use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::{Invariant, UserText};
 
 /// The job is cancelled while the commits of its last checkpoint cannot reach the service.
 const IN_DOUBT: &str = "name = 'in-doubt'
@@ -24,6 +27,21 @@ const IN_DOUBT: &str = "name = 'in-doubt'
 
 fn run(text: &str, settings: &[&str]) -> RunOutcome {
     setup(&Arc::new(Scenario::parse_with(text, "life.toml", settings).unwrap()), 0).run()
+}
+
+fn first_line(text: &str, outcome: &RunOutcome) -> String {
+    let job = setup(&Arc::new(Scenario::parse_with(text, "life.toml", &["fault=[]"]).unwrap()), 0);
+    let report = Report {
+        scenario: &job.scenario,
+        topology: &job.topology,
+        outcome,
+        rerun_command: "",
+        show_timeline: false,
+        has_usable_case: true,
+        terminal: Terminal::NONE,
+        shrunk: None,
+    };
+    report.verdict_sentence().1
 }
 
 #[test]
@@ -62,6 +80,9 @@ fn a_job_that_has_failed_for_good_starts_again() {
     let outcome = run(IN_DOUBT, &[&failure[..], &["operation.1.at=10s"]].concat());
     assert_holds(&outcome);
     assert!(outcome.upgrades[0].failed_at.is_some());
+    let line = first_line(IN_DOUBT, &outcome);
+    assert!(line.contains("; the job failed for good at "), "{line}");
+    assert!(line.contains(", and was deployed again"), "{line}");
     assert_eq!(outcome.published["publish"], 200);
 }
 
@@ -94,4 +115,42 @@ fn a_start_waits_for_the_download_and_loads_its_tasks_in_parallel() {
         let start = outcome.upgrades[0].reading_at.unwrap().since(outcome.upgrades[0].at);
         assert!((start.as_secs_f64() - seconds).abs() < 1.0, "{disk}: {start}");
     }
+}
+
+const RENAMED_SPOUT: &str = "name = 'renamed'
+    allow-hazards = ['upgrade']
+    topology.name = 'word-count'
+    input = { rate = '10/s', words.count = 100 }
+    operation = [{ at = '5s', upgrade = { from = 'nothing', name = 'page-views' } }]";
+
+#[test]
+fn a_renamed_spout_repeats_its_topic_and_the_first_line_keeps_its_caveats() {
+    let mut outcome = run(RENAMED_SPOUT, &[]);
+    let condition = UserText("your cluster enables checkpoints".into());
+    outcome.warnings.push(Warning::SettingAssumed { condition });
+    let line = first_line(RENAMED_SPOUT, &outcome);
+    assert!(line.starts_with("the upgrade repeats outputs, which is allowed"), "{line}");
+    assert!(line.contains("only if your cluster") && line.ends_with("warnings"), "{line}");
+}
+
+#[test]
+fn a_stop_commits_rows_although_checkpoints_are_off() {
+    for (stop, expected) in [("savepoint", "only when the job stops"), ("cancel", "no row of")] {
+        let upgrade = format!("operation=[{{ at = '5s', upgrade.stop = '{stop}' }}]");
+        let warnings = run(RENAMED_SPOUT, &["checkpoint.interval=0s", &upgrade]).warnings;
+        assert!(format!("{warnings:?}").contains(expected), "{warnings:?}");
+    }
+}
+
+#[test]
+fn the_overload_of_an_earlier_deployment_stays_a_warning() {
+    let job = "name = 'slow'
+        topology = { name = 'word-count', cpu.count = '15ms', parallelism.count = 1 }
+        input = { rate = '100/s', words.count = 1_000 }
+        phases.lull = '2min'
+        operation = [{ at = '8s', upgrade.parallelism.count = 4 }]";
+    let outcome = run(job, &[]);
+    assert_holds(&outcome);
+    let is_old = |it: &Warning| matches!(it, Warning::FallsBehind { job, .. } if job.0.ends_with("before the upgrade"));
+    assert!(outcome.warnings.iter().any(is_old), "{:?}", outcome.warnings);
 }

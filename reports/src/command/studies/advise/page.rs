@@ -26,6 +26,7 @@ pub(super) struct AdvicePage<'a> {
     pub(super) loss: WorkerLoss,
     /// Whether the vertices were measured in a run of the job's code.
     pub(super) is_measured: bool,
+    pub(super) has_operations: bool,
     pub(super) out: Option<&'a Path>,
 }
 
@@ -322,6 +323,10 @@ impl AdvicePage<'_> {
             }));
         }
         let mut warn = |applies: bool, text: String| sentences.extend(applies.then_some(text));
+        warn(
+            self.has_operations,
+            "The advice ignores the scenario's operations; `run` simulates them.".into(),
+        );
         warn(
             limit > KAFKA_TRANSACTION_LIMIT && advised.transaction_age().is_some(),
             format!(
