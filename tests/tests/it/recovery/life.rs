@@ -151,6 +151,9 @@ fn the_overload_of_an_earlier_deployment_stays_a_warning() {
         operation = [{ at = '8s', upgrade.parallelism.count = 4 }]";
     let outcome = run(job, &[]);
     assert_holds(&outcome);
-    let is_old = |it: &Warning| matches!(it, Warning::FallsBehind { job, .. } if job.0.ends_with("before the upgrade"));
+    let is_old = |warning: &Warning| match warning {
+        Warning::FallsBehind { job, .. } => job.0.ends_with("before the upgrade"),
+        _ => false,
+    };
     assert!(outcome.warnings.iter().any(is_old), "{:?}", outcome.warnings);
 }
