@@ -130,8 +130,12 @@ impl Report<'_> {
                 (Style::Red, parts.join("; "))
             }
             Verdict::Broken { violations } => {
-                let invariants: Vec<&str> =
-                    violations.iter().map(|v| self.invariant_name(v.invariant())).collect();
+                let mut invariants = Vec::new();
+                for name in violations.iter().map(|it| self.invariant_name(it.invariant())) {
+                    if !invariants.contains(&name) {
+                        invariants.push(name);
+                    }
+                }
                 // A script that fails on its own rows cannot finish.
                 let is_stuck = self.scenario.origin.script().is_some()
                     && matches!(&violations[..], [only] if only.invariant() == Invariant::Progress);

@@ -38,6 +38,7 @@ fn new_job(upgrade: &UpgradeFacts) -> String {
         (None, StartFrom::Nothing) => "nothing".to_string(),
         (None, _) => "nothing, as no checkpoint had completed".to_string(),
         (Some(id), StartFrom::Offsets) => format!("the offsets of checkpoint {id}"),
+        (Some(id), _) if upgrade.is_from_savepoint => format!("savepoint {id}"),
         (Some(id), from) => format!("{} {id}", from.name()),
     };
     let (at, id) = (instant(upgrade.at), upgrade.job_id.name());

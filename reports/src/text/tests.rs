@@ -835,6 +835,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             has_offsets: true,
         },
         Warning::FailoverBehindSavepoint { sink: name("archive") },
+        Warning::OffsetsNotCommitted { source: name("orders"), records: 4 },
         Warning::BugNotNoticed { bug: name("zombie-accepted"), times: 2 },
     ];
     assert_all(Warning::NAMES, warnings.iter().map(Warning::name));

@@ -30,6 +30,9 @@ pub struct UpgradeFacts {
     pub caught_up_at: Option<Instant>,
     /// Number of the savepoint or checkpoint whose state or offsets it starts from.
     pub savepoint: Option<u32>,
+    /// Whether that is a savepoint, which can also be the last checkpoint.
+    #[serde(skip)]
+    pub is_from_savepoint: bool,
     /// Verdict on the old job, with its reason.
     pub verdict: String,
     /// Number of records that the old job was the first to read.
@@ -102,6 +105,7 @@ impl UpgradeFacts {
             reading_at: None,
             caught_up_at: None,
             savepoint: None,
+            is_from_savepoint: false,
             verdict: old.verdict.summary(),
             records: old.flow.records.saturating_sub(before(|facts| facts.records)),
             late: old.flow.late,

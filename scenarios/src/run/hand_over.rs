@@ -5,7 +5,9 @@ use std::sync::Arc;
 use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_flink_host::chain::job_of;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Guarantee, HandOver, Operation, StartFrom, StopMode};
+use stormglass_format::scenario::{
+    ActionKind, Guarantee, HandOver, Operation, Role, StartFrom, StopMode,
+};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
@@ -20,6 +22,7 @@ use super::savepoint::state_match::{self, hosted_state};
 use super::savepoint::{Savepoint, flink_warnings, store_export};
 use super::setup::Setup;
 use crate::checkers::succession::Succession;
+use crate::outcome::recording::FaultInterval;
 use crate::outcome::{
     Cause, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, UpgradedState, Verdict, Why,
 };
@@ -27,6 +30,7 @@ use crate::outcome::{
 /// Prepares the deployment `next`, unless the `outcome` of the old one or its state forbids that.
 pub(super) fn judge(
     old: &SimulatedCluster,
+    faults: &[FaultInterval],
     next: &mut Setup,
     how: HandOver,
     stopped_at: Instant,
@@ -35,12 +39,14 @@ pub(super) fn judge(
     if matches!(outcome.unjudged().map(|it| it.cause), Some(Cause::Vacuous | Cause::NotSimulated)) {
         outcome.verdict = Verdict::Holds;
     }
-    let mut saved = saved_progress(old);
+    let mut saved = saved_progress(old, faults);
     let mut facts = UpgradeFacts::new(how, stopped_at, old.world.now(), &outcome);
     facts.failed_at = old.world.watcher().checkers.failure().map(|(at, _)| *at);
     let is_changed = how.changes_job && !is_same_sql_job(&old.setup.topology, &next.topology);
     let prepared = starting_point(old, next, how.from, &saved).and_then(|mut origin| {
         facts.savepoint = origin.as_ref().map(|origin| origin.checkpoint().0);
+        facts.is_from_savepoint =
+            saved.savepoint.as_ref().is_some_and(|it| Some(it.checkpoint().0) == facts.savepoint);
         if let Some(origin) = origin.as_mut().filter(|it| !it.has_only_offsets).map(Arc::make_mut) {
             origin.is_for_changed_job |= is_changed;
             facts.states = match_states(origin, &next.topology, how.ignores_unclaimed)?;
@@ -102,7 +108,7 @@ pub(super) fn judge(
 }
 
 /// Adds the savepoint and the offsets of a deployment to those of the earlier ones.
-fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
+fn saved_progress(old: &SimulatedCluster, faults: &[FaultInterval]) -> SavedProgress {
     let (setup, checker) = (&old.setup, old.world.watcher().checkers.recovery.barriers());
     let mut saved = setup.old_run().map(|earlier| earlier.saved.clone()).unwrap_or_default();
     let points = checker.start_points.as_deref().expect("the job has an upgrade");
@@ -123,12 +129,44 @@ fn saved_progress(old: &SimulatedCluster) -> SavedProgress {
     {
         saved.committed_by = Some(*id);
         saved.committed = SpoutOffsets::new(&setup.topology, offsets);
+        let sure = points.commits.iter().rfind(|(at, _)| !is_broker_away(old, faults, *at));
+        if let Some((_, offsets)) = sure {
+            saved.surely_committed = SpoutOffsets::new(&setup.topology, offsets);
+        }
+    }
+    let known = std::mem::take(&mut saved.last_outputs);
+    for sink in setup.topology.sinks().filter(|sink| start_effects::is_transactional(sink)) {
+        let name = sink.name.to_string();
+        let before = match setup.old_run() {
+            Some(earlier)
+                if earlier
+                    .facts
+                    .states
+                    .iter()
+                    .any(|it| it.component == name && it.effect.is_damage()) =>
+            {
+                None
+            }
+            Some(_) => known.get(&name).copied(),
+            None => Some(None),
+        };
+        saved.last_outputs.extend(before.map(|id| (name, id.max(checker.last_output(sink)))));
     }
     if !points.published.is_empty() {
         saved.in_flight.clone_from(&points.in_flight);
     }
     saved.published.raise_to(SpoutOffsets::new(&setup.topology, &points.published));
     saved
+}
+
+/// Whether a fault keeps requests from a broker at that time.
+fn is_broker_away(old: &SimulatedCluster, faults: &[FaultInterval], at: Instant) -> bool {
+    use ActionKind::{Crash, CrashMachine, Isolate, Pause, PowerLoss, RollingRestart};
+    faults.iter().filter(|it| (it.from..it.until).contains(&at)).any(|it| {
+        let kind = old.setup.plan.faults[it.fault - 1].action.kind();
+        matches!(kind, Crash | CrashMachine | Isolate | Pause | PowerLoss | RollingRestart)
+            && matches!(old.layout.role_of(it.node), Some((Role::Broker, _)))
+    })
 }
 
 /// Returns the state with which a deployment starts; `None` for a start from nothing.
@@ -219,8 +257,14 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
     succession.restores_other_results = saved.drained.is_some()
         && succession.restored == saved.drained
         || origin.is_some_and(|it| changes_copies(&it.topology, &next.topology));
-    let start =
-        JobStart { job, offsets, reached, saved, restores_state: succession.restored.is_some() };
+    let start = JobStart {
+        job,
+        offsets,
+        reached,
+        saved,
+        resumed: succession.resumed,
+        restores_state: succession.restored.is_some(),
+    };
     let mut effects = start.effects();
     succession.outdates_rows = next.topology.sinks().any(|sink| start.outdates_rows(sink))
         || next.topology.components().iter().any(|it| start.lost_in_flight(it).is_some());
@@ -356,8 +400,16 @@ pub(super) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
     let all =
         || outcome.upgrades.iter().flat_map(|facts| facts.states.iter().map(|it| (facts.at, it)));
     for (at, state) in all().filter(|(_, state)| state.effect.is_damage()) {
-        let is_within_guarantee =
-            state.effect == UpgradeEffect::Repeated && scenario.guarantee == Guarantee::AtLeastOnce;
+        // Another sink can have lowered the guarantee of the job.
+        let mut jobs = outcome.upgrades.iter().zip(&outcome.old_topologies);
+        let job =
+            jobs.find(|(facts, _)| facts.at > at).map_or(&setup.topology, |(_, it)| &it.topology);
+        let is_exactly_once = scenario.barriers.mode == Guarantee::ExactlyOnce
+            && !scenario.checkpoint.are_off()
+            && job.find(&state.component).is_some_and(start_effects::is_transactional);
+        let is_within_guarantee = state.effect == UpgradeEffect::Repeated
+            && scenario.guarantee == Guarantee::AtLeastOnce
+            && !is_exactly_once;
         let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
             .map(|text| Name(text.to_string()));
         if is_allowed || is_within_guarantee || outcome.verdict != Verdict::Holds {

@@ -105,7 +105,8 @@ impl TopologyRun {
         }
         next.select_deployment(index);
         let stopped_at = self.progress.stopped_at.unwrap_or(now);
-        hand_over::judge(&self.cluster, &mut next, how, stopped_at, outcome);
+        let faults = self.faults.intervals(&self.cluster);
+        hand_over::judge(&self.cluster, &faults, &mut next, how, stopped_at, outcome);
         let inherited = inherited.filter(|_| !next.cannot_start());
         if inherited.is_none() {
             next.select_deployment(next.deployments().0.len() - 1);

@@ -254,6 +254,11 @@ named! {
     FailoverBehindSavepoint { sink: Name } = "failover-behind-savepoint":
         "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \
         then get the rows before the savepoint twice, or lose them; take a new savepoint",
+    /// A job starts from the offsets of a checkpoint that completed while a broker was away.
+    OffsetsNotCommitted { source: Name, records: u64 } = "offsets-not-committed":
+        "a broker was out of reach, so the commit of these offsets can have failed: on Flink, \
+        {source} then reads {records:record} before them again, whose outputs repeat; start from \
+        the checkpoint",
     /// A planted bug acted, and no invariant was broken.
     BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
         "the planted bug {bug} was reached {times:time}, and broke no invariant",

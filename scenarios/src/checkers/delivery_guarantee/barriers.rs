@@ -184,7 +184,7 @@ impl BarrierChecker {
         self.mark_expired_lost();
         self.retained.save(checkpoint, kind, &self.lineage, &self.oracle);
         if let Some(points) = &mut self.start_points {
-            points.save(checkpoint, kind, &self.lineage, &self.oracle);
+            points.save(checkpoint, kind, event.at, &self.lineage, &self.oracle);
         }
     }
 
@@ -293,6 +293,10 @@ impl BarrierChecker {
     ) {
         let (task, generation, checkpoint) = transaction;
         self.committed.on_published(&self.dataflow, task, outputs, event.at);
+        if let Some(points) = self.start_points.as_mut().filter(|_| !outputs.is_empty()) {
+            let last = points.last_outputs.entry(task).or_insert(checkpoint);
+            *last = checkpoint.max(*last);
+        }
         let root = outputs.first().map(|(root, ..)| *root);
         let covering = match self.restores.check_publish(transaction) {
             Ok(covering) => Some(covering),

@@ -1,6 +1,6 @@
 //! Warnings of stops and starts at which Flink loses, hides, tears or repeats further rows.
 
-use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::part_files::PartFileSettings;
 use stormglass_flink_host::chain::job_of;
@@ -11,7 +11,7 @@ use stormglass_sql::TableConnector;
 use stormglass_sql::create_table::file_policy::FilePolicy;
 use stormglass_verdict::checks::Warning;
 
-use super::start_effects::JobStart;
+use super::start_effects::{JobStart, is_transactional};
 use crate::run::setup::Setup;
 
 /// Returns the warnings for a start from the latest savepoint.
@@ -40,6 +40,12 @@ pub(crate) fn of_empty_state(
     was_drained: bool,
 ) -> Vec<Warning> {
     let mut warnings = other_start_positions(setup);
+    for spout in setup.topology.spouts() {
+        let records = start.offsets.records_since(&start.saved.surely_committed, spout);
+        if records > 0 && spout.service.is_none() && matches!(spout.source.kind, SourceKind::Log) {
+            warnings.push(Warning::OffsetsNotCommitted { source: name(spout), records });
+        }
+    }
     if !was_drained && start.skips_records() {
         let sinks = sinks_with_hidden_rows(setup).into_iter();
         warnings.extend(sinks.map(|sink| Warning::OpenFileAbandoned { sink }));
@@ -114,8 +120,7 @@ fn has_policy(setup: &Setup, sink: &Component, test: fn(&FilePolicy<'_>) -> bool
 }
 
 fn committing_sinks(setup: &Setup) -> impl Iterator<Item = &Component> {
-    let sinks = setup.topology.sinks();
-    sinks.filter(|sink| matches!(sink.kind, ComponentKind::Sink(Delivery::Transactional)))
+    setup.topology.sinks().filter(|sink| is_transactional(sink))
 }
 
 fn chains(setup: &Setup) -> impl Iterator<Item = &Chain> {

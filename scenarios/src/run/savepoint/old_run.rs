@@ -40,6 +40,11 @@ pub(crate) struct SavedProgress {
     /// The last checkpoint that has committed offsets.
     pub committed_by: Option<CheckpointId>,
     pub committed: SpoutOffsets,
+    /// The last offsets that were committed while no broker was out of reach.
+    pub surely_committed: SpoutOffsets,
+    /// The last transaction with outputs, by the name of a sink. A sink is absent if it has written
+    /// without transactions or repeats outputs, as the ids then say nothing about its records.
+    pub last_outputs: BTreeMap<String, Option<CheckpointId>>,
     /// The highest offsets whose outputs any deployment was to commit.
     pub published: SpoutOffsets,
     /// The number of tuples in flight at the last commit, by the name of their emitter.

@@ -1,5 +1,6 @@
 //! The repeats and losses that a start must cause if it does not continue where the job has ended.
 
+use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, SourceKind};
 use stormglass_reference::dataflow::Dataflow;
 
@@ -15,10 +16,16 @@ pub(crate) struct JobStart<'a> {
     pub reached: SpoutOffsets,
     pub saved: &'a SavedProgress,
     pub restores_state: bool,
+    /// The checkpoint that has the `offsets`.
+    pub resumed: Option<CheckpointId>,
 }
 
 pub(crate) fn is_idempotent(sink: &Component) -> bool {
     matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
+}
+
+pub(crate) fn is_transactional(sink: &Component) -> bool {
+    matches!(sink.kind, ComponentKind::Sink(Delivery::Transactional))
 }
 
 fn records(count: u64) -> String {
@@ -55,6 +62,11 @@ impl JobStart<'_> {
         is_idempotent(sink) && self.total(sink, Self::passed_over) > 0
     }
 
+    /// Whether a sink is known to have published nothing after the starting point.
+    fn has_no_later_outputs(&self, sink: &Component) -> bool {
+        self.saved.last_outputs.get(sink.name.as_str()).is_some_and(|last| *last <= self.resumed)
+    }
+
     /// Returns the sum over the spouts whose records reach a component.
     pub(super) fn total(&self, component: &Component, count: fn(&Self, &Component) -> u64) -> u64 {
         let reaches = |spout: &&Component| {
@@ -81,6 +93,7 @@ impl JobStart<'_> {
                 all.push(UpgradedState::new(&component.name, state, effect, reason))
             };
             let repeated = self.total(component, Self::repeated);
+            let skipped = self.total(component, Self::skipped);
             let again = format!("gets the outputs of {} again", records(repeated));
             match component.kind {
                 _ if self.outdates_rows(component) => {
@@ -93,10 +106,15 @@ impl JobStart<'_> {
                         ),
                     );
                 }
-                _ if repeated == 0 => {}
+                _ if repeated == 0 || self.has_no_later_outputs(component) => {}
                 ComponentKind::Spout(_) => {
                     add(OFFSETS, Rewound, format!("reads {} again", records(repeated)))
                 }
+                ComponentKind::Sink(Delivery::Idempotent) if skipped > 0 => add(
+                    "outputs",
+                    Rewound,
+                    again + ", and rows that depend on lost state stay wrong",
+                ),
                 ComponentKind::Sink(Delivery::Idempotent) => add(
                     "outputs",
                     Rewound,
@@ -109,7 +127,6 @@ impl JobStart<'_> {
             if let Some(count) = self.lost_in_flight(component) {
                 add("tuples in flight", Lost, format!("the unaligned checkpoint has {count}"));
             }
-            let skipped = self.total(component, Self::skipped);
             let partitions = component.has_partition_state.then_some("partition state");
             for state in cells(component).map(|cell| cell.name).chain(partitions) {
                 if skipped > 0 {

@@ -140,6 +140,41 @@ fn a_start_repeats_as_many_outputs_as_it_names() {
 }
 
 #[test]
+fn repeats_are_judged_for_each_sink() {
+    let lowered = ["guarantee=at-least-once", "checkpoint.mode=exactly-once"];
+    assert!(setup(RUST, "from = 'nothing'", &lowered, 1).run().verdict.is_hazard());
+    // The only row comes and goes at 5 s.
+    let once = "name = 'q', sql = 'CREATE TABLE words (word STRING)', \
+        query = 'SELECT word FROM words GROUP BY word HAVING COUNT(*) = 50'";
+    let early = "operation=[{ at = '3s', upgrade.from = 'nothing' }]";
+    for (life, repeats) in [(ROLLBACK, false), (early, false), (ALLOWED, true)] {
+        let outcome = setup(once, "from = 'nothing'", &[life, "checkpoint.interval=3s"], 1).run();
+        assert_holds(&outcome);
+        assert_eq!(effects(&outcome).contains("outputs repeated"), repeats, "{life}");
+    }
+}
+
+#[test]
+fn offsets_that_the_broker_can_have_missed_get_a_warning() {
+    for (down, is_missed) in [("1s", false), ("20s", true)] {
+        let crash =
+            format!("fault=[{{ at = '11s', crash = {{ who = 'broker', down = '{down}' }} }}]");
+        let settings = [ALLOWED, "checkpoint.interval=3s", &crash];
+        let outcome = setup(RUST, "stop = 'cancel', from = 'offsets'", &settings, 1).run();
+        let mut names = outcome.warnings.iter().map(Warning::name);
+        assert_eq!(names.any(|name| name == "offsets-not-committed"), is_missed);
+    }
+}
+
+#[test]
+fn a_start_is_described_as_it_happens() {
+    assert!(setup(RUST, "from = 'checkpoint'", &[], 1).run().upgrades[0].is_from_savepoint);
+    let settings = [IDEMPOTENT, "checkpoint.interval=3s"];
+    let outcome = setup("name = 'word-count'", "from = 'offsets'", &settings, 1).run();
+    assert!(outcome.upgrades[0].states.iter().any(|it| it.reason.ends_with("stay wrong")));
+}
+
+#[test]
 fn an_allowed_loss_or_repeat_excuses_no_other() {
     let crash = "fault=[{ at = '31s', crash.who = 'worker-1' }]";
     for upgrade in ["from = 'offsets'", "from = 'nothing'"] {

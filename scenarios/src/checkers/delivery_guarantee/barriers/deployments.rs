@@ -5,7 +5,7 @@
 //! from offsets skips its records without committing it, which is counted as a loss of that start.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_api::topology::Topology;
+use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::expected_outputs::SinkOutput;
 use stormglass_verdict::finding::{FindingTopology, Witness};
@@ -194,6 +194,17 @@ impl BarrierChecker {
             }
         }
         all
+    }
+
+    /// Returns the last transaction with outputs that a sink has published, or may still publish.
+    pub(crate) fn last_output(&self, sink: &Component) -> Option<CheckpointId> {
+        let published = self.start_points.iter().flat_map(|points| points.last_outputs.clone());
+        let due = self
+            .staging
+            .sizes()
+            .filter(|(key, outputs)| *outputs > 0 && self.restores.check_publish(*key).is_ok());
+        let all = published.chain(due.map(|((task, _, id), _)| (task, id)));
+        all.filter(|(task, _)| sink.tasks().any(|it| it == *task)).map(|(_, id)| id).max()
     }
 
     pub(crate) fn last_completed(&self) -> Option<CheckpointId> {

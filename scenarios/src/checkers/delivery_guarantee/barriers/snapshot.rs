@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_api::ids::CheckpointId;
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::epochs::{Oracle, OracleSnapshot};
+use stormglass_sim::time::Instant;
 
 use super::lineage::Lineage;
 
@@ -80,6 +81,10 @@ pub(crate) struct StartPoints {
     pub(crate) savepoint: Option<(CheckpointId, CheckerSnapshot)>,
     /// The last periodic checkpoint and its offsets, by component. A savepoint commits none.
     pub(crate) committed: Option<(CheckpointId, Vec<Vec<u64>>)>,
+    /// The time and the offsets of each periodic checkpoint.
+    pub(crate) commits: Vec<(Instant, Vec<Vec<u64>>)>,
+    /// The last transaction in which each task has published outputs.
+    pub(super) last_outputs: BTreeMap<TaskId, CheckpointId>,
     /// The offsets of the last checkpoint or savepoint whose outputs were to be committed.
     pub(crate) published: Vec<Vec<u64>>,
     /// The number of its tuples in flight, by the name of their emitter.
@@ -94,6 +99,7 @@ impl StartPoints {
         &mut self,
         checkpoint: CheckpointId,
         kind: CheckpointKind,
+        at: Instant,
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
@@ -102,6 +108,7 @@ impl StartPoints {
             self.savepoint = Some((checkpoint, CheckerSnapshot::new(lineage, oracle)));
             self.has_restarted_behind_savepoint = false;
         } else {
+            self.commits.push((at, oracle.positions.clone()));
             self.committed = Some((checkpoint, oracle.positions.clone()));
         }
         if kind.notifies_tasks() {
