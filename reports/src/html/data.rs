@@ -164,7 +164,11 @@ impl ChartData {
         let tasks = TaskList::new(report);
         ChartData {
             timeline,
-            recoveries: outcome.recoveries.iter().flat_map(recovery_stages).collect(),
+            recoveries: outcome
+                .recoveries
+                .iter()
+                .flat_map(|recovery| recovery_stages(report, recovery))
+                .collect(),
             generations: (history.generations.iter())
                 .map(|generation| lanes.generation(&tasks, generation))
                 .collect(),
@@ -279,9 +283,15 @@ fn fault(fault: &FaultOutcome) -> FaultJson {
 }
 
 /// Returns the stages of a recovery, one per restart.
-fn recovery_stages(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<RecoveryJson> {
+fn recovery_stages(
+    report: &Report<'_>,
+    recovery: &stormglass_scenarios::outcome::RecoveryFacts,
+) -> Vec<RecoveryJson> {
     let time = text::recovery::format_time(recovery.time()).unwrap_or_default();
-    let title = format!("recovery time {time}; {}", text::recovery::restarts_note(recovery));
+    let title = format!(
+        "recovery time {time}; {}",
+        text::recovery::restarts_note(recovery, report.outcome)
+    );
     let beginnings =
         recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
     let stage = |(began, phases): (Instant, &[Span; 6])| RecoveryJson {

@@ -210,6 +210,7 @@ fn recoveries(report: &Report<'_>) -> Section {
         Some(why) => format!("unknown: {why}"),
         None => format!("longest: {}", text::format_time(time).unwrap_or_default()),
     };
+    let note = [vec![note], text::upgrade_notes(report.outcome)].concat().join("; ");
     let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
     let recovery_row = |recovery: &RecoveryFacts| {
         let phases = recovery.phases().into_iter().zip(PHASES).zip(PHASE_IDS);
@@ -220,7 +221,8 @@ fn recoveries(report: &Report<'_>) -> Section {
                 format!("width:{share:.2}%;background:var(--{id})"),
             )
         });
-        let mut cells = vec![text::fault_number(recovery.fault), text::restarts_note(recovery)];
+        let mut cells =
+            vec![text::fault_number(recovery.fault), text::restarts_note(recovery, report.outcome)];
         cells.extend(recovery.phases().map(words::span));
         cells.push(text::format_time(recovery.time()).unwrap_or_default());
         let mut row = row(Some((recovery.began, recovery.began + recovery.length())), cells);

@@ -57,6 +57,9 @@ impl Report<'_> {
         if let Some(note) = time.unknown().map(text::unknown_reason).or(harmless) {
             out += &labelled("", note, 2, 0, self.terminal);
         }
+        for note in text::upgrade_notes(self.outcome) {
+            out += &labelled("", &note, 2, 0, self.terminal);
+        }
         if recoveries.is_empty() {
             return out;
         }
@@ -78,7 +81,8 @@ impl Report<'_> {
         let columns = MAX_BAR_WIDTH.min(self.terminal.width().saturating_sub(BAR_MARGIN).max(8));
         let mut out = String::new();
         for recovery in recoveries {
-            let (fault, note) = (text::fault_number(recovery.fault), text::restarts_note(recovery));
+            let (fault, note) =
+                (text::fault_number(recovery.fault), text::restarts_note(recovery, self.outcome));
             let bar = bar(&recovery.phases(), longest, columns);
             out.push_str(&format!("  {fault:>5}  {bar} {note}\n"));
         }

@@ -236,6 +236,8 @@ impl Report<'_> {
             }
             _ => String::new(),
         };
-        Some(format!("{longest}{wait}; {restarts}, {replayed} replayed"))
+        let mut parts = vec![format!("{longest}{wait}; {restarts}, {replayed} replayed")];
+        parts.extend(recovery::upgrade_notes(self.outcome));
+        Some(parts.join("; "))
     }
 }

@@ -1,7 +1,9 @@
 //! Messages about restarts and recovery times.
 
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
-use stormglass_scenarios::outcome::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
+use stormglass_scenarios::outcome::{
+    RecoveryFacts, RecoveryTime, RestartFacts, RestartReason, RunOutcome, UpgradeFacts,
+};
 
 use crate::text::words;
 
@@ -66,11 +68,36 @@ pub fn unknown_runs_note((runs, first): (u64, UnknownRecovery), total: u64) -> S
     )
 }
 
-/// Describes the number of restarts in a recovery, and whether the input ended first.
-pub fn restarts_note(recovery: &RecoveryFacts) -> String {
-    let restarts = match recovery.generations.len() {
-        0 => "no restart".to_string(),
-        number => words::plural(number as u64, "restart"),
+/// Whether the job was down for the upgrade during a part of the recovery.
+fn interrupts(upgrade: &UpgradeFacts, recovery: &RecoveryFacts) -> bool {
+    upgrade.stopped_at < recovery.began + recovery.length()
+        && recovery.began < upgrade.reading_at.unwrap_or(upgrade.at)
+}
+
+/// Says for each upgrade whether its downtime is part of a recovery.
+pub fn upgrade_notes(outcome: &RunOutcome) -> Vec<String> {
+    let note = |upgrade: &UpgradeFacts| {
+        let (from, to) = (upgrade.stopped_at, upgrade.reading_at.unwrap_or(upgrade.at));
+        let effect = match outcome.recoveries.iter().any(|recovery| interrupts(upgrade, recovery)) {
+            true => "during a recovery, whose phases include this downtime",
+            false => "as it does without faults, so this downtime is not counted",
+        };
+        let (from, to) = (words::instant(from), words::instant(to));
+        format!("an upgrade stopped the job from {from} to {to}, {effect}")
+    };
+    outcome.upgrades.iter().filter(|_| outcome.recovery_time.known().is_some()).map(note).collect()
+}
+
+/// Describes the number of restarts and upgrades in a recovery, and whether the input ended first.
+pub fn restarts_note(recovery: &RecoveryFacts, outcome: &RunOutcome) -> String {
+    let upgrades = outcome.upgrades.iter().filter(|upgrade| interrupts(upgrade, recovery)).count();
+    let restarts = match (recovery.generations.len() as u64, upgrades as u64) {
+        (0, 0) => "no restart".to_string(),
+        (restarts, 0) => words::plural(restarts, "restart"),
+        (0, upgrades) => words::plural(upgrades, "upgrade"),
+        (restarts, upgrades) => {
+            [words::plural(restarts, "restart"), words::plural(upgrades, "upgrade")].join(", ")
+        }
     };
     match recovery.outlasts_input && recovery.unknown.is_none() {
         true => format!("{restarts}, the input ended first"),

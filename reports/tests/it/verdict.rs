@@ -111,3 +111,23 @@ fn a_rescale_finds_its_place_and_the_timeline_has_all_deployments() {
     assert_eq!(output.code, Some(0), "{output:?}");
     assert_eq!(output.out.lines().filter(|line| line.contains(" assigned to ")).count(), 3);
 }
+
+#[test]
+fn a_recovery_time_says_whether_it_includes_an_upgrade() {
+    let folder = Folder::new("upgrade_during_recovery");
+    let job = r#"
+        name = "calls"
+        input = { rate = "10/s", partitions = 2, for = "3min" }
+        cluster = { profile = "flink", workers = 2 }
+        checkpoint.interval = "10s"
+        operation = [{ at = "62s", upgrade = { stop = "cancel", downtime = "10s" } }]
+        topology = { name = "calls", vertices.read.tasks = 2, vertices.f.inputs.read = "rebalance" }
+    "#;
+    folder.write("job.toml", job);
+    for (at, note) in [("61s", "this downtime is not counted"), ("60s", "include this downtime")] {
+        let fault = format!("fault=[{{ at = '{at}', crash.who = 'worker-of:f' }}]");
+        let output = folder.run(&["run", "job.toml", "--set", &fault, "-v"]);
+        let text = Vec::from_iter(output.out.split_whitespace()).join(" ");
+        assert!(text.contains(note) && !text.contains("no restart"), "{output:?}");
+    }
+}

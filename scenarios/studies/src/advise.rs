@@ -175,7 +175,7 @@ impl TriedSettings {
     /// Returns the age that a transaction can reach before a restarted job commits it.
     pub fn transaction_age(&self) -> Option<f64> {
         let steady = self.steady.as_ref().ok().filter(|steady| steady.is_transactional)?;
-        Some(steady.latency + self.worst.map_or(0.0, |worst| worst.resumed))
+        Some(steady.commit_wait + self.worst.map_or(0.0, |worst| worst.resumed))
     }
 
     /// Returns the seconds that are lost per day to checkpoints, downtime and repeated work.

@@ -13,7 +13,7 @@ use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario, StateBackend};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::recording::CheckpointEnd;
+use stormglass_scenarios::outcome::recording::{CheckpointEnd, TimeSeries};
 use stormglass_scenarios::outcome::{
     Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall, Verdict,
 };
@@ -60,8 +60,12 @@ pub struct SteadyState {
     pub checkpoint: f64,
     /// Median time between two triggers.
     pub period: f64,
-    /// With a transactional sink, the longest wait for a commit; otherwise the 99th percentile.
+    /// Time from a record to its visible output: with a transactional sink the longest, otherwise
+    /// the 99th percentile.
     pub latency: f64,
+    /// Longest wait of an output in its sink; zero without transactions.
+    #[serde(skip)]
+    pub commit_wait: f64,
     pub is_transactional: bool,
     #[serde(skip)]
     pub components: Vec<ComponentFacts>,
@@ -106,8 +110,7 @@ impl Outage {
     /// Returns the same failure, if the tasks catch up just after a trigger. That moment is a
     /// matter of chance, because Flink's timer keeps ticking during all failovers but the first.
     fn with_longest_commit_wait(self, steady: &SteadyState) -> Outage {
-        let longest = if steady.is_transactional { steady.latency } else { 0.0 };
-        let commit_wait = self.commit_wait.max(longest);
+        let commit_wait = self.commit_wait.max(steady.commit_wait);
         Outage { recovery: self.caught_up() + commit_wait, commit_wait, ..self }
     }
 
@@ -268,6 +271,12 @@ fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
         }
         _ => None,
     }
+}
+
+/// Returns the longest latency of the outputs that became visible from a time on.
+fn longest_latency(series: &TimeSeries, from: f64) -> f64 {
+    let later = series.buckets.iter().skip(libm::ceil(from / series.width.as_secs_f64()) as usize);
+    later.map(|bucket| bucket.latency.max.as_secs_f64()).fold(0.0, f64::max)
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {
@@ -464,10 +473,19 @@ impl<'a> FailoverStudy<'a> {
                 .find(|index| is_usual || completed[index - 2].start > first.end + 10.0)
                 .unwrap_or(completed.len() - 1);
             let Range { start: trigger, end } = completed[next];
+            // An initialization and the only full checkpoint delay the first two commits once.
+            let starts_slowly = scenario.state.incremental || !scenario.cluster.init_time.is_zero();
+            let from = if starts_slowly { later[0].end + period / 2.0 } else { 0.0 };
+            let measured = recording.iter().map(|history| longest_latency(&history.series, from));
+            let (latency, commit_wait) = match is_transactional {
+                true => (measured.fold(commit, f64::max), commit),
+                false => (self.transit_time(&scenario)?, 0.0),
+            };
             return Ok(Ok(SteadyState {
                 checkpoint,
                 period,
-                latency: if is_transactional { commit } else { self.transit_time(&scenario)? },
+                latency,
+                commit_wait,
                 is_transactional,
                 components,
                 scenario,

@@ -155,6 +155,24 @@ fn two_failures_give_the_times_of_all_eight() {
 }
 
 #[test]
+#[ignore = "slow: a search over settings"]
+fn the_latency_includes_the_way_to_a_transactional_sink() {
+    let job = r#"
+        name = "calls"
+        input = { rate = "4/s", partitions = 1, for = "2min" }
+        cluster = { profile = "flink", workers = 2 }
+        checkpoint = { interval = "10s", timeout = "10min", alignment = "unaligned" }
+        [topology]
+        name = "calls"
+        vertices.read = {}
+        vertices.fetch = { tasks = 2, inputs.read = "rebalance", wait = "5s", calls = 50 }
+    "#;
+    let advice = advice_for("advice-transit", job, "--max-latency=15s");
+    let number = |path| advice["advised"].pointer(path).and_then(Value::as_f64).unwrap();
+    assert!(number("/steady/latency") > number("/interval") + 4.5, "{advice}");
+}
+
+#[test]
 fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
     let folder = Folder::new("advice-refused");
     let wrong = [

@@ -81,15 +81,17 @@ impl SteadyState {
         }
         let period = (scenario.checkpoint.interval.as_secs_f64())
             .max(checkpoint + scenario.checkpoint.min_pause.as_secs_f64());
-        let latency = match (is_transactional, self.is_transactional) {
-            (true, _) => period + checkpoint,
-            (false, true) => 0.0,
-            _ => self.latency * (peak_load(scenario) / peak_load(&self.scenario)).min(1.0),
+        let commit_wait = if is_transactional { period + checkpoint } else { 0.0 };
+        let relief = (peak_load(scenario) / peak_load(&self.scenario)).min(1.0);
+        let transit = match is_transactional == self.is_transactional {
+            true => (self.latency - self.commit_wait) * relief,
+            false => 0.0,
         };
         SteadyState {
             checkpoint,
             period,
-            latency,
+            latency: transit + commit_wait,
+            commit_wait,
             is_transactional,
             components: Vec::new(),
             scenario: scenario.clone(),

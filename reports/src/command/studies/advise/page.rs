@@ -410,7 +410,7 @@ impl AdvicePage<'_> {
             ""
         };
         let latency = if advised.transaction_age().is_some() {
-            "the longest wait for a commit"
+            "the longest time from a record to its commit"
         } else {
             "the 99th percentile; the sinks do not wait for checkpoints"
         };
