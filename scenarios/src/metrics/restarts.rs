@@ -178,7 +178,7 @@ impl RestartTracker {
         Some(if last.replay_until.is_some() { Backlog::Replay } else { Backlog::Lag })
     }
 
-    pub(super) fn last_failure_time(&self) -> Option<Instant> {
+    pub(crate) fn last_failure_time(&self) -> Option<Instant> {
         self.all.last().map(Restart::began)
     }
 

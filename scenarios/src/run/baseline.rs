@@ -90,7 +90,9 @@ pub(super) fn recoveries(
         (RecoveryMeasurement::On, Some(timeliness)) => timeliness,
         _ => return no_recoveries(RecoveryTime::Unknown(UnknownRecovery::BaselineRestarts)),
     };
-    let restarting = restarts.last().is_some_and(|last| last.interrupted);
+    // If an upgrade has cut a restart short, the next deployment completes the recovery.
+    let has_restarted = metrics.restarts.last_failure_time().is_some();
+    let restarting = has_restarted && restarts.last().is_some_and(|last| last.interrupted);
     let unfinished = match run.progress.has_finished(&run.cluster) {
         true if !restarting => None,
         true if metrics.restarts.job_ended() => Some(UnknownRecovery::JobEnded),
