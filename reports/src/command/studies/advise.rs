@@ -47,7 +47,7 @@ pub struct AdviseArgs {
     /// Longest time from a failure until outputs are on time again
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_recovery: Option<Span>,
-    /// Longest time from a record to its visible output, without failures (p99 without transactions)
+    /// Longest time from a record to its visible output, without failures (p99 if no transactions)
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_latency: Option<Span>,
     /// The failure: a killed `process` or a silent `machine` [default: process if the scenario's
