@@ -309,6 +309,7 @@ fn explain_two_sinks(bug: &str, settings: &str) -> String {
     let scenario = "name = 'job'
         topology = { name = 'job', script = 'job.sql', parallelism = { o = 1, group = 1 } }
         input = { partitions = 1, rate = '10/s', rows = { count = 200, limit = 20 } }
+        checkpoint.timer = 'full-interval'
         cluster.workers = 1";
     let folder = Folder::new(&format!("two-sinks-{bug}"));
     folder.write("job.sql", TWO_SINKS);
