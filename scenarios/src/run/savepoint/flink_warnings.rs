@@ -6,7 +6,7 @@ use stormglass_connectors::part_files::PartFileSettings;
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::graph::{Chain, ChainedOperator};
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::Operation;
+use stormglass_format::scenario::{Operation, Role};
 use stormglass_sql::TableConnector;
 use stormglass_sql::create_table::file_policy::FilePolicy;
 use stormglass_verdict::checks::Warning;
@@ -40,9 +40,10 @@ pub(crate) fn of_empty_state(
     was_drained: bool,
 ) -> Vec<Warning> {
     let mut warnings = other_start_positions(setup);
+    let broker = setup.topology.find_service(Role::Broker.name());
     for spout in setup.topology.spouts() {
         let records = start.offsets.records_since(&start.saved.surely_committed, spout);
-        if records > 0 && spout.service.is_none() && matches!(spout.source.kind, SourceKind::Log) {
+        if records > 0 && spout.service == broker && matches!(spout.source.kind, SourceKind::Log) {
             warnings.push(Warning::OffsetsNotCommitted { source: name(spout), records });
         }
     }
