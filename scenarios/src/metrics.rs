@@ -85,6 +85,8 @@ pub(crate) struct Metrics {
     to_read: u64,
     /// Sum of the offsets at the start of the run, including those of a savepoint.
     initial_offset_sum: u64,
+    /// Sum of the offsets at which this deployment has started.
+    deployed_offset_sum: u64,
     /// Highest read positions of the earlier deployments, by spout and partition.
     earlier_offsets: Vec<u64>,
     /// Time at which this deployment read its first record.
@@ -153,6 +155,7 @@ impl Metrics {
             to_read: spouts * log.len() - start_offsets.iter().sum::<u64>(),
             max_offsets: start_offsets.clone(),
             initial_offset_sum: start_offsets.iter().sum(),
+            deployed_offset_sum: start_offsets.iter().sum(),
             earlier_offsets: start_offsets.clone(),
             reading_at: None,
             after_upgrade: run.has_upgrades().then(|| initial_backlog::InitialCatchUp::new(run)),
@@ -447,6 +450,7 @@ impl Metrics {
     pub(crate) fn inherit(&mut self, savepoint: CheckpointId, positions: Vec<u64>) {
         assert_eq!(positions.len(), self.start_offsets.len(), "one per spout and partition");
         self.initial_offset_sum = positions.iter().sum();
+        self.deployed_offset_sum = self.initial_offset_sum;
         self.max_offsets.clone_from(&positions);
         self.positions.clone_from(&positions);
         self.lag = None;
@@ -647,6 +651,12 @@ impl Metrics {
         let checkpoints =
             barriers.then(|| stalled(StalledActivity::Checkpoints, self.last_trigger)).flatten();
         checkpoints.or_else(|| stalled(StalledActivity::Tasks, load.worked_until))
+    }
+
+    /// Returns the number of different records that this deployment has read.
+    pub(crate) fn records_of_deployment(&self) -> u64 {
+        let read = self.max_offsets.iter().sum::<u64>().saturating_sub(self.deployed_offset_sum);
+        read * self.log.len() / self.to_read.max(1)
     }
 
     pub(crate) fn flow_facts(&self, kernel_events: u64, late: u64) -> FlowFacts {

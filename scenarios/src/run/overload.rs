@@ -93,14 +93,16 @@ impl TopologyRun {
 
     /// Measures the rate of a job that does not keep up with its input.
     fn shortfall(&self) -> Option<Shortfall> {
-        let Setup { scenario, topology, log, .. } = &*self.cluster.setup;
+        let Setup { scenario, topology, log, upgrade, .. } = &*self.cluster.setup;
         let metrics = &self.cluster.world.watcher().metrics;
         let backlog = scenario.input.backlog.unwrap_or_default();
         let input_end = Instant::ZERO + backlog + self.progress.input_duration;
         let duration =
             Some(input_end.since(first_arrival(log))).filter(|time| *time >= MAX_BURST)?;
-        let rate = |time| milli_per_second(log.len() * scenario.effective_scale(), time);
-        let (arrive, is_finished) = (rate(duration), self.progress.complete_at.is_some());
+        let arrive = milli_per_second(log.len() * scenario.effective_scale(), duration);
+        let records = if upgrade.is_some() { metrics.records_of_deployment() } else { log.len() };
+        let rate = |time| milli_per_second(records * scenario.effective_scale(), time);
+        let is_finished = self.progress.complete_at.is_some();
         let has_own_limit = scenario.phases.lull.is_some();
 
         let tasks = (1..=topology.tasks()).map(TaskId);
@@ -112,8 +114,9 @@ impl TopologyRun {
         let growth = metrics.backlog.growth()?;
         let by_growth = (u128::from(arrive) * u128::from(growth.passed_ppm) / 1_000_000) as u64;
         // Large batches can make the growth look steeper than it is.
-        let overall =
-            self.progress.complete_at.map_or(0, |end| rate(end.since(first_arrival(log))));
+        let deployed = self.cluster.setup.old_run().map_or(Instant::ZERO, |old| old.start.at);
+        let start = deployed.max(first_arrival(log));
+        let overall = self.progress.complete_at.map_or(0, |end| rate(end.since(start)));
         Some(Shortfall {
             most: by_growth.max(overall),
             arrive,

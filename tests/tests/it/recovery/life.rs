@@ -152,7 +152,9 @@ fn the_overload_of_an_earlier_deployment_stays_a_warning() {
     let outcome = run(job, &[]);
     assert_holds(&outcome);
     let is_old = |warning: &Warning| match warning {
-        Warning::FallsBehind { job, .. } => job.0.ends_with("before the upgrade"),
+        Warning::FallsBehind { job, most: 66_000..=67_000, .. } => {
+            job.0.ends_with("before the upgrade")
+        }
         _ => false,
     };
     assert!(outcome.warnings.iter().any(is_old), "{:?}", outcome.warnings);
