@@ -190,3 +190,8 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
     let slow = jobs.filter(|job| job.contains("network.bandwidth") && job.contains("table-nodes"));
     assert_eq!(slow.take(3).filter(|job| !job.contains("failure-symptoms")).count(), 3);
 }
+
+#[test]
+fn a_start_from_offsets_emits_literal_rows_again() {
+    assert_eq!(run_saved("values-from-offsets", 1, None).published["t"], 4);
+}

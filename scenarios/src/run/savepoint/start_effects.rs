@@ -64,7 +64,14 @@ impl JobStart<'_> {
 
     /// Whether a sink is known to have published nothing after the starting point.
     fn has_no_later_outputs(&self, sink: &Component) -> bool {
-        self.saved.last_outputs.get(sink.name.as_str()).is_some_and(|last| *last <= self.resumed)
+        let starts_over = !self.restores_state && self.total(sink, Self::before_commit) > 0;
+        let resumed = self.resumed.filter(|_| !starts_over);
+        self.saved.last_outputs.get(sink.name.as_str()).is_some_and(|last| *last <= resumed)
+    }
+
+    /// Returns the number of records by which a spout starts before the last commit of offsets.
+    fn before_commit(&self, spout: &Component) -> u64 {
+        self.saved.committed.records_since(&self.offsets, spout)
     }
 
     /// Returns the sum over the spouts whose records reach a component.

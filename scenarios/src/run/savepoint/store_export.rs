@@ -32,15 +32,20 @@ pub(crate) fn kept(
 
 /// Returns the start of a job at the offsets that a checkpoint has committed, without any state.
 pub(crate) fn at_offsets(
-    Setup { topology, log, .. }: &Setup,
+    Setup { scenario, topology, log, .. }: &Setup,
     checkpoint: CheckpointId,
     committed: &SpoutOffsets,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let (mut parts, mut offsets) = (Vec::new(), Vec::new());
+    let tables = scenario.script_topics();
     for component in topology.components() {
+        // `VALUES` commits no offsets, so each job without state emits its rows.
+        let is_literal =
+            tables.iter().any(|(it, _)| it.is_internal && it.name == component.name.as_str());
         let partitions =
             0..if component.inputs.is_empty() { log.partitions.len() as u16 } else { 0 };
         let next = |at: u16| match component.partitions.contains(&at) {
+            true if is_literal => 0,
             true => committed.get(component, at),
             false => log.partitions[usize::from(at)].len(),
         };
