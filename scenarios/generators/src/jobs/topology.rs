@@ -12,6 +12,9 @@ use stormglass_topologies::configurable::{
 use super::draft::{Draft, Weighted};
 use super::records;
 
+/// A `route` bolt emits to tasks 1 and 2, so its target needs both and the first of all names.
+pub(super) const DIRECT_TARGET: &str = "a-target";
+
 mod stages;
 
 /// The properties that all operators of a topology have, and those that none has.
@@ -210,8 +213,8 @@ impl GraphDraft {
     fn add_outputs(&mut self, draft: &mut Draft<'_>, name: &str, kind: &BoltKind) {
         if kind.has(DIRECT) {
             // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
-            self.add("a-target", "map", 2, &[name.to_string()], &[grouped("direct")]);
-            return self.add_stream("a-target".to_string(), false);
+            self.add(DIRECT_TARGET, "map", 2, &[name.to_string()], &[grouped("direct")]);
+            return self.add_stream(DIRECT_TARGET.to_string(), false);
         }
         if kind.has(HAS_ODD) {
             self.add_stream(format!("{name}:{ODD}"), false);

@@ -5,6 +5,7 @@ use stormglass_format::problem::Diagnostic;
 
 use super::{ENGINE_CASE, SERVICE_CASE, may_restart};
 use crate::jobs::draft::{ClusterOption, Draft, Feature, NO_ERRORS, components, options};
+use crate::jobs::topology::DIRECT_TARGET;
 
 /// Times of the upgrades. Each of the first ones can be left out.
 const TIMES: [&str; 3] = ["15%..30%", "40%..55%", "60%..80%"];
@@ -80,7 +81,8 @@ fn draw(draft: &mut Draft<'_>) {
             draft.expand("<<|, job-id = 'same'|, job-id = 'new'>><<||, downtime = '1s'>>");
         for name in components(draft, is_scalable) {
             if draft.between(0, 2) == 0 && !keeps_tasks {
-                keys += &format!(", parallelism.{name} = {}", draft.between(1, 4));
+                let fewest = if name == DIRECT_TARGET { 2 } else { 1 };
+                keys += &format!(", parallelism.{name} = {}", draft.between(1, 4).max(fewest));
             }
         }
         let upgrade = format!("{{ stop = '{stop}', from = '{from}'{keys} }}");
