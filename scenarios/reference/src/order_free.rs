@@ -241,6 +241,16 @@ pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize
         .into_failure()
 }
 
+/// Whether two parallelisms of a job make other state or outputs from the same input.
+pub fn results_differ(jobs: [Dataflow; 2], log: &InputLog) -> bool {
+    let [one, other] = jobs.map(|job| {
+        let no_watermarks = vec![Vec::new(); job.routing.len()];
+        ReorderedEvaluator::new(&Arc::new(job)).by_event_time(log, &no_watermarks)
+    });
+    one.results != other.results
+        || one.failure.is_none() && one.compare_state(&other.tables).is_some()
+}
+
 /// Evaluates a bolt and the components before it, with a clock that stands still and all timers
 /// at the end. Returns the error of that bolt. The record `repeated` comes twice.
 pub fn error_of_bolt(

@@ -9,6 +9,7 @@ use stormglass_format::scenario::{
     ActionKind, Guarantee, HandOver, Operation, Role, StartFrom, StopMode,
 };
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::order_free;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_sql_reference::run_oracle::JobOracle;
@@ -256,7 +257,8 @@ fn add_effects(old: &SimulatedCluster, next: &Setup, how: HandOver, old_run: &mu
     }
     succession.restores_other_results = saved.drained.is_some()
         && succession.restored == saved.drained
-        || origin.is_some_and(|it| changes_copies(&it.topology, &next.topology));
+        || origin.is_some_and(|it| changes_copies(&it.topology, &next.topology))
+        || origin.is_some_and(|it| changes_custom_copies(it, next));
     let start = JobStart {
         job,
         offsets,
@@ -296,6 +298,21 @@ fn changes_copies(old: &Topology, new: &Topology) -> bool {
         let is_rescaled = old.find(&bolt.name).is_some_and(|it| it.parallelism != bolt.parallelism);
         copied > 0 && !only_fills_state && is_rescaled
     })
+}
+
+/// Whether a rescale behind a custom grouping changes results that are declared commutative. Only
+/// an evaluation tells how many tasks such a grouping chooses.
+fn changes_custom_copies(origin: &Savepoint, next: &Setup) -> bool {
+    let (old, new) = (&origin.topology, &next.topology);
+    let may_change = |bolt: &Component| {
+        !bolt.is_hosted()
+            && bolt.inputs.iter().any(|input| matches!(input.grouping, Grouping::Custom(_)))
+            && old.find(&bolt.name).is_some_and(|it| it.parallelism != bolt.parallelism)
+    };
+    (new.is_commutative() || new.has_commutative_outputs())
+        && !origin.is_for_changed_job
+        && new.components().iter().any(may_change)
+        && order_free::results_differ([old, new].map(|it| Dataflow::new(Arc::clone(it))), &next.log)
 }
 
 fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {

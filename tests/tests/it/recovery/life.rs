@@ -7,7 +7,7 @@ use stormglass::summary::Report;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, setup};
-use stormglass_verdict::checks::Warning;
+use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Invariant, UserText};
 
 /// The job is cancelled while the commits of its last checkpoint cannot reach the service.
@@ -114,6 +114,28 @@ fn a_start_waits_for_the_download_and_loads_its_tasks_in_parallel() {
         assert_holds(&outcome);
         let start = outcome.upgrades[0].reading_at.unwrap().since(outcome.upgrades[0].at);
         assert!((start.as_secs_f64() - seconds).abs() < 1.0, "{disk}: {start}");
+    }
+}
+
+#[test]
+fn another_order_is_compared_unless_a_rescale_changes_the_copies_of_a_custom_grouping() {
+    // The grouping sends some tuples to two tasks, if there are two.
+    let job = "name = 'copies'
+        input = { rate = '10/s', generator = { name = 'grid-sequence', limit = 40 } }
+        operation = [{ at = '2s', upgrade.parallelism.b = 3 }]
+        [topology]
+        name = 'generated'
+        settings.commutative-outputs = true
+        settings.components = [
+            { name = 's', kind = 'spout', tasks = 1, from = ['input'], by = 'bounded' },
+            { name = 'b', kind = 'map', tasks = TASKS, from = ['s'], by = 'custom' },
+            { name = 'publish', kind = 'sink', tasks = 1, from = ['b'], by = 'shuffle' },
+        ]";
+    for (tasks, expected) in [("1", true), ("2", false)] {
+        let outcome = run(&job.replace("TASKS", tasks), &[]);
+        assert_holds(&outcome);
+        let mut checks = outcome.checks.iter();
+        assert_eq!(checks.any(|it| matches!(it.skipped, Some(Skipped::Upgraded))), expected);
     }
 }
 
