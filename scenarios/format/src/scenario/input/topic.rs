@@ -53,7 +53,9 @@ impl Scenario {
     fn could_lose_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
         let service = place.service.and_then(|name| self.cluster.services.get(name));
         let may_remove = service.is_some_and(|service| service.kind == RabbitMqSettings::KIND)
-            || place.medium == Some(Medium::Queue) && self.queue != QueueSettings::default();
+            || place.medium == Some(Medium::Queue)
+                && (self.queue != QueueSettings::default()
+                    || self.operations.iter().any(|spec| spec.operation.is_upgrade()));
         may_remove
             && self.origin.script().is_some_and(|script| script.is_internal_topic(place.name))
     }
