@@ -1,5 +1,6 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
+use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::StopMode;
 use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
@@ -13,6 +14,9 @@ use crate::checkers::connectors::lookups::max_replica_lag;
 /// Time for which a run continues after all work is done and all faults have healed, so that late
 /// effects (a zombie, a delayed message) are checked too.
 const GRACE_PERIOD: Span = Span::secs(3);
+
+/// Maximum time for which a finished run waits for timers that clock faults have delayed.
+const MAX_TIMER_DELAY: Span = Span::secs(300);
 
 /// Minimum time between two samples of the commits.
 const COMMIT_SAMPLES: Span = Span::secs(1);
@@ -139,12 +143,14 @@ impl Progress {
         let no_faults_left = faults.next_due().is_none();
         if let Some(complete) = self.complete_at {
             let grace_end = complete.max(faults.healed_at) + grace_period(cluster);
+            let delay = timer_delay(&cluster.setup);
             let has_settled = no_faults_left
                 && now >= grace_end
+                && (now >= grace_end + delay || !awaits_clock(cluster))
                 && !observer.metrics.restarts.is_recovering()
                 && !observer.checkers.awaits_replicas()
                 && !has_new_work(cluster);
-            return has_settled || now >= self.deadline(faults);
+            return has_settled || now >= self.deadline(faults) + delay;
         }
         self.is_out_of_time(cluster, faults) && now >= self.overtime_until
     }
@@ -225,6 +231,30 @@ impl Progress {
         let end_of_input = Instant::ZERO + self.input_duration;
         end_of_input.max(faults.healed_at) + self.lull
     }
+}
+
+/// Returns the time by which clock faults can delay processing-time timers. A jump ahead counts
+/// too, because a timer can move to another machine.
+fn timer_delay(setup: &Setup) -> Span {
+    if !setup.topology.components().iter().any(|bolt| bolt.timing.has_processing_timers) {
+        return Span::ZERO;
+    }
+    let shifts = setup.plan.faults.iter().map(|fault| match &fault.action {
+        Action::StepClock { by } | Action::SetClock { by } | Action::SmearClock { by, .. } => {
+            Span::nanos(by.0.unsigned_abs())
+        }
+        Action::StrobeClock { by, .. } => *by,
+        Action::FreezeClock { lasting, .. } => *lasting,
+        _ => Span::ZERO,
+    });
+    shifts.fold(Span::ZERO, |sum, shift| (sum + shift).min(MAX_TIMER_DELAY))
+}
+
+/// Whether the last completed checkpoint has a processing-time timer.
+fn awaits_clock(cluster: &SimulatedCluster) -> bool {
+    let recovery = &cluster.world.watcher().checkers.recovery;
+    let mut bolts = cluster.setup.topology.components().iter();
+    bolts.any(|bolt| !recovery.keys_awaiting_clock(bolt).is_empty())
 }
 
 /// Whether a job that was complete has work again. A later checkpoint can hold outputs of timers,

@@ -54,6 +54,24 @@ fn fewer_tasks_commit_the_transactions_of_a_cancelled_job() {
 }
 
 #[test]
+fn a_run_waits_for_restored_timers_on_a_clock_that_was_set_back() {
+    let text = "name = 'behind'
+        checkpoint.interval = '1s'
+        cluster.workers = 1
+        operation = [{ at = '1500ms', upgrade = { downtime = '1s' } }]
+        fault = [{ at = '1500ms', step-clock = { who = 'worker-1', by = '-20s' } }]
+        topics.a = { rate = '10/s', rows.count = 20 }
+        topology.script = 'job'
+        scripts.job = '''
+        CREATE TABLE a (k INT, pt AS PROCTIME()) WITH ('connector' = 'kafka', 'format' = 'csv');
+        CREATE TABLE s (n BIGINT) WITH ('connector' = 'print');
+        INSERT INTO s SELECT COUNT(*) FROM a GROUP BY TUMBLE(pt, INTERVAL '2' SECOND);'''";
+    let outcome = run(text, &[]);
+    assert_holds(&outcome);
+    assert!(outcome.published["s"] > 2, "two windows begin after the jump");
+}
+
+#[test]
 fn a_downtime_beyond_the_transaction_timeout_loses_outputs() {
     let outcome = run(IN_DOUBT, &["operation.1.upgrade.downtime=20s"]);
     assert_eq!(outcome.violations()[0].invariant(), Invariant::NoLoss);
