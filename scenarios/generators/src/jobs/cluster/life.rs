@@ -104,3 +104,14 @@ fn allow_damage(draft: &mut Draft<'_>) {
         draft.remove_threshold(NO_ERRORS);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::jobs::GeneratedJob;
+
+    #[test]
+    fn an_upgrade_keeps_both_targets_of_a_route() {
+        let job = GeneratedJob::draw_among(40_023, &super::allows).text();
+        assert!(job.contains("parallelism.a-target") && !job.contains("a-target = 1"), "{job}");
+    }
+}
