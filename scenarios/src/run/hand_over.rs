@@ -180,12 +180,17 @@ fn starting_point(
     let checker = old.world.watcher().checkers.recovery.barriers();
     let offsets =
         || saved.committed_by.map(|id| store_export::at_offsets(next, id, &saved.committed));
+    let is_cancelled = old.world.watcher().checkers.killed_at().is_some();
+    let ends_with_savepoint = !is_cancelled
+        && saved
+            .savepoint
+            .as_ref()
+            .is_some_and(|it| Some(it.checkpoint()) == checker.last_completed());
     // The checkpoints that close a run without periodic ones are not retained.
-    let last = match next.scenario.checkpoint.are_off() {
+    let last = match next.scenario.checkpoint.are_off() && !ends_with_savepoint {
         true => old.setup.savepoint.as_ref().map(|origin| origin.checkpoint()),
         false => checker.last_completed(),
     };
-    let is_cancelled = old.world.watcher().checkers.killed_at().is_some();
     let own_origin = old.setup.savepoint.as_ref().filter(|it| Some(it.checkpoint()) == last);
     let origin = match (from, own_origin) {
         (StartFrom::Nothing, _) => None,

@@ -54,6 +54,18 @@ fn fewer_tasks_commit_the_transactions_of_a_cancelled_job() {
 }
 
 #[test]
+fn the_savepoint_of_a_stop_is_the_last_checkpoint_if_checkpoints_are_off() {
+    let text = "name = 'off'
+        topology.name = 'word-count'
+        input = { rate = '10/s', words = { count = 50, vocabulary = 20 } }
+        checkpoint.interval = '0s'
+        operation = [{ at = '2s', upgrade = { from = 'checkpoint' } }]";
+    let outcome = run(text, &[]);
+    assert_holds(&outcome);
+    assert_eq!(outcome.published["publish"], 50);
+}
+
+#[test]
 fn a_run_waits_for_restored_timers_on_a_clock_that_was_set_back() {
     let text = "name = 'behind'
         checkpoint.interval = '1s'
