@@ -419,7 +419,7 @@ const CHECKPOINTS: &[ClusterOption] = options! {
         "checkpoint.interval = '0s'",
         "restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }",
         "allow-hazards += 'no-checkpoints'",
-    ],
+    ] => life::allow_start_without_checkpoint,
 };
 
 const LIMITS: &[ClusterOption] = options! {

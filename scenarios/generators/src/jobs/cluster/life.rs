@@ -95,6 +95,13 @@ pub(super) fn is_scalable(component: &Component) -> bool {
     !component.inputs.iter().any(|input| matches!(input.grouping, Grouping::Range { .. }))
 }
 
+/// With checkpoints off, a start from a checkpoint can be one from nothing.
+pub(super) fn allow_start_without_checkpoint(draft: &mut Draft<'_>) {
+    if draft.job.settings.get("operation").is_some_and(|all| all.contains("from = 'checkpoint'")) {
+        allow_damage(draft);
+    }
+}
+
 fn allow_damage(draft: &mut Draft<'_>) {
     if !draft.job.settings.get("allow-hazards").is_some_and(|all| all.contains("'upgrade'")) {
         draft.add("allow-hazards", "'upgrade'");
