@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::Parser;
 use serde_json::Value;
 use stormglass::cli::{self, Cli};
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
@@ -45,7 +46,10 @@ struct Timeline {
     outputs: Vec<Instant>,
     /// Time of the first task restore in each generation.
     restores: BTreeMap<u32, Instant>,
-    granted: BTreeSet<u32>,
+    /// The first generation of each deployment.
+    starts: BTreeMap<usize, u32>,
+    /// All other generations.
+    restarts: BTreeSet<u32>,
 }
 
 impl Timeline {
@@ -67,7 +71,10 @@ impl Timeline {
                         seen.restores.entry(generation.0).or_insert(at.time);
                     }
                     Observation::Granted { generation, .. } => {
-                        seen.granted.insert(generation.0);
+                        let start = seen.starts.entry(deployment_of(generation));
+                        if *start.or_insert(generation.0) != generation.0 {
+                            seen.restarts.insert(generation.0);
+                        }
                     }
                     _ => {}
                 }
@@ -205,7 +212,7 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
             count("with a longer gap", usize::from(added > RESOLUTION));
             count(
                 "delayed without a restart",
-                usize::from(seen.granted.len() == 1 && !time.is_zero()),
+                usize::from(seen.restarts.is_empty() && !time.is_zero()),
             );
             if added > time.max(RESOLUTION) {
                 broken.push(format!("recovery time {time}, but the longest gap grew by {added}"));
@@ -218,7 +225,7 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
                 .all(|outcome| outcome.verdict.name() == "holds");
             let is_true = match why {
                 UnknownRecovery::BaselineSilent => baseline.outputs.is_empty(),
-                UnknownRecovery::BaselineRestarts => baseline.granted.len() > 1,
+                UnknownRecovery::BaselineRestarts => !baseline.restarts.is_empty(),
                 UnknownRecovery::JobEnded => !outcome.plan.operations.is_empty(),
                 _ => !both_hold,
             };
@@ -230,11 +237,13 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
 
     count("restarts", outcome.restarts.len());
     let reported: Vec<u32> = outcome.restarts.iter().map(|restart| restart.generation).collect();
-    if !seen.granted.iter().skip(1).eq(&reported) {
-        broken.push(format!("generations {:?}, but restarts {reported:?}", seen.granted));
+    if !seen.restarts.iter().eq(&reported) {
+        broken.push(format!("generations {:?}, but restarts {reported:?}", seen.restarts));
     }
-    for (generation, at) in
-        seen.restores.iter().filter(|(generation, _)| Some(*generation) != seen.granted.first())
+    for (generation, at) in seen
+        .restores
+        .iter()
+        .filter(|(generation, _)| seen.starts.values().all(|start| start != *generation))
     {
         let restart = outcome.restarts.iter().find(|restart| restart.generation == *generation);
         let restart = restart.filter(|restart| restart.reason != RestartReason::Unexplained);
