@@ -5,6 +5,8 @@
 //! that are spread over both intervals. `model` estimates other moments and settings from simulated
 //! ones. Times are in seconds.
 
+#![expect(clippy::disallowed_types, reason = "the cache is shared among runs, outside of them")]
+
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 

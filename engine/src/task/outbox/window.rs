@@ -52,7 +52,7 @@ impl CreditWindow {
         let [min_tuples, first, max_tuples] = [MIN_BUFFER_BYTES, FIRST_BUFFER_BYTES, u64::MAX]
             .map(|bytes| bytes.min(buffers.size.0) as f64 * tuples_per_byte)
             .map(|tuples| (tuples as u32).max(MIN_TUPLES));
-        let debloater = buffers.debloat.then(|| Debloater {
+        let debloater = buffers.debloat.then_some(Debloater {
             target: buffers.debloat_target,
             min_tuples,
             max_tuples,
