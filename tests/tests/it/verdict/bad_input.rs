@@ -99,7 +99,7 @@ fn a_scenario_built_in_rust_is_checked() {
         ("at least 1 core", |s| s.cluster.cores = 0),
         ("at least 1 coordinator", |s| s.cluster.coordinators = Between::just(0)),
         ("`heartbeat-interval` must be", |s| s.cluster.heartbeat_interval = Span::ZERO),
-        ("`interval` must be", |s| s.checkpoint.interval = Span::ZERO),
+        ("`timeout` must be", |s| s.checkpoint.timeout = Span::ZERO),
         ("at least 1 checkpoint", |s| s.checkpoint.retained = 0),
         ("at least 1 tuple", |s| s.flow.batch = 0),
         ("at least 1 credit", |s| s.flow.credits = 0),

@@ -172,6 +172,7 @@ fn has_one_result((dimension, name): Feature) -> bool {
         "medium of the second topic" => name == "as the first",
         // These have operations, which can end the job.
         "operation" | "consensus" | "hard case of the engine" => name == "none",
+        "life" => name == "one deployment",
         "other jobs" | "limits" | "declared keys" => name == "none",
         _ => true,
     }
