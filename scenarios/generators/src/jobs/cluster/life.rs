@@ -95,9 +95,10 @@ pub(super) fn is_scalable(component: &Component) -> bool {
     !component.inputs.iter().any(|input| matches!(input.grouping, Grouping::Range { .. }))
 }
 
-/// With checkpoints off, a start from a checkpoint can be one from nothing.
+/// With checkpoints off, a start from a checkpoint after a cancel can be one from nothing.
 pub(super) fn allow_start_without_checkpoint(draft: &mut Draft<'_>) {
-    if draft.job.settings.get("operation").is_some_and(|all| all.contains("from = 'checkpoint'")) {
+    let operations = draft.job.settings.get("operation");
+    if operations.is_some_and(|all| all.contains("'cancel', from = 'checkpoint'")) {
         allow_damage(draft);
     }
 }
