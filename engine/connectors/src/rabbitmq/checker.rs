@@ -59,7 +59,7 @@ pub(super) enum BrokerReport {
 struct CheckedQueue {
     /// Storage id of the spout, as in a [`BrokerReport`].
     spout: ComponentId,
-    /// Its id in observations, if the current deployment has it.
+    /// Id of the spout in observations; `None` if the current deployment lacks the spout.
     owner: Option<ComponentId>,
     partitions: Range<u16>,
     rules: QueueRules,

@@ -98,7 +98,7 @@ impl DescribeValue for Tampering {}
 pub enum Shutdown {
     /// The machine loses power.
     Kill,
-    /// Its workers close their tasks and sign off, and its disk keeps all writes.
+    /// The machine's workers close their tasks and sign off, and its disk keeps all writes.
     Orderly,
 }
 
