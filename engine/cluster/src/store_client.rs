@@ -105,8 +105,18 @@ impl Stores {
         let mut uploads = core::mem::take(&mut self.uploads);
         for upload in uploads.iter_mut().filter(|upload| upload.head().is_none()) {
             self.start(upload, cx);
+            // A store that has failed the file may never reconnect, because it is still connected.
+            if upload.head().is_none() && self.are_enough_open() {
+                upload.on_all_failed();
+                self.start(upload, cx);
+            }
         }
         self.uploads = uploads;
+    }
+
+    fn are_enough_open(&self) -> bool {
+        let open = self.links.iter().filter(|link| link.is_open).count();
+        open >= usize::from(self.settings.replication)
     }
 
     /// Handles the acknowledgement of packets by the end of a pipeline. With an object store,
@@ -184,8 +194,7 @@ impl Stores {
         }
         upload.on_pipeline_failed(stores);
         self.start(&mut upload, cx);
-        let open = self.links.iter().filter(|link| link.is_open).count();
-        if upload.head().is_none() && open >= usize::from(self.settings.replication) {
+        if upload.head().is_none() && self.are_enough_open() {
             if upload.on_all_failed() > self.retries {
                 return UploadStatus::Failed;
             }
