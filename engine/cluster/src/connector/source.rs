@@ -56,7 +56,7 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext);
 
     /// Starts a fetch of records without which the task cannot continue: failed ones, or those of a
-    /// repeatable batch. If the service has removed them, the answer must say so.
+    /// repeatable batch or a backlog. If the service has removed them, the answer must say so.
     fn fetch_required(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         self.fetch(fetch, cx);
     }

@@ -112,7 +112,8 @@ impl Source {
     pub(super) fn begin_fetch(&mut self, fetch: Fetch, env: &mut Env) {
         self.is_fetching = true;
         let is_replay = self.tracker.as_ref().is_some_and(|tracker| tracker.is_replaying());
-        if is_replay || self.batch_ends.is_some() {
+        let delays_checkpoints = self.reads_backlog(env.cluster) == Some(true);
+        if is_replay || delays_checkpoints || self.batch_ends.is_some() {
             self.request(env, |reader, cx| reader.fetch_required(fetch, cx));
         } else {
             self.request(env, |reader, cx| reader.fetch(fetch, cx));
