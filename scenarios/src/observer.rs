@@ -132,7 +132,7 @@ enum TriggerCondition {
 /// A checkpoint event after which the driver inspects the stores' disks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CheckpointStorageEvent {
-    Completed,
+    Completed(CheckpointId),
     /// This attempt of a task acknowledged the checkpoint.
     Acked(CheckpointId, TaskId, Attempt),
     ReplicaDamaged,
@@ -292,7 +292,7 @@ impl RunObserver {
         match *observation {
             Observation::CheckpointCompleted { checkpoint, .. } => {
                 self.uploads.retain(|(id, _)| *id > checkpoint);
-                self.storage_events.push(CheckpointStorageEvent::Completed);
+                self.storage_events.push(CheckpointStorageEvent::Completed(checkpoint));
             }
             Observation::Stepped { step: CheckpointStep::Uploading, task, checkpoint, .. } => {
                 self.uploads.insert((checkpoint, task));

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, Partition, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::audit::KeySample;
 use stormglass_api::topology::Topology;
@@ -225,6 +225,7 @@ pub(crate) struct ClusterSnapshot<'a> {
 pub(crate) struct StoredFile {
     pub(crate) store: NodeId,
     pub(crate) id: FileId,
+    pub(crate) subsumed_by: CheckpointId,
 }
 
 /// Memory that a worker has reserved at a site for which none of its tasks has data.

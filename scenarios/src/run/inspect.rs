@@ -88,7 +88,9 @@ impl Inspector {
     ) {
         match event {
             _ if self.is_off => {}
-            CheckpointStorageEvent::Completed => self.files.on_completed(cluster, faults),
+            CheckpointStorageEvent::Completed(checkpoint) => {
+                self.files.on_completed(cluster, faults, checkpoint);
+            }
             CheckpointStorageEvent::ReplicaDamaged => self.next_inspection = cluster.world.now(),
             CheckpointStorageEvent::Acked(checkpoint, task, attempt) => {
                 self.files.on_acked(cluster, faults, checkpoint, task, attempt);

@@ -24,6 +24,8 @@ use crate::run::faults::FaultInjector;
 pub(crate) struct FileInspector {
     /// Checkpoints that the coordinators retain.
     completed: Vec<Arc<CompletedCheckpoint>>,
+    /// Newest completed checkpoint. Its coordinator may have crashed before it was inspected.
+    newest: Option<CheckpointId>,
     unreadable: Vec<CheckpointId>,
     /// Files that were acknowledged before they were durable, with their stores.
     volatile: Vec<(FileId, NodeId)>,
@@ -34,13 +36,23 @@ pub(crate) struct FileInspector {
     /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
     all_intact: Option<CheckpointId>,
     /// One file of a subsumed checkpoint, which is watched until all stores have removed it.
-    obsolete: Option<FileId>,
+    /// The id is that of the checkpoint that has subsumed it.
+    obsolete: Option<(FileId, CheckpointId)>,
 }
 
 impl FileInspector {
     /// Checks the files of a checkpoint that has just completed, and those of the retained ones.
-    pub(crate) fn on_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
-        self.obsolete = self.obsolete.or_else(|| self.subsumed_file(cluster));
+    pub(crate) fn on_completed(
+        &mut self,
+        cluster: &mut SimulatedCluster,
+        faults: &FaultInjector,
+        checkpoint: CheckpointId,
+    ) {
+        self.newest = self.newest.max(Some(checkpoint));
+        // Concurrent incremental checkpoints have different bases, so a file can be needed again.
+        self.obsolete
+            .take_if(|(id, _)| cluster.newest_metadata().is_some_and(|it| is_referenced(*id, it)));
+        self.obsolete = self.obsolete.or_else(|| Some((self.subsumed_file(cluster)?, checkpoint)));
         // Keep every coordinator's entry: some may have newer replica lists.
         self.completed = cluster.metadata().flat_map(Metadata::retained).cloned().collect();
         self.completed.cold_sort_by_key(|completed| completed.checkpoint);
@@ -64,13 +76,18 @@ impl FileInspector {
     /// Returns a copy of the watched file that no backlog keeps its store from removing.
     pub(crate) fn obsolete_file(&mut self, cluster: &SimulatedCluster) -> Option<StoredFile> {
         let (world, metadata) = (&cluster.world, cluster.newest_metadata()?);
-        let id = self.obsolete.take().filter(|id| !is_referenced(*id, metadata))?;
+        let (id, subsumed_by) =
+            self.obsolete.take().filter(|(id, _)| !is_referenced(*id, metadata))?;
         let mut stores = cluster.layout.iter_nodes(Role::Store);
         let store =
             stores.find(|store| world.cached_file(store.machine, &path_of(id)).is_some())?;
-        self.obsolete = Some(id);
+        self.obsolete = Some((id, subsumed_by));
         let is_busy = |device| world.is_busy(store.machine, device);
-        (!is_busy(Device::Disk) && !is_busy(Device::Network)).then_some(StoredFile { store, id })
+        (!is_busy(Device::Disk) && !is_busy(Device::Network)).then_some(StoredFile {
+            store,
+            id,
+            subsumed_by,
+        })
     }
 
     /// Gives the checkers a proof if faults have destroyed the unreadable checkpoint.
@@ -182,11 +199,10 @@ impl FileInspector {
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
     ) -> Vec<FileDefect> {
-        let newest = self.completed.last().map(|completed| completed.checkpoint);
         // All up-to-date coordinators may be down. Older metadata names files that were deleted
         // since.
         let is_newest =
-            |metadata: &&Metadata| metadata.latest().map(|latest| latest.checkpoint) >= newest;
+            |metadata: &&Metadata| metadata.latest().map(|latest| latest.checkpoint) >= self.newest;
         let Some(metadata) = cluster.newest_metadata().filter(is_newest) else { return Vec::new() };
         let kept = metadata.retained().iter().chain(metadata.savepoints());
         let kept = kept.filter(|completed| {

@@ -225,7 +225,8 @@ fn outdated_generations_and_obsolete_files_do_not_outlive_many_checkpoints() {
     for second in 1..=25 {
         history.inspect_for(1, |snapshot| {
             snapshot.placement = Some(placement.clone());
-            snapshot.obsolete_file = Some(StoredFile { store: STORE, id });
+            snapshot.obsolete_file =
+                Some(StoredFile { store: STORE, id, subsumed_by: CheckpointId(2) });
         });
         history.complete(second);
         assert_eq!(history.breaks(Invariant::MemoryReleased), second > 15, "{second}");
