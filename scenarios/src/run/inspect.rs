@@ -518,11 +518,18 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     let never_ends = log.is_unbounded || !unread.is_empty();
     let removed = cluster.world.watcher().checkers.removed_records();
     let is_drained = unread.all(|offset| removed.contains(&Root::new(by, offset)));
-    let waits = times.iter().any(|time| {
-        time.next.partition() == partition
+    // Without checkpoints, no record is covered until all partitions are read.
+    let blocks = |next: Root| {
+        next.partition() == partition
+            || cluster.setup.scenario.checkpoint.are_off()
+                && next.offset() < log.partitions[usize::from(next.partition().0)].len()
+    };
+    let waiting = times.iter().find(|time| {
+        blocks(time.next)
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
-    });
-    (never_ends && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
+    })?;
+    let partition = waiting.next.partition();
+    (never_ends && is_drained).then_some(Why::HeldByAlignment { partition, by })
 }
 
 /// Reports state that nothing will ever clear.

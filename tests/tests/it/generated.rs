@@ -112,6 +112,7 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
     run_saved("error-of-a-replay", 953, None);
     run_saved("timers-after-the-last-checkpoint", 276, None);
     run_saved("held-by-alignment", 296, Some("held-by-alignment"));
+    run_saved("held-without-checkpoints", 9_761_766, Some("held-by-alignment"));
     run_saved("slow-object-store", 843, Some("overloaded"));
     run_saved("slow-uploads", 103_512, None);
     run_saved("timeouts-too-short", 9_100_056, Some("timeouts-too-short"));
