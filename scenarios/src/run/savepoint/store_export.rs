@@ -37,15 +37,13 @@ pub(crate) fn at_offsets(
     committed: &SpoutOffsets,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let (mut parts, mut offsets) = (Vec::new(), Vec::new());
-    let tables = scenario.script_topics();
+    // `VALUES` commits no offsets, so each job without state emits its rows.
+    let is_literal = |at| scenario.starts_literal_rows(&scenario.place_of(Partition(at)));
     for component in topology.components() {
-        // `VALUES` commits no offsets, so each job without state emits its rows.
-        let is_literal =
-            tables.iter().any(|(it, _)| it.is_internal && it.name == component.name.as_str());
         let partitions =
             0..if component.inputs.is_empty() { log.partitions.len() as u16 } else { 0 };
         let next = |at: u16| match component.partitions.contains(&at) {
-            true if is_literal => 0,
+            true if is_literal(at) => 0,
             true => committed.get(component, at),
             false => log.partitions[usize::from(at)].len(),
         };

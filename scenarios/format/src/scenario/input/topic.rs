@@ -56,8 +56,12 @@ impl Scenario {
             || place.medium == Some(Medium::Queue)
                 && (self.queue != QueueSettings::default()
                     || self.operations.iter().any(|spec| spec.operation.is_upgrade()));
-        may_remove
-            && self.origin.script().is_some_and(|script| script.is_internal_topic(place.name))
+        may_remove && self.starts_literal_rows(place)
+    }
+
+    /// Whether the topic holds only the record that starts the rows of a script's `VALUES`.
+    pub fn starts_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
+        self.origin.script().is_some_and(|script| script.is_internal_topic(place.name))
     }
 
     /// Returns the tables of the script that have a topic, each with the topic's settings.
