@@ -818,6 +818,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },
         Warning::CoarseScale { scale: 500, fitting: 20 },
         Warning::BacklogReported { setting: name("checkpoint.interval-during-backlog") },
+        Warning::SettingInapplicable { setting: name("ordered"), condition: name("`wait`") },
         Warning::BugNotReached { bug: name("zombie-accepted") },
         Warning::UpgradeDamage {
             effect: name("lost"),

@@ -15,7 +15,7 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_flink_rules::{fine_times_of, flink_defects};
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::{InputSource, Role, Scenario};
+use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
@@ -66,6 +66,7 @@ pub(super) fn of_run(
     let setup = &cluster.setup;
     warnings.extend(futile_lookups(&setup.topology));
     warnings.extend(unused_settings(&setup.scenario, &setup.topology));
+    warnings.extend(inapplicable_settings(&setup.scenario));
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
@@ -244,6 +245,29 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
         is_database: is_used,
     };
     unused.map(|(setting, _)| warning(setting)).collect()
+}
+
+fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
+    const INTERVAL: &str = "checkpoint.interval-during-backlog";
+    let lacks_backlog = scenario.interval_during_backlog().is_none()
+        && scenario.checkpoint.interval_during_backlog.is_some();
+    let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
+    let lacks_state = hand_overs.any(|how| {
+        how.ignores_unclaimed && matches!(how.from, StartFrom::Offsets | StartFrom::Nothing)
+    });
+    let lacks_wait =
+        scenario.topology.vertices.iter().any(|(_, it)| it.ordered && it.wait.is_none());
+    let settings = [
+        (lacks_backlog, INTERVAL, "`input.backlog` and periodic checkpoints"),
+        (lacks_state, "ignore-unclaimed-state", "a start from a savepoint or checkpoint"),
+        (lacks_wait, "ordered", "`wait`"),
+    ];
+    settings.into_iter().filter(|(is_unmet, ..)| *is_unmet).map(|(_, setting, condition)| {
+        Warning::SettingInapplicable {
+            setting: Name(setting.into()),
+            condition: Name(condition.into()),
+        }
+    })
 }
 
 fn sets_rewrite_after(scenario: &Scenario) -> bool {

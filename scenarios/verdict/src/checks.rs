@@ -203,6 +203,9 @@ named! {
     SettingUnused { setting: Name, is_database: bool } = "setting-unused":
         "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
         to the receiver}",
+    /// A setting applies only under a condition that the scenario does not meet.
+    SettingInapplicable { setting: Name, condition: Name } = "setting-inapplicable":
+        "`{setting}` has no effect without {condition}",
     /// A Kafka service has a setting for spouts or for sinks, and none of them uses it.
     KafkaSettingUnused { setting: Name, is_for_spouts: bool } = "kafka-setting-unused":
         "`{setting}` has no effect, because {is_for_spouts:no spout reads from|no sink writes to} \

@@ -54,6 +54,18 @@ fn fewer_tasks_commit_the_transactions_of_a_cancelled_job() {
 }
 
 #[test]
+fn settings_without_an_effect_are_named() {
+    let text = "name = 'futile'
+        topology.name = 'job'
+        topology.vertices = { a = {}, b = { inputs.a = 'hash', ordered = true } }
+        input = { rate = '10/s', words.count = 50 }
+        checkpoint = { interval = '1s', interval-during-backlog = '5s' }
+        operation = [{ at = '2s', upgrade = { from = 'offsets', ignore-unclaimed-state = true } }]";
+    let warnings = run(text, &[]).warnings;
+    assert_eq!(warnings.iter().filter(|it| it.name() == "setting-inapplicable").count(), 3);
+}
+
+#[test]
 fn the_savepoint_of_a_stop_is_the_last_checkpoint_if_checkpoints_are_off() {
     let text = "name = 'off'
         topology.name = 'word-count'
