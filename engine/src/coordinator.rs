@@ -31,6 +31,7 @@ use stormglass_cluster::raft;
 use stormglass_cluster::raft::types::RaftRefusal;
 use stormglass_cluster::raft::{Entry, EntryBody, RaftSnapshot};
 use stormglass_sim::node::{Event, NodeId};
+use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, Job, MetadataLog};
 use crate::coordinator::leader::Leader;
@@ -77,6 +78,11 @@ impl Coordinator {
     /// The metadata that this coordinator has applied.
     pub fn metadata(&self) -> &Metadata {
         &self.log.metadata
+    }
+
+    /// Changes the timeout of later checkpoints, until this coordinator restarts.
+    pub fn set_checkpoint_timeout(&mut self, timeout: Span) {
+        Arc::make_mut(&mut self.log.cluster).checkpoint.timeout = timeout;
     }
 
     /// Raft membership according to the local log; `None` while the log is being loaded.

@@ -292,6 +292,10 @@ named! {
     ReplaysThrottled = "replays-throttled":
         "the store admits too few requests to commit a replay in time, and the job finishes once \
         it admits all; raise `store.objects.requests` or `acking.message-timeout`",
+    /// Checkpoints expire while the tasks work off a backlog, until they get more time.
+    BacklogTooLarge = "backlog-too-large":
+        "checkpoints expire while the job works off its backlog, and it finishes once they may \
+        take longer; raise `checkpoint.timeout`",
     /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \

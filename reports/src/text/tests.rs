@@ -596,6 +596,7 @@ fn every_reason_has_its_sentence() {
         Why::TimeoutsTooShort { bottleneck: Bottleneck::Device(store, Device::Disk) },
         Why::NeedsAllWorkers { bottleneck: Bottleneck::Device(worker, Device::Cpu) },
         Why::ReplaysThrottled,
+        Why::BacklogTooLarge,
         Why::StateTooLarge { most: 5 * 1024 * 1024 },
         Why::EventLimit { limit: 1_000_000, task: Some(task) },
         Why::MemoryLimit { limit: 1_000_000, task: None },

@@ -17,6 +17,8 @@ pub(crate) enum Overload {
     NeedsAllWorkers(Bottleneck),
     /// The job is stuck in replays until the store's rate limit is lifted.
     ReplaysThrottled,
+    /// The job is stuck in its backlog until checkpoints may take longer.
+    BacklogTooLarge,
     /// The memory backend declines each checkpoint.
     StateTooLarge,
 }
@@ -40,7 +42,11 @@ impl Shortfall {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum OverloadTrial {
     Untried,
-    Refuted,
+    /// The run is itself part of a trial, and must not start another.
+    Off,
+    Refuted {
+        was_stuck: bool,
+    },
     Proved(Overload),
 }
 
@@ -65,6 +71,7 @@ impl Overload {
             Overload::Stuck(bottleneck) => Why::TimeoutsTooShort { bottleneck },
             Overload::NeedsAllWorkers(bottleneck) => Why::NeedsAllWorkers { bottleneck },
             Overload::ReplaysThrottled => Why::ReplaysThrottled,
+            Overload::BacklogTooLarge => Why::BacklogTooLarge,
             Overload::StateTooLarge => Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES },
         }
     }

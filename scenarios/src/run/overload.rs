@@ -3,7 +3,8 @@
 //! A busy resource proves nothing, because a defect can waste it. The proof is a run without
 //! faults. Either its backlog grows while it advances, or its work exceeds the timeouts and a third
 //! run with longer ones advances. Such a run has no replays: if those exhaust the store's rate
-//! limit, the proof is that the stuck job itself finishes without the limit.
+//! limit, the proof is that the stuck job itself finishes without the limit. Nor has it the backlog
+//! of an outage: the proof is that the stuck job works it off with a longer checkpoint timeout.
 //!
 //! An unfinished job without such a proof breaks `progress`.
 
@@ -14,14 +15,15 @@ use stormglass_api::ids::TaskId;
 use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_cluster::probes::Probe;
 use stormglass_engine::node::Node;
-use stormglass_format::scenario::Role;
+use stormglass_format::scenario::{Phase, Role};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::bottleneck::Bottleneck;
-use stormglass_verdict::pending::Obstacle;
+use stormglass_verdict::pending::{Obstacle, Pending};
 
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{Run, baseline};
+use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::metrics::{first_arrival, milli_per_second};
 use crate::outcome::overload::{Overload, OverloadTrial, Shortfall};
 
@@ -36,9 +38,11 @@ const PATIENCE: u64 = 1_000;
 impl TopologyRun {
     /// Tries to prove the overload that this run suggests, unless that was tried before.
     pub(super) fn try_overload(&mut self) {
-        // A short backlog does not explain why the job has stopped since.
+        // A trial of a job that advanced does not tell why it has stopped since.
         let is_stuck = self.progress.is_out_of_time(&self.cluster, &self.faults);
-        if is_stuck && self.overload.proved().is_some_and(Overload::is_tolerable) {
+        let was_advancing = self.overload == OverloadTrial::Refuted { was_stuck: false }
+            || self.overload.proved().is_some_and(Overload::is_tolerable);
+        if is_stuck && was_advancing {
             self.overload = OverloadTrial::Untried;
         }
         let checkers = &self.cluster.world.watcher().checkers;
@@ -47,15 +51,23 @@ impl TopologyRun {
             return;
         }
         let suspected = self.suspected_overload();
-        if suspected.is_none() && !self.may_hide_growth() {
+        let is_in_backlog = is_stuck && self.expires_in_backlog();
+        if suspected.is_none() && !is_in_backlog && !self.may_hide_growth() {
             return;
         }
-        let proof = catch_unwind(AssertUnwindSafe(|| match suspected {
-            _ if self.cluster.setup.has_faults() => self.overload_without_faults(suspected),
-            Some(stuck @ Overload::Stuck(_)) => self.overload_with_longer_timeouts(stuck),
-            _ => suspected,
+        let proof = catch_unwind(AssertUnwindSafe(|| {
+            let proved = match suspected {
+                None if is_in_backlog => None,
+                _ if self.cluster.setup.has_faults() => self.overload_without_faults(suspected),
+                Some(stuck @ Overload::Stuck(_)) => self.overload_with_longer_timeouts(stuck),
+                _ => suspected,
+            };
+            proved.or_else(|| {
+                (is_in_backlog && self.works_off_backlog()).then_some(Overload::BacklogTooLarge)
+            })
         }));
-        self.overload = proof.ok().flatten().map_or(OverloadTrial::Refuted, OverloadTrial::Proved);
+        let refuted = OverloadTrial::Refuted { was_stuck: is_stuck };
+        self.overload = proof.ok().flatten().map_or(refuted, OverloadTrial::Proved);
     }
 
     /// Whether a busy job has finished late, and faults can have made its backlog unsteady.
@@ -127,7 +139,8 @@ impl TopologyRun {
 
     fn overload_without_faults(&self, suspected: Option<Overload>) -> Option<Overload> {
         let control = finish_without_faults(Setup::clone(&self.cluster.setup));
-        let proved = control.overload.proved();
+        // Each run must work off its own backlog.
+        let proved = control.overload.proved().filter(|it| *it != Overload::BacklogTooLarge);
         let severe = proved.filter(|overload| !overload.is_tolerable());
         match suspected {
             _ if self.progress.complete_at.is_some() => {
@@ -178,14 +191,59 @@ impl TopologyRun {
         let store = store.and_then(|node| copy.cluster.world.process_mut(node));
         let Some(Node::Store(store)) = store else { return false };
         store.lift_rate_limit();
-        // The copy gets another lull, and no trial of its own.
-        copy.progress.advanced_at = now;
-        copy.overload = OverloadTrial::Refuted;
-        let mut run = Run::resume(copy);
+        let mut run = resume_for_trial(copy);
         run.advance(now + self.progress.lull);
         run.first.progress.complete_at.is_some()
             && run.first.cluster.restarts().len() == self.cluster.restarts().len()
             && run.observer().checkers.violations().is_empty()
+    }
+
+    /// Whether records wait for a checkpoint, and checkpoints expire.
+    fn expires_in_backlog(&self) -> bool {
+        let observer = self.cluster.world.watcher();
+        !self.progress.has_finished(&self.cluster)
+            && observer.metrics.has_aborted(AbortReason::Expired)
+            && matches!(observer.checkers.pending(), Some(Pending::Records { .. }))
+    }
+
+    /// Continues a copy of this stuck run with a longer checkpoint timeout. It must finish by work:
+    /// no checkpoint may wait for idle tasks as long as the old timeout.
+    fn works_off_backlog(&self) -> bool {
+        let (timeout, mut copy) = (self.cluster.setup.scenario.checkpoint.timeout, self.clone());
+        for node in self.cluster.layout.iter_nodes(Role::Coordinator) {
+            if let Some(Node::Coordinator(coordinator)) = copy.cluster.world.process_mut(node) {
+                coordinator.set_checkpoint_timeout(extended(timeout));
+            }
+        }
+        let mut run = resume_for_trial(copy);
+        let workers = self.cluster.layout.machines_of(Role::Worker);
+        let done = |run: &Run| {
+            run.observer().metrics.work_done() + run.observer().metrics.completed_checkpoints()
+        };
+        let mut idle_since = run.now();
+        while !run.first.progress.has_finished(&run.first.cluster) {
+            let before = done(&run);
+            if run.now() > idle_since + timeout || !run.advance(run.now() + SAMPLE_INTERVAL) {
+                return false;
+            }
+            let is_between = run.observer().phases(run.now()).contains(Phase::BetweenCheckpoints);
+            let is_working = workers.iter().any(|machine| run.world().is_working(*machine));
+            if is_between || is_working || done(&run) > before {
+                idle_since = run.now();
+            }
+        }
+        // The pending checkpoint still expires. It may cause a restart if those have not helped.
+        let failovers = self.failover_times();
+        let has_retried = failovers.last().is_some_and(|at| {
+            *at > self.faults.healed_at + timeout && *at > self.progress.advanced_at
+        });
+        run.first.failover_times().len() <= failovers.len() + usize::from(has_retried)
+            && run.observer().checkers.violations().is_empty()
+    }
+
+    fn failover_times(&self) -> Vec<Instant> {
+        let restarts = self.cluster.restarts().into_iter();
+        restarts.filter(|it| it.reason.is_failure()).map(|it| it.decided()).collect()
     }
 
     /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy or waits
@@ -194,8 +252,7 @@ impl TopologyRun {
     fn overload_with_longer_timeouts(&self, stuck: Overload) -> Option<Overload> {
         let (ended, lull) = (self.cluster.world.now(), self.progress.lull);
         let mut patient = start_without_faults(with_longer_timeouts(&self.cluster.setup));
-        // Its own overload is not tried, which would start yet another run.
-        patient.first.overload = OverloadTrial::Refuted;
+        patient.first.overload = OverloadTrial::Off;
         let mut is_running = patient.advance(ended);
         loop {
             let run = &mut patient.first;
@@ -225,6 +282,15 @@ impl TopologyRun {
     }
 }
 
+/// Gives the copy of a stuck run another lull to finish its current deployment.
+fn resume_for_trial(mut copy: TopologyRun) -> Run {
+    let setup = &mut copy.cluster.setup;
+    *setup = Arc::new(setup.until_deployment(setup.deployment()));
+    copy.progress.advanced_at = copy.cluster.world.now();
+    copy.overload = OverloadTrial::Off;
+    Run::resume(copy)
+}
+
 /// Starts a run of which only the timing is used.
 fn start_without_faults(setup: Setup) -> Run {
     let mut run = Run::start(setup.without_faults());
@@ -249,6 +315,10 @@ fn with_one_worker_fewer(setup: &Setup) -> Option<Setup> {
     (scenario.cluster.workers > 0).then_some(setup)
 }
 
+fn extended(timeout: Span) -> Span {
+    timeout + timeout.min(Span::hours(1)) * PATIENCE
+}
+
 fn with_longer_timeouts(setup: &Setup) -> Setup {
     let mut setup = setup.clone();
     let scenario = Arc::make_mut(&mut setup.scenario);
@@ -260,7 +330,7 @@ fn with_longer_timeouts(setup: &Setup) -> Setup {
     ];
     let of_uploads = scenario.store.objects.as_mut().map(|objects| &mut objects.abandoned_after);
     for timeout in timeouts.into_iter().chain(of_uploads) {
-        *timeout += (*timeout).min(Span::hours(1)) * PATIENCE;
+        *timeout = extended(*timeout);
     }
     setup
 }

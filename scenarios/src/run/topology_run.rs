@@ -53,7 +53,7 @@ impl TopologyRun {
         self.progress = Progress::new(&setup);
         self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
         (self.inspector, self.resources, self.event_times) = Default::default();
-        if self.overload.proved().is_some() {
+        if self.overload != OverloadTrial::Off {
             self.overload = OverloadTrial::Untried;
         }
         self.faults.healed_at = self.faults.healed_at.max(self.cluster.world.now());

@@ -54,6 +54,37 @@ fn fewer_tasks_commit_the_transactions_of_a_cancelled_job() {
 }
 
 #[test]
+fn a_backlog_that_needs_a_longer_checkpoint_timeout_is_named() {
+    let text = "name = 'backlog'
+        topology = { name = 'word-count', parallelism.count = 1, cpu.count = '40ms' }
+        input = { rate = '10/s', words.count = 150 }
+        checkpoint = { interval = '300ms', timeout = '2s', tolerated-failures = 0 }
+        fault = [{ at = '3s', crash-machine = { who = 'broker', down = '15s' } }]";
+    for recovery in ["recovery=checkpoints", "recovery=micro-batches"] {
+        let outcome = run(text, &[recovery]);
+        let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+        assert_eq!(why, Some("backlog-too-large"), "{recovery}: {:?}", outcome.verdict);
+    }
+}
+
+/// The pause makes the first deployment look overloaded, but only the second one is.
+#[test]
+fn each_deployment_has_its_own_trial_of_overload() {
+    let text = "name = 'throttled'
+        topology = { name = 'word-count', parallelism.count = 1, cpu.count = '80ms' }
+        input = { rate = '10/s', words.count = 100 }
+        store.objects.requests = '8/s'
+        store.packet = '1KiB'
+        state.bytes-per-key = '100B'
+        checkpoint = { interval = '1s', timeout = '5s', tolerated-failures = 0 }
+        fault = [{ at = '6s', pause = { who = 'worker-of:count', for = '3s' } }]
+        operation = [{ at = '9s', upgrade.parallelism = { count = 100, publish = 100 } }]";
+    let outcome = run(text, &[]);
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+}
+
+#[test]
 fn settings_without_an_effect_are_named() {
     let text = "name = 'futile'
         topology.name = 'job'
