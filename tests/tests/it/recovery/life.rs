@@ -73,9 +73,9 @@ fn each_deployment_has_its_own_trial_of_overload() {
     let text = "name = 'throttled'
         topology = { name = 'word-count', parallelism.count = 1, cpu.count = '80ms' }
         input = { rate = '10/s', words.count = 100 }
-        store.objects.requests = '8/s'
+        store.objects.requests = '20/s'
         store.packet = '1KiB'
-        state.bytes-per-key = '100B'
+        state.bytes-per-key = '10B'
         checkpoint = { interval = '1s', timeout = '5s', tolerated-failures = 0 }
         fault = [{ at = '6s', pause = { who = 'worker-of:count', for = '3s' } }]
         operation = [{ at = '9s', upgrade.parallelism = { count = 100, publish = 100 } }]";
