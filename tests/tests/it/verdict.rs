@@ -82,6 +82,22 @@ fn unjudged_reason(outcome: &RunOutcome) -> &Why {
 }
 
 #[test]
+fn a_minimum_forgets_the_rows_that_a_stateless_step_deletes() {
+    for rows in [
+        "SELECT k FROM t WHERE v = 0 EXCEPT ALL SELECT k FROM t WHERE v = 1",
+        "SELECT k FROM g JOIN (VALUES (1), (7)) AS u(x) ON c = x",
+        "SELECT k FROM g WHERE NOT EXISTS (SELECT x FROM (VALUES (1), (7)) AS u(x) WHERE c > 1)",
+    ] {
+        let sql = format!(
+            "CREATE TABLE t (k INT, v INT);
+            CREATE VIEW g AS SELECT k, COUNT(*) AS c FROM t GROUP BY k;
+            SELECT MIN(k) FROM ({rows})"
+        );
+        assert_holds(&query(&sql, "2,0\n1,0\n1,1", &[], "", 0).run());
+    }
+}
+
+#[test]
 fn a_wrong_table_is_found_under_every_mechanism() {
     let sql = "CREATE TABLE t (k INT);
         SELECT * FROM (SELECT k, COUNT(*) AS n FROM t GROUP BY k) ORDER BY n, k LIMIT 1";

@@ -19,6 +19,8 @@ pub struct DurableValue<T> {
     value: T,
     /// Pending read of the file at startup.
     reading: Option<DiskTicket>,
+    /// Value read at startup, while the temporary file is being removed.
+    unconfirmed: Option<(DiskTicket, T)>,
     /// Value read at startup, while the directory is being synced.
     loaded: Option<(DiskTicket, T)>,
     writing: Option<(FileReplacement, T)>,
@@ -36,6 +38,7 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
             temp_file: FileName::from(temp_file),
             value: T::default(),
             reading: None,
+            unconfirmed: None,
             loaded: None,
             writing: None,
         }
@@ -49,7 +52,7 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
 
     /// Whether the file is loaded and durable.
     pub const fn is_ready(&self) -> bool {
-        self.reading.is_none() && self.loaded.is_none()
+        self.reading.is_none() && self.unconfirmed.is_none() && self.loaded.is_none()
     }
 
     pub const fn is_writing(&self) -> bool {
@@ -91,10 +94,22 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
             match result {
                 Ok(DiskReply::Data(data)) => {
                     let found = decode(data.bytes()).ok_or(UnknownDiskState)?;
+                    let remove = DiskOp::Remove { file: self.temp_file.clone() };
+                    self.unconfirmed = Some((cx.disk(MAIN, remove), found));
+                }
+                Err(DiskError::NotFound) => {}
+                _ => return Err(UnknownDiskState),
+            }
+            return Ok(None);
+        }
+        if let Some((_, found)) = self.unconfirmed.take_if(|(awaited, _)| *awaited == ticket) {
+            match result {
+                // A misdirected read may have returned that file: intact, but never committed.
+                Ok(_) => self.start(cx),
+                Err(DiskError::NotFound) => {
                     // An earlier incarnation may have crashed before the file's name was durable.
                     self.loaded = Some((cx.disk(MAIN, DiskOp::SyncDir), found));
                 }
-                Err(DiskError::NotFound) => {}
                 _ => return Err(UnknownDiskState),
             }
             return Ok(None);

@@ -112,10 +112,11 @@ impl AuditCheck {
 
     /// Whether a bolt has emitted from a processing-time timer after the last completed checkpoint.
     pub(crate) fn has_uncommitted_timers(&self, bolt: &Component) -> bool {
-        let Some((completed, ())) = self.retained.newest() else { return false };
+        // The checkpoint from which a deployment has started is before all of its own.
+        let completed = self.retained.newest().map(|(checkpoint, ())| checkpoint);
         let mut snapshots = bolt.tasks().filter_map(|task| self.timer_outputs.get(&task));
         bolt.timing.has_processing_timers
-            && snapshots.any(|first| first.is_none_or(|first| first > completed))
+            && snapshots.any(|first| first.is_none() || *first > completed)
     }
 
     pub(crate) fn on_observation(&mut self, node: NodeId, observation: &Observation) {

@@ -765,6 +765,12 @@ impl RecoveryChecker for BarrierChecker {
         self.retained.undecided.as_ref()
     }
 
+    fn has_lost_transaction(&self, sink: &Component) -> bool {
+        let is_own = |task| self.dataflow.component(task).is_some_and(|it| it.name == sink.name);
+        self.expiry.lost().any(|(task, outputs, _)| outputs > 0 && is_own(task))
+            || self.earlier.iter().any(|old| old.checker.has_lost_transaction(sink))
+    }
+
     fn lost_outputs(&self) -> Option<(Why, LossProof)> {
         let outputs = self.expiry.destroyed_outputs() + self.direct.sums.destroyed_records;
         let log = self.destroyed_log.clone().filter(|_| outputs > 0);

@@ -172,6 +172,10 @@ pub(crate) trait RecoveryChecker {
     fn lost_checkpoints(&self) -> Option<&Why> {
         None
     }
+    /// Whether a completed checkpoint covers outputs of a sink that will never be visible.
+    fn has_lost_transaction(&self, _sink: &Component) -> bool {
+        false
+    }
     /// Returns the reason and its proof if lost outputs prevent a verdict.
     fn lost_outputs(&self) -> Option<(Why, LossProof)> {
         None

@@ -247,7 +247,12 @@ impl FinishedRun<'_> {
     pub(super) fn processing(&self, sink: &Component, table: &SinkResults) -> Processing {
         let Scenario { recovery, guarantee, .. } = self.scenario;
         let has_changelogs = !recovery.uses_acking() && !recovery.takes_checkpoints();
-        if has_changelogs || self.oracle_table(sink).is_some() || !self.is_disturbed() {
+        if has_changelogs || self.oracle_table(sink).is_some() {
+            Processing::ExactlyOnce
+        } else if self.recovery.has_lost_transaction(sink) {
+            // The check `no-loss` judges the loss, and demands each other output.
+            Processing::Inexact
+        } else if !self.is_disturbed() {
             Processing::ExactlyOnce
         } else if table.has_updates || self.dataflow.upstream(sink).any(depends_on_state) {
             Processing::Inexact

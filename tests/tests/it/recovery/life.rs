@@ -133,6 +133,39 @@ fn a_downtime_beyond_the_transaction_timeout_loses_outputs() {
 }
 
 #[test]
+fn restored_timers_can_fire_before_the_first_checkpoint_of_a_deployment() {
+    let text = "name = 'timers'
+        guarantee = 'at-least-once'
+        topology = { name = 'q', sinks.publish = 'plain', sql = '''
+            CREATE TABLE t (word STRING, pt AS PROCTIME());
+            SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY word ORDER BY pt
+            MEASURES A.word AS found PATTERN (A) DEFINE A AS A.word <> 'x')''' }
+        input = { rate = '10/s', partitions = 1, words.count = 5 }
+        checkpoint.interval = '10s'
+        operation = [{ at = '500ms', upgrade = { downtime = '2s' } }]";
+    for recovery in ["recovery=checkpoints", "recovery=micro-batches"] {
+        assert_holds(&run(text, &[recovery, "cluster.workers=1"]));
+    }
+}
+
+#[test]
+fn an_expired_transaction_is_no_wrong_table_under_at_least_once() {
+    let text = "name = 'expired'
+        guarantee = 'at-least-once'
+        assume = ['outage-below-transaction-timeout']
+        topology = { name = 'q', sql = 'CREATE TABLE t (word STRING); SELECT * FROM t' }
+        input = { rate = '10/s', words.count = 50 }
+        checkpoint = { interval = '1s', mode = 'at-least-once' }
+        sink.transaction-timeout = '3s'
+        [[fault]]
+        on = { event = 'checkpoint-completed', nth = 1 }
+        crash-machine = { who = 'receiver', down = '5s' }";
+    let outcome = run(text, &[]);
+    assert!(outcome.violations().is_empty(), "{:?}", outcome.violations());
+    assert_eq!(outcome.published["publish"], 40);
+}
+
+#[test]
 fn a_sink_that_knows_commits_by_job_id_repeats_them_under_a_new_one() {
     let case = include_str!("../../../cases/new-job-id.toml");
     let (cancel, by_id) =

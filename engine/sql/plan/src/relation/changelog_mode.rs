@@ -2,6 +2,7 @@
 
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
 
 use super::upsert_keys::source_column;
@@ -99,11 +100,24 @@ impl ChangelogTraits {
             )
     }
 
+    fn can_change(&self, column: usize) -> bool {
+        self.monotonicity.get(column).is_some_and(|trend| *trend != Monotonicity::Constant)
+    }
+
+    /// Accounts for the condition of a join with constant rows.
+    fn apply_join(&mut self, join_type: JoinType, on: &Expression) {
+        if join_type != JoinType::Left {
+            self.apply_filter(on);
+        }
+        // Here even a condition that stays true deletes a row.
+        if join_type == JoinType::Anti && on.reads_column(&|at| self.can_change(at)) {
+            self.has_deletes |= self.has_updates;
+        }
+    }
+
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
-        let changes = |at: usize| {
-            self.monotonicity.get(at).is_some_and(|trend| *trend != Monotonicity::Constant)
-        };
+        let changes = |at: usize| self.can_change(at);
         let parts = condition.clone().conjuncts();
         let can_change =
             parts.iter().any(|part| part.reads_column(&changes) && !self.stays_true(part));
@@ -128,16 +142,19 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
                 changes.pairs_updates = false;
                 changes.monotonicity.extend([Monotonicity::Unknown; 3]);
             }
-            Step::Repeat(_) => changes.key = None,
+            // An update can lower the number of copies.
+            Step::Repeat(_) => (changes.key, changes.has_deletes) = (None, changes.has_updates),
             Step::Unnest(unnest) => {
                 (changes.key, changes.has_deletes) = (None, changes.has_updates);
                 changes.monotonicity.extend(vec![Monotonicity::Unknown; unnest.width]);
             }
-            Step::LookUp { join_type, width, .. } if join_type.has_right_columns() => {
-                changes.key = None;
-                changes.monotonicity.extend(vec![Monotonicity::Unknown; *width]);
+            Step::LookUp { on, join_type, width, .. } => {
+                on.iter().for_each(|on| changes.apply_join(*join_type, on));
+                if join_type.has_right_columns() {
+                    changes.key = None;
+                    changes.monotonicity.extend(vec![Monotonicity::Unknown; *width]);
+                }
             }
-            Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
                 let monotonicity = row.iter().map(|expr| changes.trend(expr)).collect();
                 let projected_index =
