@@ -12,7 +12,7 @@ use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
-use stormglass_cluster::model::frame::FrameEncoder;
+use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::raft;
@@ -47,7 +47,7 @@ pub struct Replica {
     recovery_ticket: Option<DiskTicket>,
     /// Log contents that were read at startup and are not known to be durable yet.
     unsynced_log: Option<Payload>,
-    /// Pending re-read of a log whose tail looks torn, with the previous reading.
+    /// Pending re-read of a log that may be misread, with the previous reading.
     reread: Option<(DiskTicket, SuspectRead)>,
     raft: Option<Raft>,
     /// Raft outputs that have not been performed yet.
@@ -290,8 +290,7 @@ impl Replica {
         self.with_raft(|raft, out| raft.on_persisted(through, now, out));
     }
 
-    /// Starts Raft from the contents of the log. `previous` is the last reading, if its tail looked
-    /// torn.
+    /// Starts Raft from the contents of the log. `previous` is the last reading, if it was suspect.
     fn recover(
         &mut self,
         log: &Payload,
@@ -307,8 +306,11 @@ impl Replica {
             cx.probe(Probe::LogRotten);
             return Err(RaftLogError);
         };
-        // A transient read error also looks like a torn frame, so read again.
-        if valid_len < bytes.len()
+        // A transient read error also looks like a torn frame, and a misdirected read can return
+        // an unfinished compaction, so read again.
+        let is_compaction = durable.snapshot.is_some()
+            && read_frame(0, bytes, 0).is_some_and(|(.., end)| end == bytes.len());
+        if (valid_len < bytes.len() || is_compaction)
             && let RereadResult::Retry(misread) = SuspectRead::check(previous, log)
         {
             let file = self.file.clone();

@@ -132,7 +132,9 @@ impl RunObserver {
         let (roots, is_transaction) =
             (Vec::from_iter(visible.iter().map(|(root, ..)| *root)), true);
         self.metrics.on_visible(at.time, heir, &roots, is_transaction);
-        self.rows.iter_mut().for_each(|rows| rows.on_earlier_commit(at.time, heir, &visible));
+        if let (Some(rows), Observation::Published { checkpoint, .. }) = (&mut self.rows, *old) {
+            rows.add_transaction(at.time, heir, checkpoint, &visible);
+        }
         let may_enter_phase = false;
         self.count_and_fire(at, &renumbered, may_enter_phase)
     }

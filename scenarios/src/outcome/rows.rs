@@ -17,7 +17,7 @@ use stormglass_sql_reference::sink_files::VisibleFile;
 mod files;
 mod recorder;
 
-pub(crate) use recorder::RowRecorder;
+pub(crate) use recorder::{LostTransaction, RowRecorder};
 
 /// Number of rows of each sink that [`RowRecording::First`] keeps.
 pub const FIRST_ROWS: usize = 5;

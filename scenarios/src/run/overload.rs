@@ -206,8 +206,8 @@ impl TopologyRun {
             && matches!(observer.checkers.pending(), Some(Pending::Records { .. }))
     }
 
-    /// Continues a copy of this stuck run with a longer checkpoint timeout. It must finish by work:
-    /// no checkpoint may wait for idle tasks as long as the old timeout.
+    /// Continues a copy of this stuck run with a longer checkpoint timeout. It must need that time,
+    /// and for work: in no checkpoint may idle time exceed busy time by the old timeout.
     fn works_off_backlog(&self) -> bool {
         let (timeout, mut copy) = (self.cluster.setup.scenario.checkpoint.timeout, self.clone());
         for node in self.cluster.layout.iter_nodes(Role::Coordinator) {
@@ -218,19 +218,24 @@ impl TopologyRun {
         let mut run = resume_for_trial(copy);
         let workers = self.cluster.layout.machines_of(Role::Worker);
         let done = |run: &Run| {
-            run.observer().metrics.work_done() + run.observer().metrics.completed_checkpoints()
+            (run.observer().metrics.work_done(), run.observer().metrics.completed_checkpoints())
         };
-        let mut idle_since = run.now();
+        let mut idle = Span::ZERO;
         while !run.first.progress.has_finished(&run.first.cluster) {
-            let before = done(&run);
-            if run.now() > idle_since + timeout || !run.advance(run.now() + SAMPLE_INTERVAL) {
+            let (work_before, completed_before) = done(&run);
+            if idle > timeout || !run.advance(run.now() + SAMPLE_INTERVAL) {
                 return false;
             }
+            let (work, completed) = done(&run);
             let is_between = run.observer().phases(run.now()).contains(Phase::BetweenCheckpoints);
             let is_working = workers.iter().any(|machine| run.world().is_working(*machine));
-            if is_between || is_working || done(&run) > before {
-                idle_since = run.now();
-            }
+            idle = if is_between || completed > completed_before {
+                Span::ZERO
+            } else if is_working || work > work_before {
+                idle - idle.min(SAMPLE_INTERVAL)
+            } else {
+                idle + SAMPLE_INTERVAL
+            };
         }
         // The pending checkpoint still expires. It may cause a restart if those have not helped.
         let failovers = self.failover_times();
@@ -238,6 +243,7 @@ impl TopologyRun {
             *at > self.faults.healed_at + timeout && *at > self.progress.advanced_at
         });
         run.first.failover_times().len() <= failovers.len() + usize::from(has_retried)
+            && run.observer().metrics.checkpoint_facts().duration.max > timeout
             && run.observer().checkers.violations().is_empty()
     }
 

@@ -34,7 +34,11 @@ pub(super) fn compare_with_whole_input(
     without_expiry: &dyn Fn() -> Vec<ResultFacts>,
 ) {
     let Setup { topology, plan, .. } = &*cluster.setup;
-    let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
+    let visible = cluster.setup.compares_visible_rows().then(|| {
+        let observer = cluster.world.watcher();
+        let lost = observer.checkers.recovery.lost_transactions();
+        observer.rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows_with(&lost))
+    });
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
     let restarted = cluster.restarts().last().map(RestartFacts::decided);
     let restarted = restarted.or(cluster.setup.old_run().map(|old| old.facts.at));

@@ -26,7 +26,7 @@ pub struct Journal {
     file: FileName,
     /// Number of frames in the file; `None` until it is loaded.
     frames: Option<u64>,
-    /// Contents of the file that look damaged, while they are read again.
+    /// Contents of the file that may be misread, while they are read again.
     suspect: Option<SuspectRead>,
     syncing: Option<DiskTicket>,
     replacement: Option<FileReplacement>,
@@ -137,8 +137,16 @@ impl Journal {
             return Ok(synced.map_or(JournalEvent::Nothing, |_| JournalEvent::Synced));
         };
         let (frames, is_clean) = split_frames(file.bytes());
-        if !is_clean {
-            match SuspectRead::check(self.suspect.take(), file) {
+        // A misdirected read can return an unfinished replacement, or its first frame: intact, but
+        // never committed.
+        let may_be_replacement = match frames[..] {
+            [_] => true,
+            [_, (_, last)] => Vec::<E>::decode(last).is_some_and(|entries| entries.is_empty()),
+            _ => false,
+        };
+        if !is_clean || may_be_replacement {
+            let before = self.suspect.take().filter(|before| !is_clean || before.matches(file));
+            match SuspectRead::check(before, file) {
                 RereadResult::Retry(suspect) => {
                     self.suspect = Some(suspect);
                     cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });

@@ -42,6 +42,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::{OracleResults, RecoveryChecker, StoredRows};
 use crate::checkers::checker::{FaultEffects, RunDescription};
+use crate::outcome::rows::LostTransaction;
 use crate::outcome::{DuplicateFacts, Why};
 
 mod committed;
@@ -765,10 +766,10 @@ impl RecoveryChecker for BarrierChecker {
         self.retained.undecided.as_ref()
     }
 
-    fn has_lost_transaction(&self, sink: &Component) -> bool {
-        let is_own = |task| self.dataflow.component(task).is_some_and(|it| it.name == sink.name);
-        self.expiry.lost().any(|(task, outputs, _)| outputs > 0 && is_own(task))
-            || self.earlier.iter().any(|old| old.checker.has_lost_transaction(sink))
+    fn lost_transactions(&self) -> Vec<LostTransaction<'_>> {
+        let topology = &self.dataflow.topology;
+        let earlier = self.earlier.iter().flat_map(|old| old.lost_transactions(topology));
+        earlier.chain(self.expiry.lost_transactions()).collect()
     }
 
     fn lost_outputs(&self) -> Option<(Why, LossProof)> {

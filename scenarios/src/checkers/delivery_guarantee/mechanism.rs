@@ -21,6 +21,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::barriers::snapshot::CheckerSnapshot;
 use crate::checkers::checker::FaultEffects;
+use crate::outcome::rows::LostTransaction;
 use crate::outcome::{DuplicateFacts, Why};
 
 #[derive(Clone, Copy, Debug)]
@@ -172,9 +173,9 @@ pub(crate) trait RecoveryChecker {
     fn lost_checkpoints(&self) -> Option<&Why> {
         None
     }
-    /// Whether a completed checkpoint covers outputs of a sink that will never be visible.
-    fn has_lost_transaction(&self, _sink: &Component) -> bool {
-        false
+    /// Returns the transactions that had to be committed, but will never be visible.
+    fn lost_transactions(&self) -> Vec<LostTransaction<'_>> {
+        Vec::new()
     }
     /// Returns the reason and its proof if lost outputs prevent a verdict.
     fn lost_outputs(&self) -> Option<(Why, LossProof)> {

@@ -45,8 +45,8 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) suspends_expiry: bool,
     /// Whether the next deployment runs the same job, and so checks its plan.
     pub(crate) is_plan_checked_later: bool,
-    /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
-    /// them.
+    /// Returns the visible outputs of a sink, and those of its lost transactions, which `no-loss`
+    /// judges. `None` if they were not kept because the oracle has them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
     /// Returns the rows that a sink has shown since the last restart, or since the start.
     pub(crate) rows_since_restart: &'a dyn Fn(&Component) -> BTreeSet<Vec<Value>>,
@@ -247,12 +247,7 @@ impl FinishedRun<'_> {
     pub(super) fn processing(&self, sink: &Component, table: &SinkResults) -> Processing {
         let Scenario { recovery, guarantee, .. } = self.scenario;
         let has_changelogs = !recovery.uses_acking() && !recovery.takes_checkpoints();
-        if has_changelogs || self.oracle_table(sink).is_some() {
-            Processing::ExactlyOnce
-        } else if self.recovery.has_lost_transaction(sink) {
-            // The check `no-loss` judges the loss, and demands each other output.
-            Processing::Inexact
-        } else if !self.is_disturbed() {
+        if has_changelogs || self.oracle_table(sink).is_some() || !self.is_disturbed() {
             Processing::ExactlyOnce
         } else if table.has_updates || self.dataflow.upstream(sink).any(depends_on_state) {
             Processing::Inexact

@@ -37,6 +37,13 @@ type OutputId = (u64, Root, Child);
 /// All fields of an input, and the fields without the change kind if the input has one.
 type InputFields = (Arc<[RowField]>, Option<Arc<[RowField]>>);
 
+/// Outputs that a completed checkpoint covers, and that will never be visible.
+pub(crate) struct LostTransaction<'a> {
+    pub(crate) task: TaskId,
+    pub(crate) checkpoint: CheckpointId,
+    pub(crate) outputs: &'a [SinkOutput],
+}
+
 /// Collects the rows of all sinks of a topology.
 #[derive(Clone, Debug)]
 pub(crate) struct RowRecorder {
@@ -107,6 +114,8 @@ struct SinkRecorder {
     limit: usize,
     inputs: Vec<InputFields>,
     executed: BTreeMap<OutputId, ExecutedTuple>,
+    /// The checkpoint of each visible transaction, by the index of its first change.
+    commits: BTreeMap<usize, CheckpointId>,
     /// For an aggregating sink: a template row (key and last field), by key.
     sums: BTreeMap<u64, PublishedRow>,
     /// Sums from before the savepoint that the run started from.
@@ -173,15 +182,46 @@ impl RowRecorder {
         }
     }
 
-    /// Adds outputs that an earlier deployment has written, and that become visible only now.
-    pub(crate) fn on_earlier_commit(&mut self, at: Instant, heir: TaskId, outputs: &[SinkOutput]) {
-        let Some(sink) = self.sink(heir) else { return };
+    /// Adds a transaction that this recorder has not staged, such as one of an earlier deployment.
+    pub(crate) fn add_transaction(
+        &mut self,
+        at: Instant,
+        task: TaskId,
+        checkpoint: CheckpointId,
+        outputs: &[SinkOutput],
+    ) {
+        let Some(sink) = self.sink(task) else { return };
+        sink.commits.insert(sink.rows.changes.len(), checkpoint);
         outputs.iter().for_each(|&(root, child, print)| sink.append(at, (print, root, child)));
     }
 
     /// Returns the changes so far, ordered by sink name.
     pub(crate) fn rows(&self) -> Vec<SinkRows> {
         self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
+    }
+
+    /// Returns the changes as if the lost transactions had been committed in their turn.
+    pub(crate) fn rows_with(&self, lost: &[LostTransaction<'_>]) -> Vec<SinkRows> {
+        if lost.is_empty() {
+            return self.rows();
+        }
+        let mut all = self.clone();
+        // A sink can write a transaction again whose log was destroyed.
+        let whole = self.published.iter().filter(|(_, commit)| *commit == CommitNumber::WHOLE);
+        let published = BTreeSet::from_iter(whole.map(|&((task, _, id), _)| (task, id)));
+        for it in lost.iter().filter(|it| !published.contains(&(it.task, it.checkpoint))) {
+            all.add_transaction(Instant::ZERO, it.task, it.checkpoint, it.outputs);
+        }
+        let sinks = all.sinks.into_iter().flatten().zip(self.sinks.iter().flatten());
+        let rows = sinks.map(|(SinkRecorder { mut rows, commits, .. }, visible)| {
+            if rows.changes.len() > visible.rows.changes.len() {
+                let mut changes = Vec::from_iter(rows.changes.into_iter().enumerate());
+                changes.sort_by_key(|(at, _)| commits.range(..=*at).next_back().map(|it| *it.1));
+                rows.changes = changes.into_iter().map(|(_, change)| change).collect();
+            }
+            rows
+        });
+        rows.collect()
     }
 
     pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
@@ -237,6 +277,7 @@ impl RowRecorder {
                 if self.published.insert((key, commit))
                     && let Some(sink) = self.sink(task)
                 {
+                    sink.commits.insert(sink.rows.changes.len(), checkpoint);
                     outputs.into_iter().for_each(|id| sink.append(at, id));
                     let (count, name) =
                         (sink.rows.changes.len(), &self.topology.component_of(task).name);
@@ -344,6 +385,7 @@ impl SinkRecorder {
             limit,
             inputs,
             executed: BTreeMap::new(),
+            commits: BTreeMap::new(),
             sums: BTreeMap::new(),
             earlier_sums: BTreeMap::new(),
             latest: BTreeMap::new(),

@@ -163,6 +163,7 @@ fn an_expired_transaction_is_no_wrong_table_under_at_least_once() {
     let outcome = run(text, &[]);
     assert!(outcome.violations().is_empty(), "{:?}", outcome.violations());
     assert_eq!(outcome.published["publish"], 40);
+    assert!(outcome.results[0].deviations.is_empty(), "{:?}", outcome.results);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use super::BarrierChecker;
 use super::snapshot::CheckerSnapshot;
 use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::checkers::succession::{Renumbering, Succession};
+use crate::outcome::rows::LostTransaction;
 
 #[derive(Clone, Debug)]
 pub(super) struct EarlierDeployment {
@@ -52,6 +53,14 @@ impl EarlierDeployment {
         sizes.filter_map(|(key, outputs)| Some((key.0, outputs, restores.covering(key)?))).collect()
     }
 
+    /// Returns the lost transactions that are due, each with the task of `new` that inherits it.
+    pub(super) fn lost_transactions(&self, new: &Topology) -> Vec<LostTransaction<'_>> {
+        let due = self.checker.expiry.lost_transactions().filter_map(|lost| {
+            Some(LostTransaction { task: self.committer(lost.task, lost.checkpoint, new)?, ..lost })
+        });
+        due.collect()
+    }
+
     /// Whether it has published the outputs of all records that `other` has covered.
     fn has_overtaken(&self, other: &EarlierDeployment) -> bool {
         let Some(points) = &self.checker.start_points else { return false };
@@ -60,7 +69,7 @@ impl EarlierDeployment {
         reached.len() == covered.len()
             && reached.iter().zip(&covered).all(|(reached, covered)| reached >= covered)
             && self.unpublished().is_empty()
-            && self.checker.expiry.lost().next().is_none()
+            && self.checker.expiry.lost_transactions().next().is_none()
     }
 
     pub(super) fn pending(&self, new: &Topology) -> Option<Pending> {
@@ -181,7 +190,8 @@ impl BarrierChecker {
                 continue;
             }
             let mut invisible = earlier.unpublished();
-            invisible.extend(earlier.checker.expiry.lost());
+            let lost = earlier.checker.expiry.lost_transactions();
+            invisible.extend(lost.map(|it| (it.task, it.outputs.len() as u64, it.checkpoint)));
             invisible.retain(|&(task, _, checkpoint)| {
                 Some(checkpoint) <= ancestors[deployment]
                     && earlier.committer(task, checkpoint, &self.dataflow.topology).is_none()

@@ -30,6 +30,7 @@ use super::lineage::Lineage;
 use super::restore::RestoreChecker;
 use super::staging::Staging;
 use crate::outcome::Why;
+use crate::outcome::rows::LostTransaction;
 
 /// Tracks transactions that timed out or can no longer be committed.
 #[derive(Clone, Debug, Default)]
@@ -197,10 +198,14 @@ impl ExpiryChecker {
         self.expired.retain(|&ExpiredTransaction { key: (task, _, id), .. }| is_due(task, id));
     }
 
-    /// Returns the task, number and checkpoint of the covered outputs that will never be visible.
-    pub(super) fn lost(&self) -> impl Iterator<Item = (TaskId, u64, CheckpointId)> {
+    /// Returns the covered transactions that will never be visible.
+    pub(super) fn lost_transactions(&self) -> impl Iterator<Item = LostTransaction<'_>> {
         let lost = self.expired.iter().filter(|expired| expired.is_lost);
-        lost.map(|expired| (expired.key.0, expired.outputs.len() as u64, expired.key.2))
+        lost.map(|it| LostTransaction {
+            task: it.key.0,
+            checkpoint: it.key.2,
+            outputs: &it.outputs,
+        })
     }
 
     /// Returns the number of outputs of completed checkpoints that were destroyed with a log.
