@@ -25,7 +25,7 @@ use stormglass_format::plan::PlannedAction;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::expectations::Expectations;
 
@@ -484,6 +484,11 @@ impl Checkers {
         let late =
             self.recovery.oracle_results().map_or(&self.late.entries[..], |results| results.late);
         self.whole_input.finish(&*self.recovery, &self.audit, late, end, &mut self.findings);
+    }
+
+    /// Follows a change of the coordinators' checkpoint timeout.
+    pub(crate) fn set_checkpoint_timeout(&mut self, timeout: Span) {
+        self.common.schedule.set_timeout(timeout);
     }
 
     /// Returns the checks that ran and those that were skipped.

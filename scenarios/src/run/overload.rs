@@ -34,6 +34,8 @@ const MAX_BURST: Span = Span::secs(1);
 const MAX_DELAY: Span = Span::secs(60);
 /// Factor by which the third run extends all timeouts.
 const PATIENCE: u64 = 1_000;
+/// Number of copies that try a longer checkpoint timeout. One may be lucky, and not need it.
+const BACKLOG_TRIALS: u64 = 4;
 
 impl TopologyRun {
     /// Tries to prove the overload that this run suggests, unless that was tried before.
@@ -63,7 +65,8 @@ impl TopologyRun {
                 _ => suspected,
             };
             proved.or_else(|| {
-                (is_in_backlog && self.works_off_backlog()).then_some(Overload::BacklogTooLarge)
+                (is_in_backlog && (1..=BACKLOG_TRIALS).any(|fork| self.works_off_backlog(fork)))
+                    .then_some(Overload::BacklogTooLarge)
             })
         }));
         let refuted = OverloadTrial::Refuted { was_stuck: is_stuck };
@@ -147,11 +150,31 @@ impl TopologyRun {
                 proved.filter(|overload| matches!(overload, Overload::FallsBehind(_)))
             }
             Some(Overload::FallsBehind(_)) => proved,
+            Some(stuck @ Overload::Stuck(_)) if control.cluster.setup.cannot_start() => {
+                (self.expires_in_backlog() && self.has_slow_checkpoint_without_faults())
+                    .then_some(stuck)
+            }
             Some(Overload::Stuck(bottleneck)) => severe
                 .or_else(|| self.overload_of_recovery(bottleneck, &control))
                 .or_else(|| self.overload_of_replays(&control)),
             _ => severe,
         }
+    }
+
+    /// Replaces a control run that ends at an upgrade by one with longer timeouts. This deployment
+    /// must finish in it, with a checkpoint that outlasts the old timeout and all earlier ones.
+    fn has_slow_checkpoint_without_faults(&self) -> bool {
+        let (setup, deployment) = (&self.cluster.setup, self.cluster.setup.deployment());
+        let mut run =
+            start_without_faults(with_longer_timeouts(&setup.until_deployment(deployment)));
+        run.first.overload = OverloadTrial::Off;
+        let end = self.cluster.world.now() + self.progress.lull;
+        let step = |run: &mut Run| run.now() < end && run.advance(run.now() + SAMPLE_INTERVAL);
+        let slowest = |run: &Run| run.observer().metrics.checkpoint_facts().duration.max;
+        while run.first.cluster.setup.deployment() < deployment && step(&mut run) {}
+        let limit = slowest(&run).max(setup.scenario.checkpoint.timeout);
+        while run.first.progress.complete_at.is_none() && step(&mut run) {}
+        run.first.progress.complete_at.is_some() && slowest(&run) > limit
     }
 
     /// Tries whether the timeout that keeps this job stuck also expires without faults, although
@@ -207,9 +230,12 @@ impl TopologyRun {
     }
 
     /// Continues a copy of this stuck run with a longer checkpoint timeout. It must need that time,
-    /// and for work: in no checkpoint may idle time exceed busy time by the old timeout.
-    fn works_off_backlog(&self) -> bool {
+    /// and for work: in no checkpoint may idle time exceed busy time by the old timeout. Lost
+    /// messages cause many waits, so on a lossy network that limit is for each of them.
+    fn works_off_backlog(&self, fork: u64) -> bool {
         let (timeout, mut copy) = (self.cluster.setup.scenario.checkpoint.timeout, self.clone());
+        copy.cluster.world = copy.cluster.world.fork(fork);
+        copy.cluster.world.watcher_mut().checkers.set_checkpoint_timeout(extended(timeout));
         for node in self.cluster.layout.iter_nodes(Role::Coordinator) {
             if let Some(Node::Coordinator(coordinator)) = copy.cluster.world.process_mut(node) {
                 coordinator.set_checkpoint_timeout(extended(timeout));
@@ -220,6 +246,7 @@ impl TopologyRun {
         let done = |run: &Run| {
             (run.observer().metrics.work_done(), run.observer().metrics.completed_checkpoints())
         };
+        let is_lossy = self.cluster.setup.scenario.network.loss.0 > 0;
         let mut idle = Span::ZERO;
         while !run.first.progress.has_finished(&run.first.cluster) {
             let (work_before, completed_before) = done(&run);
@@ -228,10 +255,11 @@ impl TopologyRun {
             }
             let (work, completed) = done(&run);
             let is_between = run.observer().phases(run.now()).contains(Phase::BetweenCheckpoints);
-            let is_working = workers.iter().any(|machine| run.world().is_working(*machine));
-            idle = if is_between || completed > completed_before {
+            let is_working = work > work_before
+                || workers.iter().any(|machine| run.world().is_working(*machine));
+            idle = if is_between || completed > completed_before || is_working && is_lossy {
                 Span::ZERO
-            } else if is_working || work > work_before {
+            } else if is_working {
                 idle - idle.min(SAMPLE_INTERVAL)
             } else {
                 idle + SAMPLE_INTERVAL

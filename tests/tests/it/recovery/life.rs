@@ -79,9 +79,12 @@ fn each_deployment_has_its_own_trial_of_overload() {
         checkpoint = { interval = '1s', timeout = '5s', tolerated-failures = 0 }
         fault = [{ at = '6s', pause = { who = 'worker-of:count', for = '3s' } }]
         operation = [{ at = '9s', upgrade.parallelism = { count = 100, publish = 100 } }]";
-    let outcome = run(text, &[]);
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
-    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+    // With the slower store, the run without faults ends at the upgrade.
+    for settings in [&[][..], &["store.objects.requests=8/s", "state.bytes-per-key=100B"]] {
+        let outcome = run(text, settings);
+        let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+        assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+    }
 }
 
 #[test]
