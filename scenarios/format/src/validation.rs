@@ -299,6 +299,10 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         if is_hazard || name.contains('.') || name.starts_with("unaudited:") {
             continue;
         }
+        if name == Operation::UPGRADE_HAZARD && !has_upgrade {
+            let message = format!("`{name}` is allowed, but the scenario has no upgrade");
+            return invalid(format!("allow-hazards.{number}"), message, "add one, or remove it");
+        }
         let inputs = scenario.unsimulated_with(RowOrigin::Given);
         let mut names = Vec::from_iter(hazards.clone());
         names.extend(has_upgrade.then_some(Operation::UPGRADE_HAZARD));
