@@ -52,6 +52,12 @@ use task_driver::Task;
 const MAIN: Lane = Lane(0);
 const RECONNECT_DELAY: Span = Span::millis(200);
 
+/// Spends the time that a thread needs for a received message. The main thread takes no core: a
+/// simulated task keeps its core for a whole batch, and heartbeats must not wait for that.
+fn spend_on_message(lane: Lane, cpu: Span, cx: &mut Cx) {
+    if lane == MAIN { cx.sleep(lane, cpu) } else { cx.spend(lane, cpu) }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct PendingTrees {
     pub task: TaskId,

@@ -15,7 +15,7 @@ use stormglass_sim::sorted::SortedMap;
 
 use crate::task::links::Env;
 use crate::wire::frame::{self, FrameId};
-use crate::worker::bugs;
+use crate::worker::{bugs, spend_on_message};
 
 /// Receiver state of a connection that carries frames.
 #[derive(Clone, Debug, Default)]
@@ -91,7 +91,7 @@ pub(crate) fn receive(
     let Cluster { wire, wire_key, .. } = cluster;
     let read =
         frame::read(bytes.bytes(), wire, wire_key, peer).and_then(|(number, message, cpu)| {
-            cx.spend(lane, cpu);
+            spend_on_message(lane, cpu, cx);
             let is_new =
                 connection.advance_if_new(lane, number) || cx.bug(bugs::REPLAYED_FRAME_TAKEN);
             if is_new { Ok(message) } else { Err(WireFault::Replayed) }

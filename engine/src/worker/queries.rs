@@ -17,13 +17,13 @@ use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
-use super::{MAIN, Worker};
+use super::{MAIN, Worker, spend_on_message};
 
 const QUERY_CPU: Span = Span::micros(5);
 
 impl Worker {
     pub(crate) fn on_query(&mut self, client: NodeId, query: &Query, cx: &mut Cx) {
-        cx.spend(MAIN, QUERY_CPU);
+        spend_on_message(MAIN, QUERY_CPU, cx);
         let generation = self.generation();
         let row = self.row_of(query);
         if row.is_none() {

@@ -68,6 +68,24 @@ fn back_pressure_delays_aligned_ones_only() {
     }
 }
 
+/// The thread that sends heartbeats also decodes the frames of all tasks.
+#[test]
+fn a_busy_task_delays_no_heartbeat() {
+    let settings = [
+        "fault=[]",
+        "input.words.count=6",
+        "topology.cpu.count=8s",
+        "topology.parallelism.count=1",
+        "cluster.cores=1",
+        "wire.thrift=binary",
+        "wire.encryption=true",
+        "checkpoint.alignment=unaligned",
+    ];
+    let outcome = setup(&scenario("word-count", &settings), 0).run();
+    assert_holds(&outcome);
+    assert!(outcome.restarts.is_empty(), "{:?}", outcome.restarts);
+}
+
 /// A checkpoint that begins while restored in-flight data is still queued persists the remainder
 /// again.
 #[test]
