@@ -489,7 +489,9 @@ impl RecoveryChecker for BarrierChecker {
                 self.mark_expired_lost();
             }
             Observation::Queue(QueueBrokerEvent::Died { component, root, .. }) => {
-                self.oracle.removed[usize::from(component.0)].insert(root);
+                if !self.oracle.removed[usize::from(component.0)].insert(root) {
+                    self.direct.on_removed_later(component);
+                }
             }
             Observation::Queue(QueueBrokerEvent::Settled { component, root }) => {
                 let spout = usize::from(component.0);

@@ -130,9 +130,13 @@ fn a_dead_letter_excuses_no_rolled_back_row_of_a_later_generation() {
     insert(&mut events, restart, stale);
     let component = mini.topology.find("words").expect("a spout").id;
     let (root, reason) = (Root::new(Partition(0), 0), DeathReason::MaxLength);
-    for (at, is_excused) in [(start, false), (restart, true)] {
+    // In the last case, the record already counts as removed while the queue still has it.
+    let cases = [(vec![start], false), (vec![restart], true), (vec![restart, start], true)];
+    for (deaths, is_excused) in cases {
         let mut events = events.clone();
-        insert(&mut events, at, O::Queue(QueueBrokerEvent::Died { component, root, reason }));
+        for at in deaths {
+            insert(&mut events, at, O::Queue(QueueBrokerEvent::Died { component, root, reason }));
+        }
         let checkers = check_history(&mini, &events);
         let mut findings = checkers.violations().iter().map(|violation| &violation.finding);
         let is_found =

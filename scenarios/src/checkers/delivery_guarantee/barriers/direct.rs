@@ -171,6 +171,14 @@ impl DirectSinkChecker {
         }
     }
 
+    /// Notes that a queue has had a record until now that already counted as removed, such as one
+    /// that an abandoned checkpoint covers but whose acknowledgement never arrived.
+    pub(super) fn on_removed_later(&mut self, spout: ComponentId) {
+        for (_, count) in self.removed_before.iter_mut().filter(|(key, _)| key.1 == spout) {
+            *count = count.saturating_sub(1);
+        }
+    }
+
     /// Rolls back the writes of a deployment that follow its last checkpoint.
     pub(super) fn on_ended(&mut self, dataflow: &Dataflow) {
         for (task, writes) in (0..=u16::MAX).map(TaskId).zip(std::mem::take(&mut self.written)) {
