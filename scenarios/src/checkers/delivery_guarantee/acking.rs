@@ -632,7 +632,7 @@ impl RecoveryChecker for AckingChecker {
                 continue;
             }
             if is_read {
-                self.required.on_read(self.component_of(task), root);
+                self.required.on_read(self.component_of(task), root, generation);
                 self.read_times.insert((task, root), at);
                 self.check_replay_start(task, root, findings);
                 let pending = &mut self.pending[usize::from(task.0)];

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use stormglass_api::ids::{Child, ComponentId, Root};
+use stormglass_api::ids::{Child, ComponentId, Generation, Root};
 use stormglass_api::topology::Topology;
 use stormglass_api::topology::stream::TableAccess;
 
@@ -21,8 +21,8 @@ struct LastDelivery {
     executed: SmallVec<[(ComponentId, Child); 2]>,
     /// Unanchored tuples, which may be lost.
     unanchored: BTreeSet<(ComponentId, Child)>,
-    /// Each spout that has read the record, and whether its tree was acked.
-    readers: SmallVec<[(u16, bool); 1]>,
+    /// Each spout that has read the record, when it last did, and whether its tree was acked.
+    readers: SmallVec<[(u16, Generation, bool); 1]>,
     /// Whether further tuples are ignored, because they may belong to a tree other than the one
     /// whose ack allows the commit. Observations do not identify the tree of a tuple.
     is_closed: bool,
@@ -35,21 +35,27 @@ struct LastDelivery {
 
 impl RequiredTuples {
     /// Handles a spout's first or repeated read of a record.
-    pub(super) fn on_read(&mut self, spout: u16, root: Root) {
+    pub(super) fn on_read(&mut self, spout: u16, root: Root, generation: Generation) {
         let delivery = self.0.entry(root).or_default();
-        match delivery.readers.iter().find(|(reader, _)| *reader == spout) {
-            None => delivery.readers.push((spout, false)),
+        match delivery.readers.iter_mut().find(|(reader, ..)| *reader == spout) {
+            None => delivery.readers.push((spout, generation, false)),
             // The earlier tree was acked, so the offset may be committed at any time.
-            Some((_, true)) => delivery.is_closed = true,
-            Some((_, false)) => delivery.executed.clear(),
+            Some((_, _, true)) => delivery.is_closed = true,
+            Some((_, last_read, false)) => {
+                // The broker can hand the record to another task without a restart. The earlier
+                // tree has then failed, though no source reports it.
+                delivery.has_failed |= *last_read == generation;
+                *last_read = generation;
+                delivery.executed.clear();
+            }
         }
     }
 
     /// Handles an acked tree, at a source of the current or an older generation.
     pub(super) fn on_acked(&mut self, spout: u16, root: Root, is_current: bool) {
         let Some(delivery) = self.0.get_mut(&root) else { return };
-        let matching = delivery.readers.iter_mut().filter(|(reader, _)| *reader == spout);
-        matching.for_each(|(_, acked)| *acked = true);
+        let matching = delivery.readers.iter_mut().filter(|(reader, ..)| *reader == spout);
+        matching.for_each(|(_, _, acked)| *acked = true);
         if !is_current {
             delivery.close();
         }

@@ -202,6 +202,18 @@ fn only_a_random_number_upstream_and_for_the_same_record_changes_a_replay() {
 }
 
 #[test]
+fn tuples_of_an_abandoned_tree_are_not_required_of_a_redelivery() {
+    for (generation, expected) in [(G, &[WORD][..]), (Generation(2), &[WORD, COUNTED])] {
+        let (mut required, sink) = (RequiredTuples::default(), ComponentId(1));
+        required.on_read(0, root(0), G);
+        required.on_read(0, root(0), generation);
+        required.on_executed(sink, root(0), WORD, |_| true);
+        required.on_executed(sink, root(0), COUNTED, |_| false);
+        assert_eq!(required.at_component(sink, root(0)).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn what_comes_again_is_counted_and_allowed() {
     let mut history = History::new();
     history.process(0);
