@@ -1,0 +1,1 @@
+//! Decoders for samples in Avro, Parquet and Protobuf.
