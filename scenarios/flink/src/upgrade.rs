@@ -7,6 +7,9 @@
 //! Each `version` of the job reads the `input` by a schedule. `restore` applies Flink's checks, has
 //! `transfer` convert the state, and makes the `findings`. `sinks` checks the rows that the old job
 //! has left. `verdict` judges a start by the findings. With `on_flink`, the restore is real.
+//!
+//! A review also compares the jobs without a savepoint: their `edits`, the `definitions` of their
+//! sinks, and their `rows`.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +17,6 @@ use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_rules::options::table;
 use stormglass_flink_rules::unsimulated::can_bear_on_result;
 use stormglass_sql::{Script, TableOption};
-use stormglass_sql_reference::hosted::topology::check_tables;
 
 pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
@@ -27,12 +29,15 @@ use self::restore::restore;
 pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict, UpgradeAllowance};
 use self::version::{JobVersion, RunningJob, SinkMeaning};
 
+mod definitions;
+pub mod edits;
 mod findings;
 mod graph;
 mod input;
 mod on_flink;
 mod planner;
 mod restore;
+pub mod rows;
 mod sinks;
 mod transfer;
 mod verdict;
@@ -108,14 +113,9 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
             earlier.kind == operator.kind && (was.name == is.name || was.place == is.place)
         });
         let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
-        let keys = was.options.iter().chain(&is.options).map(|option| &option.key);
-        let keys = keys.filter(|key| was.option(key) != is.option(key)).map(String::as_str);
-        let [before, after] = [was, is].map(|table| {
-            Vec::from_iter(table.partitioned_by.iter().map(|at| &table.columns[*at].name))
-        });
-        for key in keys.chain((before != after).then_some("PARTITIONED BY")) {
+        for key in edits::changed_options([was, is]) {
             let changed = findings.changed_options.entry(is.declared_name.clone()).or_default();
-            changed.insert(key.into());
+            changed.insert(key);
         }
         let needs_contents = saved.inputs.is_empty() || saved.reads_updates;
         if needs_contents && was.place == is.place && was.storage != is.storage {
@@ -168,11 +168,10 @@ fn versions(
         .then_some(UpgradeObstacle::Uids)
         .or(changed.map(|(key, _)| UpgradeObstacle::Setting(key.to_string())));
     let version = |side: usize| {
-        let mut version = JobVersion::new(scripts[side], scripts).map_err(UpgradeObstacle::Plan)?;
+        let loaded = hosted.map(|hosted| &hosted.jobs[side]);
+        let mut version =
+            JobVersion::new(scripts[side], scripts, loaded).map_err(UpgradeObstacle::Plan)?;
         let Some(hosted) = hosted else { return obstacle.clone().map_or(Ok(version), Err) };
-        check_tables(&version.job, &hosted.jobs[side].graph)
-            .map_err(|error| UpgradeObstacle::Plan(error.message))?;
-        version.loaded = Some(hosted.jobs[side].clone());
         version.is_modelled = hosted.is_planned && obstacle.is_none();
         Ok(version)
     };

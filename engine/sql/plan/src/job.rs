@@ -132,6 +132,11 @@ impl Job {
         job
     }
 
+    /// Returns for each column of each table whether this insert reads it.
+    pub fn columns_read_by(&self, insert: &Insert) -> Vec<Vec<bool>> {
+        prune_inserts(&mut [insert.clone()], &self.tables, Pruning::Logical(&self.tables))
+    }
+
     /// Returns the inserts whose queries read a table.
     pub(crate) fn readers(&self, table: usize) -> impl Iterator<Item = &Insert> {
         self.inserts.iter().filter(move |insert| insert.relation.scanned_tables().contains(&table))

@@ -215,6 +215,19 @@ fn comment_length(text: &str, before: &str) -> SqlResult<Option<usize>> {
     })
 }
 
+/// Returns the tokens and hints of a text, without its comments and layout. Reserved words are in
+/// upper case.
+pub fn spelling(text: &str) -> Vec<&str> {
+    let Parser { mut tokens, hints, .. } = Parser::new(text);
+    tokens.pop();
+    tokens.extend(hints.into_iter().map(|hint| (Token::Invalid, hint.location)));
+    tokens.sort_by_key(|(_, location)| location.start);
+    let spelt = tokens.into_iter().map(|(token, location)| {
+        RESERVED.into_iter().find(|word| token.is_word(word)).unwrap_or(&text[location])
+    });
+    spelt.collect()
+}
+
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Parser<'a> {
         Parser::starting_at(text, 0)

@@ -16,8 +16,10 @@ use stormglass_sql::job::Job;
 use stormglass_sql::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
 use stormglass_sql_formats::table::description::ColumnOrigin;
 use stormglass_sql_reference::hosted::HostedDriver;
-use stormglass_sql_reference::hosted::topology::{column_types, insert_into, with_sorted_maps};
-use stormglass_sql_reference::meaning::Meaning;
+use stormglass_sql_reference::hosted::topology::{
+    check_tables, column_types, insert_into, with_sorted_maps,
+};
+use stormglass_sql_reference::meaning::{Meaning, RowCounts};
 use stormglass_sql_reference::naive::SinkQuery;
 use stormglass_sql_reference::schedule::{
     InputStep, Schedule, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
@@ -42,7 +44,7 @@ pub(super) struct JobVersion {
     pub(super) is_modelled: bool,
     processing_window: Option<Span>,
     pub(super) expiring: Vec<ExpiringState>,
-    sinks: Vec<(PlannedSink, SinkQuery)>,
+    pub(super) sinks: Vec<(PlannedSink, SinkQuery)>,
 }
 
 /// The meaning of a sink over the whole input.
@@ -59,13 +61,18 @@ impl SinkMeaning<'_> {
 
     /// Whether the table after these changes is one that the query allows.
     pub(super) fn allows(&self, before: &SinkChanges, after: &SinkChanges) -> bool {
-        let PlannedSink { name, relation, upsert_key, .. } = self.sink;
-        let changes = before.get(name).into_iter().chain(after.get(name)).flatten();
-        let types = column_types(self.sink);
-        let changes = Vec::from_iter(changes.map(|change| with_sorted_maps(change, &types)));
-        changes.iter().all(|change| change.len() == 1 + relation.width())
-            && self.meaning.difference(&visible_table(&changes, upsert_key.as_deref())).is_empty()
+        final_table(self.sink, &[before, after])
+            .is_some_and(|table| self.meaning.difference(&table).is_empty())
     }
+}
+
+/// Returns the table of a sink after these runs, unless a change has the wrong number of columns.
+pub(super) fn final_table(sink: &PlannedSink, runs: &[&SinkChanges]) -> Option<RowCounts> {
+    let changes = runs.iter().filter_map(|run| run.get(&sink.name)).flatten();
+    let types = column_types(sink);
+    let changes = Vec::from_iter(changes.map(|change| with_sorted_maps(change, &types)));
+    let fits = changes.iter().all(|change| change.len() == 1 + sink.relation.width());
+    fits.then(|| visible_table(&changes, sink.upsert_key.as_deref()))
 }
 
 impl JobVersion {
@@ -75,7 +82,11 @@ impl JobVersion {
         saved.all(|was| self.graph.iter().any(|is| is.id == was.id))
     }
 
-    pub(super) fn new(script: &Script, both: [&Script; 2]) -> Result<JobVersion, String> {
+    pub(super) fn new(
+        script: &Script,
+        both: [&Script; 2],
+        loaded: Option<&Arc<LoadedJob>>,
+    ) -> Result<JobVersion, String> {
         let mut job = script.job.clone();
         // Our stored rows have columns that Flink prunes. A retraction finds its row only if both
         // jobs fill the same ones.
@@ -105,8 +116,11 @@ impl JobVersion {
             }));
         let topology = with_reference(planned).build().map_err(|error| error.to_string())?;
         let graph = planner::plan(&job, &topology, &both[0].job);
+        if let Some(loaded) = loaded {
+            check_tables(&job, &loaded.graph).map_err(|error| error.message)?;
+        }
         Ok(JobVersion {
-            loaded: None,
+            loaded: loaded.cloned(),
             is_modelled: true,
             expiring,
             job,

@@ -1,0 +1,164 @@
+//! The final rows of two versions of a script that both read the whole input.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::value::Value;
+use stormglass_sql::Script;
+use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql_reference::meaning::RowCounts;
+
+use super::edits::{SinkPair, source_pairs};
+use super::input::{UpgradeInput, places};
+use super::on_flink::HostedUpgrade;
+use super::version::{JobVersion, RunningJob, final_table};
+
+/// The difference between the old and the new table of a sink, in the columns that both have.
+#[derive(Clone, Debug, Default)]
+pub struct RowChanges {
+    pub columns: Vec<String>,
+    /// Number of rows in the old and in the new table.
+    pub totals: [usize; 2],
+    pub gone: Vec<Vec<Value>>,
+    pub added: Vec<Vec<Value>>,
+    /// Old and new rows that agree in the key of the sink, or else in the unchanged columns.
+    pub changed: Vec<[Vec<Value>; 2]>,
+}
+
+#[derive(Clone, Debug)]
+pub enum RowComparison {
+    /// One entry for each pair of sinks.
+    Tables(Vec<RowChanges>),
+    /// The errors of the old and of the new job. At least one has failed.
+    Failed([Option<String>; 2]),
+}
+
+fn project(row: &[Value], columns: &[usize]) -> Vec<Value> {
+    columns.iter().map(|at| row[*at].clone()).collect()
+}
+
+impl RowChanges {
+    pub fn is_empty(&self) -> bool {
+        self.gone.is_empty() && self.added.is_empty() && self.changed.is_empty()
+    }
+
+    /// Returns the names of the columns in which the `changed` rows differ.
+    pub fn changed_columns(&self) -> Vec<&str> {
+        let differs = |at: &usize| self.changed.iter().any(|[old, new]| old[*at] != new[*at]);
+        (0..self.columns.len()).filter(differs).map(|at| self.columns[at].as_str()).collect()
+    }
+
+    fn new(names: [Vec<String>; 2], key: Option<&[usize]>, tables: [RowCounts; 2]) -> RowChanges {
+        let columns = names[1].iter().filter(|name| names[0].contains(name)).cloned().collect();
+        let mut rows = RowChanges { columns, ..RowChanges::default() };
+        let index = |all: &[String], name: &String| all.iter().position(|other| other == name);
+        let mut surplus = BTreeMap::<_, i64>::new();
+        for (side, sign) in [(0, -1), (1, 1)] {
+            let shared = rows.columns.iter().filter_map(|name| index(&names[side], name));
+            let shared = Vec::from_iter(shared);
+            for (row, times) in tables[side].iter().filter(|(_, times)| **times > 0) {
+                *surplus.entry(project(row, &shared)).or_default() += sign * times;
+                rows.totals[side] += *times as usize;
+            }
+        }
+        for (row, times) in surplus {
+            let list = if times < 0 { &mut rows.gone } else { &mut rows.added };
+            list.extend(std::iter::repeat_n(row, times.unsigned_abs() as usize));
+        }
+        let key: Option<Vec<usize>> =
+            key.and_then(|key| key.iter().map(|at| index(&rows.columns, &names[1][*at])).collect());
+        rows.pair_by(&key.unwrap_or_else(|| rows.unchanged_columns()));
+        rows
+    }
+
+    /// Returns the columns that have the same values in the rows that are gone and added.
+    fn unchanged_columns(&self) -> Vec<usize> {
+        let is_unchanged = |at: &usize| {
+            let [old, new] = [&self.gone, &self.added].map(|rows| {
+                let mut values = Vec::from_iter(rows.iter().map(|row| &row[*at]));
+                values.sort();
+                values
+            });
+            old == new
+        };
+        (0..self.columns.len()).filter(is_unchanged).collect()
+    }
+
+    fn pair_by(&mut self, key: &[usize]) {
+        if key.is_empty() {
+            return;
+        }
+        let mut by_key = BTreeMap::<_, Vec<_>>::new();
+        for row in self.gone.drain(..).rev() {
+            by_key.entry(project(&row, key)).or_default().push(row);
+        }
+        for row in std::mem::take(&mut self.added) {
+            match by_key.get_mut(&project(&row, key)).and_then(Vec::pop) {
+                Some(old) => self.changed.push([old, row]),
+                None => self.added.push(row),
+            }
+        }
+        self.gone = by_key.into_values().flatten().collect();
+    }
+}
+
+/// Gives a table that has moved to another place the same records in both places.
+fn with_moved_tables(scripts: [&Script; 2], input: &UpgradeInput) -> UpgradeInput {
+    let read = scripts.map(|it| BTreeSet::from_iter(it.sources().into_iter().flat_map(places)));
+    let mut records = input.records.clone();
+    for [old, new] in source_pairs(scripts).into_iter().map(|pair| pair.map(places)) {
+        let ([old], [new]) = (&old[..], &new[..]) else { continue };
+        if read[1].contains(old) || read[0].contains(new) {
+            continue;
+        }
+        let has_old = records.iter().any(|(place, _)| place == old);
+        let (from, to) = if has_old { (old, new) } else { (new, old) };
+        for (place, record) in std::mem::take(&mut records) {
+            records.extend((place == *from).then(|| (to.clone(), record.clone())));
+            records.extend((place != *to).then_some((place, record)));
+        }
+    }
+    UpgradeInput { stop: records.len(), records }
+}
+
+/// Runs both scripts on the input, and compares the tables of the `sinks`.
+///
+/// # Errors
+/// The reason, if a job cannot be run or Stormglass differs from its own reference.
+pub fn compare_rows(
+    scripts: [&Script; 2],
+    sinks: &[SinkPair],
+    input: &UpgradeInput,
+    hosted: Option<&HostedUpgrade>,
+) -> Result<RowComparison, String> {
+    let input = with_moved_tables(scripts, input);
+    let run = |side: usize| {
+        let loaded = hosted.map(|hosted| &hosted.jobs[side]);
+        let version = JobVersion::new(scripts[side], [scripts[side]; 2], loaded)?;
+        let mut job = RunningJob::new(&version);
+        job.needs_own_state = false;
+        let changes = job.finish(&input).map_err(|error| error.0);
+        let defect = job.violation().map(|why| format!("a defect of Stormglass in {why}"));
+        let obstacle = job.host_failure.take().map(|failure| failure.to_string()).or(defect);
+        let planned: Vec<PlannedSink> = version.sinks.iter().map(|(it, _)| it.clone()).collect();
+        obstacle.map_or(Ok(changes.map(|changes| (planned, changes))), Err)
+    };
+    let runs = match [run(0)?, run(1)?] {
+        [Ok(old), Ok(new)] => [old, new],
+        failed => return Ok(RowComparison::Failed(failed.map(Result::err))),
+    };
+    let compare = |pair: &SinkPair| {
+        let table = |side: usize| {
+            let (planned, changes) = &runs[side];
+            let sink = planned.iter().find(|sink| sink.name == pair.names[side])?;
+            let output = scripts[side].outputs().into_iter().find(|it| it.sink == sink.name)?;
+            let names = Vec::from_iter(output.columns.into_iter().map(|(name, _)| name));
+            Some((names, sink.upsert_key.as_deref(), final_table(sink, &[changes])?))
+        };
+        let ((old_names, _, old), (new_names, key, new)) = (table(0)?, table(1)?);
+        Some(RowChanges::new([old_names, new_names], key, [old, new]))
+    };
+    let tables = sinks.iter().map(|pair| {
+        compare(pair).ok_or_else(|| format!("rows of `{}` do not fit its columns", pair.names[1]))
+    });
+    tables.collect::<Result<_, _>>().map(RowComparison::Tables)
+}
