@@ -191,7 +191,7 @@ pub fn load_job(
     if !name.contains(std::path::is_separator) && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
-    let text = SourceText::without_secrets(&read(Path::new(name))?, name)?;
+    let text = read(Path::new(name))?;
     let scenario = Scenario::parse_job(&text, name, &settings, &read_file, registry)?;
     jar::print_notes(&scenario, registry)?;
     jar::complete_commands(&scenario, registry);

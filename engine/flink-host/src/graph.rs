@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stormglass_multilang::Secrets;
 
 /// A jar and the way to call its `main`, or a script.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -27,6 +28,9 @@ pub struct JobSpec {
     pub replaced: Vec<String>,
     /// Addresses (`host:port`) that the job may connect to, and folders that it may write in.
     pub allowed: Vec<String>,
+    /// The values of the stand-ins in the arguments and the options.
+    #[serde(skip)]
+    pub secrets: Secrets,
 }
 
 /// A script of Flink SQL. Its inserts and queries run as one job.

@@ -10,11 +10,12 @@
 )]
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::de::DeserializeOwned;
+use stormglass_multilang::Secrets;
 use stormglass_multilang::process::{ChildProcess, Framing, PipeError, temporary_folder};
 use stormglass_sim::time::Span;
 use tempfile::TempDir;
@@ -126,6 +127,8 @@ pub struct Jvm {
     /// Numbers of the loaded jobs, the least recently used first.
     jobs: Vec<u32>,
     has_failed: bool,
+    /// The secrets of each job that it has loaded, which an exception can quote.
+    secrets: BTreeSet<Secrets>,
     /// Id of the turn of a session that it has answered last; `None` after a job was loaded.
     pub(crate) last_turn: Option<u64>,
 }
@@ -141,7 +144,7 @@ impl Jvm {
             flink: Arc::clone(flink),
             timeout,
             jobs: Vec::new(),
-            has_failed: false,
+            has_failed: false, secrets: BTreeSet::new(),
             last_turn: None,
         })
     }
@@ -152,7 +155,10 @@ impl Jvm {
             let oldest = self.jobs.remove(0);
             self.ask::<()>(&HostRequest::Unload { job: oldest })?;
         }
-        let mut graph: JobGraph = self.ask(&HostRequest::Load { job, spec })?;
+let mut spec = spec.clone();
+for value in spec.arguments.iter_mut().chain(spec.options.values_mut()) { *value = spec.secrets.reveal(value); }
+self.secrets.insert(spec.secrets.clone());
+        let mut graph: JobGraph = self.ask(&HostRequest::Load { job, spec: &spec })?;
         if spec.script.is_some() {
             // In a topology, these stand beside components that are named after tables.
             graph.chains.iter_mut().for_each(|chain| chain.name.insert_str(0, "flink-"));
@@ -199,7 +205,8 @@ impl Jvm {
         let factor = if matches!(request, HostRequest::Load { .. }) { LOAD_FACTOR } else { 1 };
         let granted = self.timeout.0.saturating_mul(factor);
         self.process.begin_turn(Span(granted.saturating_add(WATCHDOG_TIME.0)));
-        let answer = self.read_answer();
+        let answer = self.read_answer().map_err(|failure| HostFailure {
+message: self.secrets.iter().fold(failure.message, |text, known| known.conceal(&text)), ..failure });
         self.has_failed |= is_fatal(&answer);
         // Warnings of the JVM matter only in the turn in which it is lost.
         self.process.take_errors();

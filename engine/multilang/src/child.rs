@@ -10,6 +10,7 @@ use stormglass_sim::time::Span;
 
 use crate::process::ChildProcess;
 use crate::protocol::{Answer, ChildFailure, Connection, FRAMING, Request, last_lines};
+use crate::secrets::Secrets;
 
 /// The source of the answers of children.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +43,8 @@ pub struct ChildProgram {
     pub timeout: Span,
     pub seed: u64,
     pub programs: Programs,
+    /// The values of the stand-ins in the command, the variables and the requests.
+    pub secrets: Secrets,
 }
 
 /// The variables, the command and the folder.
@@ -68,9 +71,12 @@ impl ChildProgram {
         }
         let seeds = [("PYTHONHASHSEED", self.seed % (1 << 32)), ("STORMGLASS_SEED", self.seed)];
         let seeds = seeds.map(|(name, seed)| (name.to_string(), seed.to_string()));
-        let env = seeds.into_iter().chain(self.env.clone()).collect();
-        match ChildProcess::start(&self.command, &env, &self.folder, FRAMING) {
-            Ok(process) => Ok(Connection::new(process, self.timeout)),
+        let mut secrets = self.secrets.clone();
+let command = Vec::from_iter(self.command.iter().map(|word| secrets.reveal(word)));
+let own = self.env.iter().map(|(name, value)| (name.clone(), secrets.reveal(value)));
+let env = seeds.into_iter().chain(own).collect();
+        match ChildProcess::start(&command, &env, &self.folder, FRAMING) {
+            Ok(process) => Ok(Connection::new(process, self.timeout, secrets)),
             Err(error) if error.kind() == std::io::ErrorKind::Unsupported => Err(format!(
                 "`{name}` cannot be started: spouts, bolts and functions in other languages need \
                  Linux or macOS; on Windows, use WSL"

@@ -7,6 +7,7 @@
 //!
 //! * [`process`] has the pipes and the real clock. `unix` has its system calls, and `reaper` ends
 //!   children that outlive this process. On other systems `unsupported` refuses to start a child.
+//! * `secrets` has the values that only programs receive.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
 //! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
@@ -21,6 +22,7 @@ pub mod process;
 mod protocol;
 #[cfg(unix)]
 mod reaper;
+mod secrets;
 mod shell;
 #[cfg(unix)]
 mod unix;
@@ -34,4 +36,5 @@ pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
 pub use function::PythonFile;
 pub use handshake::StormJob;
 pub use protocol::ChildFailure;
+pub use secrets::Secrets;
 pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};

@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use stormglass_sim::time::Span;
 
 use crate::process::{ChildProcess, Framing, PipeError};
+use crate::secrets::Secrets;
 use crate::values::{quoted, without_constants};
 
 const MAX_TURN_MEGABYTES: usize = 8;
@@ -137,6 +138,7 @@ pub(crate) fn last_lines(text: &str) -> String {
 pub(crate) struct Connection {
     process: ChildProcess,
     timeout: Span,
+    secrets: Secrets,
     has_greeted: bool,
     is_bolt: bool,
     /// Whether nothing has arrived since the last heartbeat was sent.
@@ -153,10 +155,10 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(process: ChildProcess, timeout: Span) -> Connection {
+    pub(crate) fn new(process: ChildProcess, timeout: Span, secrets: Secrets) -> Connection {
         Connection {
             process,
-            timeout,
+timeout, secrets,
             has_greeted: false,
             is_bolt: false,
             is_quiet: false,
@@ -177,6 +179,7 @@ impl Connection {
         self.log_errors();
         if let Err(why) = result {
             self.process.kill();
+let why = self.secrets.conceal(&why);
             answers
                 .push(Answer::Broken(ChildFailure { why, last_output: self.last_output.clone() }));
         }
@@ -196,10 +199,12 @@ impl Connection {
         match request {
             Request::Tasks(tasks) => return process.send(&format!("{tasks:?}")),
             Request::Handshake(fields) => {
+let fields = self.secrets.reveal_json(fields);
                 let folder = quoted(&process.pid_dir.to_string_lossy());
                 process.send(&format!("{{\"pidDir\":{folder},{fields}}}"));
             }
             Request::Tuple { id, task, fields } => {
+let fields = self.secrets.reveal_json(fields);
                 process.send(&format!("{{{fields},\"task\":{task},\"id\":\"{id}\"}}"))
             }
             Request::Command(name, number) => {
@@ -207,7 +212,7 @@ impl Connection {
                 self.failed.extend(id.clone().zip(*number).filter(|_| *name == "fail"));
                 process.send(&format!(
                     "{{\"command\":\"{name}\",\"id\":{}}}",
-                    id.as_deref().unwrap_or("\"\"")
+                    self.secrets.reveal_json(id.as_deref().unwrap_or("\"\""))
                 ));
             }
             Request::Call(call) => process.send(call),
@@ -226,6 +231,7 @@ impl Connection {
     }
 
     fn log(&mut self, text: String) {
+let text = self.secrets.conceal(&text);
         self.last_output = last_lines(&format!("{}\n{text}", self.last_output));
         self.logs.push(text);
     }
@@ -242,12 +248,12 @@ impl Connection {
         let mut text = String::new();
         loop {
             match self.process.read_line() {
-                Ok(b"end") => return Ok(text),
+                Ok(b"end") => return Ok(self.secrets.conceal_json(text)),
                 Ok(line) => text += &String::from_utf8_lossy(line),
                 Err(error) => return Err(self.explain(&error, text)),
             }
             if !text.is_empty() && !text.starts_with('{') {
-                return Err(printed(&text));
+                return Err(printed(&self.secrets.conceal(&text)));
             }
         }
     }
@@ -255,7 +261,7 @@ impl Connection {
     fn explain(&mut self, error: &PipeError, unfinished: String) -> String {
         let unfinished = unfinished + &String::from_utf8_lossy(self.process.unread());
         if !unfinished.is_empty() {
-            self.log(last_lines(&unfinished));
+            self.log(last_lines(&self.secrets.conceal(&unfinished)));
         }
         let timeout = self.timeout;
         match error {

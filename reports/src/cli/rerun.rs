@@ -2,6 +2,8 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
+use stormglass_format::scenario::Override;
+use stormglass_format::secrets::{Secrets, hide_arguments};
 
 use crate::shell;
 
@@ -40,7 +42,13 @@ fn argument_words(argument: &Arg, matches: &ArgMatches) -> Vec<String> {
     let values = matches.get_raw(argument.get_id().as_str()).into_iter().flatten();
     let values = values.map(|value| value.to_string_lossy().into_owned());
     match argument.get_long() {
+        None if argument.is_last_set() => {
+            let values = Vec::from_iter(values);
+            let words = Vec::from_iter(values.iter().map(String::as_str));
+            hide_arguments("jar.arguments", &words, &mut Secrets::default())
+        }
         None => values.collect(),
+        Some(option @ ("set" | "against")) => shell::options(option, values.map(Override::from)),
         Some(option) if argument.get_action().takes_values() => shell::options(option, values),
         Some(flag) => vec![format!("--{flag}")],
     }

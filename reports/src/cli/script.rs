@@ -93,12 +93,12 @@ pub(crate) fn hazard(text: &str) -> Result<String, String> {
 fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
     let name = file.display().to_string();
     let command = vec![PythonFile::INTERPRETER.into(), name.clone()];
-    let (env, folder, seed) = Default::default();
+    let (env, folder, seed, secrets) = Default::default();
     let python = PythonFile::new(ChildProgram {
         command,
         env,
         folder,
-        seed,
+seed, secrets,
         timeout: Span::mins(1),
         programs: Programs::Allowed,
     });

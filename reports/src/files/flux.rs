@@ -47,7 +47,8 @@ pub(super) fn implied_scenario(
     let overrides = flux.settings().chain(given.cloned());
     let overrides =
         overrides.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
-    let scenario = Scenario::from_tree(keys, file, &Vec::from_iter(overrides))?;
+    let mut scenario = Scenario::from_tree(keys, file, &Vec::from_iter(overrides))?;
+    scenario.origin.add_secrets(&flux.secrets);
     flux.notes.iter().for_each(|text| note!("note: {text}"));
     for (id, _) in
         flux.components.iter().filter(|(_, component)| component.kind == ComponentRole::KafkaSpout)

@@ -9,6 +9,7 @@
 //! * [`units`]: numbers with units.
 //! * [`problem`]: error messages.
 //! * [`json`]: settings as JSON.
+//! * [`secrets`]: takes passwords and tokens out of settings.
 //! * [`scenario`]: the contents of a scenario.
 //! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
@@ -32,6 +33,7 @@ pub mod plan;
 pub mod problem;
 pub mod scenario;
 pub mod schema;
+pub mod secrets;
 pub mod storm_topology;
 pub mod units;
 mod unsimulated;

@@ -13,7 +13,7 @@ use stormglass_sql_syntax::{Ident, OnConflict, SqlResult, fail_at};
 
 pub use self::reader::HINTS;
 use self::reader::{Refusal, ScriptReader};
-pub use self::secrets::redact_secrets;
+pub use self::secrets::{is_secret_name, may_have_secret, redact_secrets, secrets_in_value};
 use crate::built_in;
 use crate::create_table::TopicFormats;
 use crate::create_table::datagen::generator_rows;

@@ -28,6 +28,7 @@ use super::topology::component::FunctionSpec;
 use super::topology::jar::first_topic;
 use crate::jar::stand_in;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
+use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
 /// scenarios are compared by content only.
@@ -228,7 +229,7 @@ fn over_keys_of_jar(mut written: TreeNode, mut tree: TreeNode) -> Result<TreeNod
 }
 
 /// A text and the user's overrides, each parsed once.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct ParsedFile {
     source: String,
     text: String,
@@ -237,6 +238,8 @@ struct ParsedFile {
     /// Overrides as lines appended to the text, each preceded by a newline.
     override_lines: String,
     overrides: Vec<TreeNode>,
+    /// The values of the stand-ins in the text.
+    secrets: Secrets,
 }
 
 impl fmt::Debug for SourceText {
@@ -270,8 +273,10 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         tree.sort_keys();
         tree.locate(&(0..0));
+let mut secrets = Secrets::default();
+hide_in_tree(&[], &mut tree, &mut secrets);
         let text = to_toml(&tree, "");
-        let file = ParsedFile { source: source.into(), text, tree, ..Default::default() };
+        let file = ParsedFile { source: source.into(), text, tree, secrets, ..Default::default() };
         file.with(settings.to_vec())?.document(&SourceText::default())
     }
 
@@ -285,35 +290,19 @@ impl SourceText {
         file.with(settings)?.document(&SourceText::default())
     }
 
-    /// Returns the text of a scenario with stars for the secrets of the SQL in it.
-    ///
-    /// # Errors
-    /// If the text is not TOML.
-    pub fn without_secrets(text: &str, source: &str) -> Result<String, Diagnostic> {
-        let read = |text: &str| ParsedFile::read(text, source);
-        // A syntax error quotes its line, so prefer the error of the redacted text.
-        let tree = read(text).map_err(|own| read(&redact_secrets(text)).err().unwrap_or(own))?.tree;
-        let scripts = tree.get("scripts").into_iter().flat_map(|all| all.value.entries());
-        let mut redacted = text.to_string();
-        let operations = match tree.get("operation").map(|all| &all.value.tree) {
-            Some(SettingsTree::List(all)) => &all[..],
-            _ => &[],
-        };
-        let jobs = operations
-            .iter()
-            .filter_map(|operation| operation.get("upgrade"))
-            .chain(tree.get("topology"));
-        for TreeEntry { value, .. } in scripts.chain(jobs.filter_map(|job| job.value.get("sql"))) {
-            let Some((sql, written)) = value.as_text().zip(text.get(value.span.clone())) else {
-                continue;
-            };
-            redacted = match redact_secrets(sql) {
-                hidden if hidden == sql => continue,
-                hidden if written.contains(sql) => redacted.replace(sql, &hidden),
-                hidden => redacted.replace(written, &TreeNode::from(hidden).to_string()),
-            };
+    /// Returns the values of the stand-ins in the text and the overrides.
+    pub fn secrets(&self) -> Secrets {
+        let Some(Document { file, .. }) = self.0.as_deref() else { return Secrets::default() };
+        let mut secrets = file.secrets.clone();
+        file.settings.iter().for_each(|setting| secrets.add(&setting.secrets));
+        secrets
+    }
+
+    /// Adds the values of stand-ins that were in the keys before they were read.
+    pub fn add_secrets(&mut self, secrets: &Secrets) {
+        if let Some(document) = &mut self.0 {
+            Arc::make_mut(&mut Arc::make_mut(document).file).secrets.add(secrets);
         }
-        Ok(redacted)
     }
 
     /// Like [`SourceText::read`], but loads the script that a text without `scripts` names. The
@@ -532,21 +521,30 @@ impl ParsedFile {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
             return Err(problem.help("use `replay` for a case, `run --fault-plan` for a plan"));
         }
-        let file = ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
-        let tree = parse(text, 0).map_err(|mistake| file.diagnostic(mistake))?;
-        Ok(ParsedFile { tree, ..file })
+        let mut file = ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
+        file.tree = parse(text, 0).map_err(|mistake| file.syntax_error(mistake))?;
+        if let Some(hidden) = hide_in_toml(text, &file.tree, &mut file.secrets) {
+            file.text = hidden;
+            file.tree = parse(&file.text, 0).map_err(|mistake| file.syntax_error(mistake))?;
+        }
+        Ok(file)
+    }
+
+    fn syntax_error(&self, mistake: SettingsError) -> Diagnostic {
+        hide_in_snippet(self.diagnostic(mistake))
     }
 
     /// Returns a copy with these overrides in place of its own.
     fn with(&self, settings: Vec<Override>) -> Result<ParsedFile, Diagnostic> {
         let (source, text, tree) = (self.source.clone(), self.text.clone(), self.tree.clone());
-        let mut file = ParsedFile { source, text, tree, settings, ..Default::default() };
+        let secrets = self.secrets.clone();
+let mut file = ParsedFile { source, text, tree, settings, secrets, ..Default::default() };
         for setting in &file.settings {
             let (line, start) = (setting.line()?, file.text.len() + file.override_lines.len() + 1);
             file.override_lines += &format!("\n{line}");
             let tree = match setting.built_tree(start..start + line.len()) {
                 Some(tree) => tree,
-                None => parse(&line, start).map_err(|mistake| file.diagnostic(mistake))?,
+                None => parse(&line, start).map_err(|mistake| file.syntax_error(mistake))?,
             };
             file.overrides.push(tree);
         }
@@ -720,7 +718,7 @@ pub(crate) fn parse_shipped(text: &str) -> TreeNode {
 }
 
 /// Parses TOML. `start` is the byte offset of `text`, which is added to all locations.
-fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError> {
+pub(super) fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError> {
     let table = DeTable::parse(text).map_err(|error| {
         let range = error.span().unwrap_or(0..0);
         SettingsError::new(start + range.start..start + range.end, error.message(), "")

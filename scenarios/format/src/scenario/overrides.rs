@@ -5,12 +5,15 @@ use std::ops::{Deref, Range};
 
 use serde::{Deserialize, Serialize};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
+use stormglass_sql::may_have_secret;
 use toml::de::DeTable;
 
-use super::document::migrate_keys;
+use super::document::{migrate_keys, parse};
 use crate::problem::Diagnostic;
+use crate::secrets::{Secrets, hide_in_toml, hide_in_tree};
 
-/// An override. It dereferences to `key.path=value`, as cases and commands record it.
+/// An override. It dereferences to `key.path=value`, as cases and commands record it, with
+/// stand-ins for its secrets.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Override {
@@ -19,6 +22,7 @@ pub struct Override {
     built: Option<(Vec<String>, TreeNode)>,
     /// The argument or file to blame for a mistake, in place of `--set`.
     pub origin: Option<String>,
+    pub secrets: Secrets,
 }
 
 impl Override {
@@ -36,17 +40,21 @@ impl Override {
         let is_bare = |text: &&str| {
             !is_toml(text) && text.trim() == *text && !text.contains(char::is_control)
         };
-        match value.as_text().filter(is_bare).map(|bare| format!("{}={bare}", dotted(path))) {
-            Some(text) => Override { text, ..Override::quoted(path, value) },
-            None => Override::quoted(path, value),
+        let mut setting = Override::quoted(path, value);
+        let value = setting.built.as_ref().and_then(|(_, value)| value.as_text());
+        if let Some(bare) = value.filter(is_bare) {
+            setting.text = format!("{}={bare}", dotted(path));
         }
+        setting
     }
 
     /// Like [`Override::at`], but the recorded form keeps the quotes of a text.
-    pub(super) fn quoted(path: &[&str], value: TreeNode) -> Override {
+    pub(super) fn quoted(path: &[&str], mut value: TreeNode) -> Override {
+let mut secrets = Secrets::default();
+hide_in_tree(path, &mut value, &mut secrets);
         let text = format!("{}={value}", dotted(path));
         let path = path.iter().map(ToString::to_string).collect();
-        Override { text, built: Some((path, value)), origin: None }
+        Override { text, built: Some((path, value)), origin: None, secrets }
     }
 
     /// Returns one override for each value nested in the table at `path`. An empty table is a
@@ -131,7 +139,9 @@ fn is_toml(value: &str) -> bool {
 
 impl From<String> for Override {
     fn from(text: String) -> Override {
-        Override { text, built: None, origin: None }
+        let mut setting = Override { text, built: None, origin: None, secrets: Secrets::default() };
+if may_have_secret(&setting.text) && let Ok(line) = setting.line() && let Ok(tree) = parse(&line, 0) && let Some(hidden) = hide_in_toml(&line, &tree, &mut setting.secrets) { setting.text = hidden; }
+setting
     }
 }
 impl From<Override> for String {

@@ -12,6 +12,7 @@ use stormglass_sim::units::Text;
 
 use crate::problem::Diagnostic;
 use crate::scenario::{ComponentInput, ComponentRole, Override, StormGrouping};
+use crate::secrets::Secrets;
 
 mod classes;
 mod document;
@@ -37,6 +38,8 @@ pub struct FluxTopology {
     pub components: BTreeMap<String, FluxComponent>,
     /// Parts of the files that have no effect, each with its place.
     pub notes: Vec<String>,
+    /// The values of the secret placeholders.
+    pub secrets: Secrets,
 }
 
 fn read_config(config: &Entry) -> Result<Map<String, Value>, Diagnostic> {
@@ -86,7 +89,7 @@ impl FluxTopology {
     /// If Flux or Storm would refuse it, or it needs a Java class that is not known.
     pub fn read(path: &str, files: &FluxFiles<'_>) -> Result<FluxTopology, Diagnostic> {
         let mut flux = FluxTopology::default();
-        let main = files.load(path, &mut flux.notes)?;
+        let main = files.load(path, &mut flux.notes, &mut flux.secrets)?;
         if let Ok(version) = main.require("apiVersion") {
             return Err(version
                 .error("this is a manifest of Kubernetes, not a topology of Flux")
@@ -101,7 +104,7 @@ impl FluxTopology {
                     .error(format!("`{file}` is a resource of a jar"))
                     .help("remove `resource`, and name its path"));
             }
-            let document = files.load(&file, &mut flux.notes).map_err(|problem| {
+            let document = files.load(&file, &mut flux.notes, &mut flux.secrets).map_err(|problem| {
                 match problem.source == file {
                     true => include
                         .error(format!("`{file}` {}", problem.message))

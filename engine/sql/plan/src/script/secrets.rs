@@ -1,4 +1,6 @@
-//! Removes passwords and other secrets from the text of a script.
+//! Recognizes passwords and other secrets, and removes them from the text of a script.
+
+use std::ops::Range;
 
 use regex_lite::{Captures, Match, Regex};
 
@@ -12,30 +14,72 @@ const MARK: &str = concat!(
 );
 const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
 /// Parts of the names of secrets, in lower case. A space stands for an optional `.`, `_` or `-`.
-const SECRET_NAMES: &str = "passw|pwd|secret|credential|jaas|user info|token|authorization|\
-    connection string|access key|api key|account key|private key|sas key|keystore key";
-/// A password within an address.
-const IN_ADDRESS: &str = concat!(
-    r"(?i)://[^/:\s]*:(\S+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
-    r"(?:password|pwd|secret|token|signature|credential|\bsig)=([^&;\s]+)",
+const SECRET_NAMES: &str = "passw|pwd|passphrase|secret|credential|jaas|user info|token|\
+    authorization|connection string|access key|api key|account key|private key|sas key|\
+    keystore key|encryption key|signing key|license key|auth key|app key|auth payload|auth params";
+/// Last words of the names of secrets, which are too short to be searched within words.
+const SECRET_ENDINGS: &str = "pass pw auth cookie";
+/// Last words of names that only describe a secret, as in `token.ttl`.
+const HARMLESS_ENDINGS: &str = "ttl length size count limit timeout interval ms secs seconds \
+    minutes hours days enabled type format mode file path dir provider class field column table \
+    topic pattern regex separator delimiter address symbol";
+/// A password within an address, a header, JAAS or JSON. `NAME` stands for `SECRET_NAMES`.
+const IN_VALUE: &str = concat!(
+    r"(?i)://[^/:\s]*:(\S+)@|https?://([^/:\s]+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
+    r"\b(?:bearer|authorization:\s*\w+)\s+([\w.~+/=-]+)|",
+    r"(?:(?:NAME)(?:or)?d?s?(?:[._-]?key)?|signature|\bsig|\bpass|[?&]key)",
+    r#"(?:"\s*:\s*"([^"]+)|\s*=\s*"([^"]+)|=\{([^}]+)|=([^&;\s]+))"#,
 );
-/// Each match of `IN_ADDRESS` has one of these, or one of `SECRET_NAMES`.
-const ADDRESS_MARKS: [&str; 3] = ["@", "signature=", "sig="];
+/// The password in a statement for another database.
+const LOGIN: &str = concat!(
+    r"(?i)\b(?:(?:CREATE|ALTER)\s+(?:USER|ROLE)|GRANT)\s[^;]*?\s",
+    r"(?:PASSWORD|IDENTIFIED(?:\s+WITH\s+\w+)?\s+BY)\s+'([^';]+)'",
+);
+/// Each match of `IN_VALUE` and `LOGIN` has one of these, or a part of the name of a secret.
+const VALUE_MARKS: [&str; 6] = ["@", "signature", "sig=", "key=", "bearer", "identified"];
 /// A quoted text, a hint, or a comment, whose text is captured.
 const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
-/// The rest of a secret's name in a comment, and its value up to the end of the line.
-const IN_PROSE: &str = r#"[\w.-]*['"`]?(?:[ \t]*[:=]|[ \t]+is\b)[ \t]*(?P<value>.*)"#;
+/// A secret's name in a comment, and its value up to the end of the line.
+const IN_PROSE: &str = r#"(?i)(?:NAME)[\w.-]*['"`]?(?:[ \t]*[:=]|[ \t]+is\b)[ \t]*(?P<value>.*)"#;
 
 /// Returns the group of the alternative that has matched.
 fn first_group(captures: Captures<'_>) -> Option<Match<'_>> {
     captures.iter().skip(1).flatten().next()
 }
 
-/// Spares most scripts the regular expressions, which take as long as parsing and binding.
-fn may_have_secret(text: &str) -> bool {
+/// Whether a text can have a secret. This spares most texts the regular expressions, which take as
+/// long as parsing and binding.
+pub fn may_have_secret(text: &str) -> bool {
     let joined = text.to_ascii_lowercase().replace(['.', '_', '-'], "");
     let names = SECRET_NAMES.replace(' ', "");
-    names.split('|').chain(ADDRESS_MARKS).any(|mark| joined.contains(mark))
+    let mut marks = names.split('|').chain(SECRET_ENDINGS.split(' ')).chain(VALUE_MARKS);
+    marks.any(|mark| joined.contains(mark))
+}
+
+/// Whether an option, a setting or a placeholder with this name holds a secret.
+pub fn is_secret_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let words = Vec::from_iter(words);
+    let ends_in = |endings: &str| endings.split(' ').any(|ending| words.last() == Some(&ending));
+    let harmless = ["tokeniz", "tokenis", "maxtokens"];
+    let joined = harmless.iter().fold(words.concat(), |joined, part| joined.replace(part, ""));
+    let has_part = SECRET_NAMES.replace(' ', "").split('|').any(|part| joined.contains(part));
+    ends_in(SECRET_ENDINGS) || has_part && !ends_in(HARMLESS_ENDINGS)
+}
+
+fn compile(pattern: &str) -> Regex {
+    let pattern = pattern.replace("NAME", &SECRET_NAMES.replace(' ', "[._-]?"));
+    Regex::new(&pattern).expect("the pattern is valid")
+}
+
+/// Returns the byte ranges of the passwords within a value, such as an address, in order.
+pub fn secrets_in_value(value: &str) -> Vec<Range<usize>> {
+    if !may_have_secret(value) {
+        return Vec::new();
+    }
+    let pattern = compile(IN_VALUE);
+    pattern.captures_iter(value).filter_map(first_group).map(|secret| secret.range()).collect()
 }
 
 /// Replaces the values of secret options and settings by stars, also in comments. Byte offsets stay
@@ -45,16 +89,16 @@ pub fn redact_secrets(text: &str) -> String {
 }
 
 fn hide_secrets(text: &str) -> String {
-    let secret_key = format!("(?i)(?:{})", SECRET_NAMES.replace(' ', "[._-]?"));
-    let in_prose = format!("{secret_key}{IN_PROSE}");
-    let [mark, value, secret_key, in_address, comment, in_prose] =
-        [MARK, VALUE, &secret_key, IN_ADDRESS, COMMENT, &in_prose]
-            .map(|pattern| Regex::new(pattern).expect("the pattern is valid"));
+    let [mark, value, in_address, comment, in_prose, login] =
+        [MARK, VALUE, IN_VALUE, COMMENT, IN_PROSE, LOGIN].map(compile);
     let mut bytes = text.as_bytes().to_vec();
     let mut hide = |start: usize, length: usize| {
         let hidden = bytes[start..start + length].iter_mut().filter(|byte| **byte != b'\n');
         hidden.for_each(|byte| *byte = b'*');
     };
+    for secret in login.captures_iter(text).filter_map(first_group) {
+        hide(secret.start(), secret.len());
+    }
     for comment in comment.captures_iter(text).filter_map(first_group) {
         let named = in_prose.captures_iter(comment.as_str()).map(|captures| captures.name("value"));
         let addresses = in_address.captures_iter(comment.as_str()).map(first_group);
@@ -88,7 +132,7 @@ fn hide_secrets(text: &str) -> String {
             false => value.captures(rest).and_then(first_group).map(|value| value.range()),
         };
         let Some(range) = range else { continue };
-        if secret_key.is_match(key) {
+        if is_secret_name(key) {
             hide(start + range.start, range.len());
         }
         for secret in in_address.captures_iter(&rest[range.clone()]).filter_map(first_group) {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use stormglass_sim::settings::suggest;
+use stormglass_sql::is_secret_name;
 
 use crate::problem::Diagnostic;
+use crate::secrets::Secrets;
 use crate::yaml::{YamlNode, YamlValue, error_at};
 
 /// The surroundings of a Flux file.
@@ -55,7 +57,7 @@ fn properties(text: &str) -> BTreeMap<String, String> {
 impl FluxFiles<'_> {
     /// Reads a file. In each line, Flux takes the text from the last `${` to the last `}` as a
     /// name.
-    pub(super) fn load(&self, path: &str, notes: &mut Vec<String>) -> Result<Entry, Diagnostic> {
+    pub(super) fn load(&self, path: &str, notes: &mut Vec<String>, secrets: &mut Secrets) -> Result<Entry, Diagnostic> {
         let known = self.filter.map(self.read).transpose()?.map(|text| properties(&text));
         let placeholder =
             |line: &str| Some(line.rsplit_once('}')?.0.rsplit_once("${")?.1.to_string());
@@ -82,6 +84,13 @@ impl FluxFiles<'_> {
                         ));
                 }
             };
+            // The value of a secret key is hidden later, when YAML has given it its type.
+            let key = line.split_once(": ").map_or("", |(key, _)| key.trim());
+            let has_secret_key = !key.contains([' ', '{', '[']) && is_secret_name(key);
+            let value = value.map(|value| match is_secret_name(&name) && !has_secret_key {
+                true => secrets.hide(name.trim_start_matches("ENV-"), &value),
+                false => value,
+            });
             let line =
                 value.map_or(line.into(), |value| line.replace(&format!("${{{name}}}"), &value));
             notes.extend(placeholder(&line).map(|_| {
@@ -214,7 +223,17 @@ impl Entry {
     }
 
     pub(super) fn strings(&self) -> Result<Vec<String>, Diagnostic> {
-        self.items()?.iter().map(Entry::string).collect()
+        let items = self.items()?;
+        let previous = [""].into_iter().chain(items.iter().map(|item| item.node.text().unwrap_or_default()));
+        items.iter().zip(previous).map(|(item, name)| item.string_after(name)).collect()
+    }
+
+    /// As [`Entry::string`], but the error does not quote a value after the name of a secret.
+    pub(super) fn string_after(&self, name: &str) -> Result<String, Diagnostic> {
+        self.string().map_err(|problem| match is_secret_name(name) {
+            true => Diagnostic { message: "Flux needs this secret as a string".into(), ..problem },
+            false => problem,
+        })
     }
 
     pub(super) fn json(&self) -> Value {
