@@ -144,7 +144,8 @@ impl Jvm {
             flink: Arc::clone(flink),
             timeout,
             jobs: Vec::new(),
-            has_failed: false, secrets: BTreeSet::new(),
+            has_failed: false,
+            secrets: BTreeSet::new(),
             last_turn: None,
         })
     }
@@ -155,9 +156,11 @@ impl Jvm {
             let oldest = self.jobs.remove(0);
             self.ask::<()>(&HostRequest::Unload { job: oldest })?;
         }
-let mut spec = spec.clone();
-for value in spec.arguments.iter_mut().chain(spec.options.values_mut()) { *value = spec.secrets.reveal(value); }
-self.secrets.insert(spec.secrets.clone());
+        let mut spec = spec.clone();
+        for value in spec.arguments.iter_mut().chain(spec.options.values_mut()) {
+            *value = spec.secrets.reveal(value);
+        }
+        self.secrets.insert(spec.secrets.clone());
         let mut graph: JobGraph = self.ask(&HostRequest::Load { job, spec: &spec })?;
         if spec.script.is_some() {
             // In a topology, these stand beside components that are named after tables.
@@ -206,7 +209,9 @@ self.secrets.insert(spec.secrets.clone());
         let granted = self.timeout.0.saturating_mul(factor);
         self.process.begin_turn(Span(granted.saturating_add(WATCHDOG_TIME.0)));
         let answer = self.read_answer().map_err(|failure| HostFailure {
-message: self.secrets.iter().fold(failure.message, |text, known| known.conceal(&text)), ..failure });
+            message: self.secrets.iter().fold(failure.message, |text, known| known.conceal(&text)),
+            ..failure
+        });
         self.has_failed |= is_fatal(&answer);
         // Warnings of the JVM matter only in the turn in which it is lost.
         self.process.take_errors();

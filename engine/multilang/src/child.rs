@@ -72,9 +72,9 @@ impl ChildProgram {
         let seeds = [("PYTHONHASHSEED", self.seed % (1 << 32)), ("STORMGLASS_SEED", self.seed)];
         let seeds = seeds.map(|(name, seed)| (name.to_string(), seed.to_string()));
         let mut secrets = self.secrets.clone();
-let command = Vec::from_iter(self.command.iter().map(|word| secrets.reveal(word)));
-let own = self.env.iter().map(|(name, value)| (name.clone(), secrets.reveal(value)));
-let env = seeds.into_iter().chain(own).collect();
+        let command = Vec::from_iter(self.command.iter().map(|word| secrets.reveal(word)));
+        let own = self.env.iter().map(|(name, value)| (name.clone(), secrets.reveal(value)));
+        let env = seeds.into_iter().chain(own).collect();
         match ChildProcess::start(&command, &env, &self.folder, FRAMING) {
             Ok(process) => Ok(Connection::new(process, self.timeout, secrets)),
             Err(error) if error.kind() == std::io::ErrorKind::Unsupported => Err(format!(

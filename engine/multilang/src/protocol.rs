@@ -158,7 +158,8 @@ impl Connection {
     pub(crate) fn new(process: ChildProcess, timeout: Span, secrets: Secrets) -> Connection {
         Connection {
             process,
-timeout, secrets,
+            timeout,
+            secrets,
             has_greeted: false,
             is_bolt: false,
             is_quiet: false,
@@ -179,7 +180,7 @@ timeout, secrets,
         self.log_errors();
         if let Err(why) = result {
             self.process.kill();
-let why = self.secrets.conceal(&why);
+            let why = self.secrets.conceal(&why);
             answers
                 .push(Answer::Broken(ChildFailure { why, last_output: self.last_output.clone() }));
         }
@@ -199,12 +200,12 @@ let why = self.secrets.conceal(&why);
         match request {
             Request::Tasks(tasks) => return process.send(&format!("{tasks:?}")),
             Request::Handshake(fields) => {
-let fields = self.secrets.reveal_json(fields);
+                let fields = self.secrets.reveal_json(fields);
                 let folder = quoted(&process.pid_dir.to_string_lossy());
                 process.send(&format!("{{\"pidDir\":{folder},{fields}}}"));
             }
             Request::Tuple { id, task, fields } => {
-let fields = self.secrets.reveal_json(fields);
+                let fields = self.secrets.reveal_json(fields);
                 process.send(&format!("{{{fields},\"task\":{task},\"id\":\"{id}\"}}"))
             }
             Request::Command(name, number) => {
@@ -231,7 +232,7 @@ let fields = self.secrets.reveal_json(fields);
     }
 
     fn log(&mut self, text: String) {
-let text = self.secrets.conceal(&text);
+        let text = self.secrets.conceal(&text);
         self.last_output = last_lines(&format!("{}\n{text}", self.last_output));
         self.logs.push(text);
     }

@@ -138,9 +138,10 @@ impl Secrets {
 
     /// Returns a message of a program with stand-ins in place of the values that cannot be data.
     pub(crate) fn conceal_json(&self, json: String) -> String {
-        let distinct = self.longest_first().into_iter().filter(|(_, value)| {
-            value.len() >= DISTINCT_LENGTH && value.parse::<f64>().is_err()
-        });
+        let distinct = self
+            .longest_first()
+            .into_iter()
+            .filter(|(_, value)| value.len() >= DISTINCT_LENGTH && value.parse::<f64>().is_err());
         distinct.fold(json, |json, (name, value)| json.replace(&escaped(value), &stand_in(name)))
     }
 }

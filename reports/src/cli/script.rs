@@ -98,7 +98,8 @@ fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
         command,
         env,
         folder,
-seed, secrets,
+        seed,
+        secrets,
         timeout: Span::mins(1),
         programs: Programs::Allowed,
     });

@@ -145,7 +145,7 @@ impl JarSettings {
             execution: self.execution,
             folder: absolute("."),
             options,
-secrets: origin.secrets(),
+            secrets: origin.secrets(),
             max_records: self.max_records,
             replaced: self.replace.clone(),
             allowed: self.allow_access.iter().map(place).collect(),

@@ -134,9 +134,8 @@ pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -
     for line in text.split_inclusive('\n') {
         let start = end;
         end += line.len();
-        let is_comment = |at: &usize| {
-            !values.iter().any(|value| value.span.end > *at && value.span.start < end)
-        };
+        let is_comment =
+            |at: &usize| !values.iter().any(|value| value.span.end > *at && value.span.start < end);
         if let Some(at) = line.match_indices('#').map(|(at, _)| start + at).find(is_comment) {
             let comment = text[at..end].trim_end();
             let redacted = redact_secrets(&format!("--{comment}")).split_off(2);

@@ -273,8 +273,8 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         tree.sort_keys();
         tree.locate(&(0..0));
-let mut secrets = Secrets::default();
-hide_in_tree(&[], &mut tree, &mut secrets);
+        let mut secrets = Secrets::default();
+        hide_in_tree(&[], &mut tree, &mut secrets);
         let text = to_toml(&tree, "");
         let file = ParsedFile { source: source.into(), text, tree, secrets, ..Default::default() };
         file.with(settings.to_vec())?.document(&SourceText::default())
@@ -521,7 +521,8 @@ impl ParsedFile {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
             return Err(problem.help("use `replay` for a case, `run --fault-plan` for a plan"));
         }
-        let mut file = ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
+        let mut file =
+            ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
         file.tree = parse(text, 0).map_err(|mistake| file.syntax_error(mistake))?;
         if let Some(hidden) = hide_in_toml(text, &file.tree, &mut file.secrets) {
             file.text = hidden;
@@ -538,7 +539,7 @@ impl ParsedFile {
     fn with(&self, settings: Vec<Override>) -> Result<ParsedFile, Diagnostic> {
         let (source, text, tree) = (self.source.clone(), self.text.clone(), self.tree.clone());
         let secrets = self.secrets.clone();
-let mut file = ParsedFile { source, text, tree, settings, secrets, ..Default::default() };
+        let mut file = ParsedFile { source, text, tree, settings, secrets, ..Default::default() };
         for setting in &file.settings {
             let (line, start) = (setting.line()?, file.text.len() + file.override_lines.len() + 1);
             file.override_lines += &format!("\n{line}");

@@ -50,8 +50,8 @@ impl Override {
 
     /// Like [`Override::at`], but the recorded form keeps the quotes of a text.
     pub(super) fn quoted(path: &[&str], mut value: TreeNode) -> Override {
-let mut secrets = Secrets::default();
-hide_in_tree(path, &mut value, &mut secrets);
+        let mut secrets = Secrets::default();
+        hide_in_tree(path, &mut value, &mut secrets);
         let text = format!("{}={value}", dotted(path));
         let path = path.iter().map(ToString::to_string).collect();
         Override { text, built: Some((path, value)), origin: None, secrets }
@@ -140,8 +140,14 @@ fn is_toml(value: &str) -> bool {
 impl From<String> for Override {
     fn from(text: String) -> Override {
         let mut setting = Override { text, built: None, origin: None, secrets: Secrets::default() };
-if may_have_secret(&setting.text) && let Ok(line) = setting.line() && let Ok(tree) = parse(&line, 0) && let Some(hidden) = hide_in_toml(&line, &tree, &mut setting.secrets) { setting.text = hidden; }
-setting
+        if may_have_secret(&setting.text)
+            && let Ok(line) = setting.line()
+            && let Ok(tree) = parse(&line, 0)
+            && let Some(hidden) = hide_in_toml(&line, &tree, &mut setting.secrets)
+        {
+            setting.text = hidden;
+        }
+        setting
     }
 }
 impl From<Override> for String {

@@ -98,7 +98,15 @@ impl Scenario {
     ) -> ChildProgram {
         let (programs, seed) = self.origin.programs();
         let folder = folder_of(self.origin.source()).join(folder);
-        ChildProgram { command, env, folder, timeout: self.topology.storm.timeout, seed, programs, secrets: self.origin.secrets() }
+        ChildProgram {
+            command,
+            env,
+            folder,
+            timeout: self.topology.storm.timeout,
+            seed,
+            programs,
+            secrets: self.origin.secrets(),
+        }
     }
 
     fn component_program(&self, spec: &ComponentSpec) -> ChildProgram {

@@ -104,14 +104,15 @@ impl FluxTopology {
                     .error(format!("`{file}` is a resource of a jar"))
                     .help("remove `resource`, and name its path"));
             }
-            let document = files.load(&file, &mut flux.notes, &mut flux.secrets).map_err(|problem| {
-                match problem.source == file {
-                    true => include
-                        .error(format!("`{file}` {}", problem.message))
-                        .help("Flux takes the path from the working directory"),
-                    false => problem,
-                }
-            })?;
+            let document =
+                files.load(&file, &mut flux.notes, &mut flux.secrets).map_err(|problem| {
+                    match problem.source == file {
+                        true => include
+                            .error(format!("`{file}` {}", problem.message))
+                            .help("Flux takes the path from the working directory"),
+                        false => problem,
+                    }
+                })?;
             if let Ok(nested) = document.require("includes") {
                 flux.notes.push(nested.note("Flux ignores the includes of an included file"));
             }

@@ -167,7 +167,8 @@ impl FluxComponent {
             }
             ("setEnv", [variables]) => {
                 let variables = variables.fields()?.into_iter();
-                let variables = variables.map(|(name, value)| value.string_after(&name).map(|text| (name, text)));
+                let variables = variables
+                    .map(|(name, value)| value.string_after(&name).map(|text| (name, text)));
                 self.env = variables.collect::<Result<_, Diagnostic>>()?
             }
             _ => {

@@ -57,7 +57,12 @@ fn properties(text: &str) -> BTreeMap<String, String> {
 impl FluxFiles<'_> {
     /// Reads a file. In each line, Flux takes the text from the last `${` to the last `}` as a
     /// name.
-    pub(super) fn load(&self, path: &str, notes: &mut Vec<String>, secrets: &mut Secrets) -> Result<Entry, Diagnostic> {
+    pub(super) fn load(
+        &self,
+        path: &str,
+        notes: &mut Vec<String>,
+        secrets: &mut Secrets,
+    ) -> Result<Entry, Diagnostic> {
         let known = self.filter.map(self.read).transpose()?.map(|text| properties(&text));
         let placeholder =
             |line: &str| Some(line.rsplit_once('}')?.0.rsplit_once("${")?.1.to_string());
@@ -224,7 +229,8 @@ impl Entry {
 
     pub(super) fn strings(&self) -> Result<Vec<String>, Diagnostic> {
         let items = self.items()?;
-        let previous = [""].into_iter().chain(items.iter().map(|item| item.node.text().unwrap_or_default()));
+        let previous =
+            [""].into_iter().chain(items.iter().map(|item| item.node.text().unwrap_or_default()));
         items.iter().zip(previous).map(|(item, name)| item.string_after(name)).collect()
     }
 
