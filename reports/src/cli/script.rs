@@ -41,7 +41,7 @@ pub struct ScriptArgs {
     /// flink-conf.yaml, or from the folder that has it
     #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub flink_config: Option<PathBuf>,
-    /// Accept a hazard, e.g. ttl; may be repeated
+    /// Accept a hazard, e.g. ttl, or ttl:SINK in one sink; may be repeated
     ///
     /// NAME can also be an input that is not simulated, or unaudited:SINK. The name of a known
     /// defect of Flink turns its warning off, and flink-defects all of these.

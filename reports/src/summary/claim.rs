@@ -15,6 +15,7 @@ struct CauseTotal<'a> {
     cause: &'a DeviationCause,
     rows: u64,
     sinks: Vec<String>,
+    is_allowed: bool,
 }
 
 impl Report<'_> {
@@ -135,12 +136,18 @@ impl Report<'_> {
             for deviation in &result.deviations {
                 let (cause, rows) = (&deviation.cause, deviation.count);
                 let sink = self.names().title(&result.sink);
-                match totals.iter_mut().find(|total| total.cause.name() == cause.name()) {
+                let is_allowed = matches!(cause, DeviationCause::Hazard(hazard)
+                    if self.scenario.allows_in(hazard.kind, &result.sink));
+                let class = (cause.name(), is_allowed);
+                match totals
+                    .iter_mut()
+                    .find(|total| (total.cause.name(), total.is_allowed) == class)
+                {
                     Some(total) => {
                         total.rows += rows;
                         total.sinks.push(sink);
                     }
-                    None => totals.push(CauseTotal { cause, rows, sinks: vec![sink] }),
+                    None => totals.push(CauseTotal { cause, rows, sinks: vec![sink], is_allowed }),
                 }
             }
         }
@@ -149,9 +156,9 @@ impl Report<'_> {
 
     /// Describes each hazard that has occurred and is not allowed.
     pub(super) fn refused_hazards(&self) -> Vec<String> {
-        let describe = |CauseTotal { cause, rows, sinks }| {
+        let describe = |CauseTotal { cause, rows, sinks, is_allowed }| {
             let (name, rows, sinks) = (cause.name(), plural(rows, "row"), sinks.join(", "));
-            (matches!(cause, DeviationCause::Hazard(_)) && !self.scenario.allows(name))
+            (matches!(cause, DeviationCause::Hazard(_)) && !is_allowed)
                 .then(|| format!("{name} leaves {rows} wrong in {sinks}"))
         };
         self.totals_by_cause().into_iter().filter_map(describe).collect()
@@ -160,11 +167,11 @@ impl Report<'_> {
     /// Describes the visible rows that differ from the meaning for a legal or allowed cause.
     pub(super) fn accepted_deviations(&self) -> Vec<String> {
         let guarantee = self.scenario.guarantee;
-        let describe = |CauseTotal { cause, rows, sinks }| {
+        let describe = |CauseTotal { cause, rows, sinks, is_allowed }| {
             let (name, sinks) = (cause.name(), sinks.join(", "));
             let differ = format!("make {} of {sinks} differ", plural(rows, "visible row"));
             match cause {
-                DeviationCause::Hazard(_) => self.scenario.allows(name).then(|| {
+                DeviationCause::Hazard(_) => is_allowed.then(|| {
                     format!(
                         "the allowed hazard {name} leaves {} wrong in {sinks}",
                         plural(rows, "row")

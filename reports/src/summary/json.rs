@@ -40,7 +40,7 @@ impl Report<'_> {
                     line: self.scenario.origin.script().map(|parsed| parsed.line(&hazard.location)),
                     cause: &hazard.message,
                     remedy: &hazard.remedy,
-                    allowed: self.scenario.allows(hazard.kind.name()),
+                    allowed: self.scenario.allows_in(hazard.kind, &result.sink),
                 });
             }
         }

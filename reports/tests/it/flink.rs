@@ -1,6 +1,7 @@
 //! Tests of the commands about jobs of Flink.
 
 pub(crate) mod check;
+pub(crate) mod facts;
 pub(crate) mod imports;
 pub(crate) mod jars;
 pub(crate) mod no_checkpoints;

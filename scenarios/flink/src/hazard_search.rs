@@ -4,7 +4,7 @@
 //! `subject` runs it with the audited operators of a real run, and compares the sink with its
 //! `reference`. A wrong case is shrunk to a `finding`, on which `remedies` are tried, and which
 //! `replay` runs again. `state` measures operators. `verdict` judges the script by all sinks.
-//! `commits` and `other_json` search for causes of warnings.
+//! `commits` and `other_json` search for causes of warnings, and `ties` tells which ties are one.
 //!
 //! `on_flink` repeats the search with a `hosted_sink`. If the meaning of a query is unknown, it
 //! compares with the `undisturbed` run.
@@ -13,12 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_flink_rules::{HazardKind, PlanHazard, script_hazards};
+pub use stormglass_generated_rows::user_data::{FlawKind, SampleFlaw, StatedFact, UserData};
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
 use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
-use self::case::Case;
 pub use self::case::CaseInput;
+use self::case::{Case, CaseRows};
 pub use self::commits::CommitFinding;
 pub use self::finding::{Blame, CheckCase, CheckFinding, TriedRemedy};
 pub use self::on_flink::FlinkScript;
@@ -28,7 +29,7 @@ pub use self::replay::StepEffects;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Comparison, Subject, Void};
 pub use self::trial::{CheckBasis, CheckTrial};
-pub use self::verdict::{CheckVerdict, CheckWarning, judge};
+pub use self::verdict::{CheckVerdict, CheckWarning, judge, stale_allowances};
 
 mod case;
 mod commits;
@@ -43,6 +44,7 @@ mod replay;
 mod search;
 mod state;
 mod subject;
+mod ties;
 mod trial;
 mod undisturbed;
 mod verdict;
@@ -60,6 +62,7 @@ const SEEDS_PER_REPLAY_CASE: usize = 3;
 
 /// The limits of a trial. Work is counted as in [`Subject::work`].
 struct Effort {
+    rows: CaseRows,
     first_seed: u64,
     cases: usize,
     work: usize,
@@ -77,6 +80,7 @@ impl Effort {
             _ => count,
         };
         Effort {
+            rows: CaseRows::Generated,
             first_seed: seeds.start,
             cases,
             work,
@@ -94,6 +98,8 @@ pub struct SinkCheck {
     pub findings: Vec<CheckFinding>,
     /// The trials that were made, each with the number of cases that were compared and had rows.
     pub tried: Vec<(CheckTrial, u64)>,
+    /// Number of these cases that are excerpts of samples, if the sink reads one.
+    pub sampled: Option<u64>,
     /// The trials that apply to the sink, but were not asked for.
     pub assumed: Vec<CheckTrial>,
     /// The trials that were not made on Flink, because they need the meaning of the query.
@@ -114,8 +120,8 @@ pub struct SinkCheck {
     pub commits: Option<CommitFinding>,
     /// The case of each finding.
     shrunk: Vec<Case>,
-    /// The first operator that left a result to the order of its rows.
-    order_dependence: Option<OpenPart>,
+    /// The first hazard of each kind by which an operator left a result to the order of its rows.
+    order_hazards: Vec<PlanHazard>,
 }
 
 /// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
@@ -126,6 +132,7 @@ pub struct SinkCheck {
 pub fn search_hazards(
     script: &Script,
     text: &str,
+    data: &UserData,
     seeds: &Range<u64>,
     asked: &[HazardKind],
     on_trial: &dyn Fn(&str, CheckTrial),
@@ -134,7 +141,8 @@ pub fn search_hazards(
     for insert in &script.job.inserts {
         let is_new = checks.iter().all(|check| check.sink != insert.sink);
         let Some(script) = script.only(&insert.sink).filter(|_| is_new) else { continue };
-        let subject = Subject::new(&script)?;
+        let mut subject = Subject::new(&script)?;
+        subject.source.set_data(data);
         let mut check = SinkCheck::of(&insert.sink);
         check.add_trials(&subject, text, asked, &|trial| {
             on_trial(&insert.sink, trial);
@@ -148,7 +156,15 @@ pub fn search_hazards(
                 && insert.settings.try_resolve
         };
         check.unshown = script_hazards(&script);
-        check.unshown.extend(check.order_dependence.iter().map(|part| subject.order_hazard(part)));
+        check.unshown.append(&mut check.order_hazards);
+        for (trial, _) in &check.tried {
+            if let CheckTrial::KnownLateness(at) = trial
+                && subject.sink.relation.uses_event_time()
+            {
+                let table = &script.job.tables[*at].description;
+                check.unshown.push(PlanHazard::of_table(HazardKind::LateRows, &insert.sink, table));
+            }
+        }
         check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
         checks.push(check);
     }
@@ -160,8 +176,9 @@ fn try_seed(
     subject: &Subject<'_>,
     trial: CheckTrial,
     seed: u64,
+    rows: CaseRows,
 ) -> Option<(Result<Comparison, Void>, Case)> {
-    let cases = subject.draw(trial, seed);
+    let cases = subject.draw(trial, seed, rows);
     cases.first().filter(|case| subject.is_promising(case))?;
     let mut cases = cases.into_iter().map(|case| (subject.compare(&case), case));
     let (result, case) = cases.next()?;
@@ -183,6 +200,11 @@ impl SinkCheck {
     /// Returns the number of cases that were compared and had rows.
     pub fn cases(&self) -> u64 {
         self.tried.iter().map(|(_, cases)| cases).sum()
+    }
+
+    /// Returns the findings that are more than a warning.
+    pub fn serious_findings(&self) -> impl Iterator<Item = &CheckFinding> {
+        self.findings.iter().filter(|finding| finding.kind() != Some(HazardKind::RankTie))
     }
 
     fn is_mostly_undetermined(&self) -> bool {
@@ -208,6 +230,51 @@ impl SinkCheck {
         }
         self.failures
             .extend(subject.error_by_other_json().map(|why| (CheckTrial::OtherJson, why, 1)));
+        if subject.source.has_sample() {
+            self.add_sampled_trials(subject, text, begin);
+        }
+    }
+
+    /// Repeats the trials with excerpts of the samples. This takes nothing from the results of
+    /// generated rows, but a finding with the same cause gets the user's rows.
+    fn add_sampled_trials(
+        &mut self,
+        subject: &Subject<'_>,
+        text: &str,
+        begin: &dyn Fn(CheckTrial) -> Effort,
+    ) {
+        let mut trials = Vec::from_iter(self.tried.iter().map(|(trial, _)| *trial));
+        trials
+            .extend(trials.contains(&CheckTrial::Reordering).then_some(CheckTrial::SlowPartition));
+        let mut sampled = SinkCheck::of(&self.sink);
+        for trial in trials {
+            let effort = Effort { rows: CaseRows::Sampled, ..begin(trial) };
+            sampled.add_trial(subject, text, trial, &effort);
+        }
+        self.sampled = Some(sampled.cases());
+        for (trial, cases) in sampled.tried.into_iter().filter(|(_, cases)| *cases > 0) {
+            match self.tried.iter_mut().find(|(other, _)| *other == trial) {
+                Some((_, total)) => *total += cases,
+                None => self.tried.push((trial, cases)),
+            }
+        }
+        self.failures.extend(sampled.failures);
+        for (why, cases) in sampled.undetermined {
+            *self.undetermined.entry(why).or_default() += cases;
+        }
+        for (cause, cases) in sampled.open {
+            *self.open.entry(cause).or_default() += cases;
+        }
+        sampled.order_hazards.into_iter().for_each(|hazard| self.note_order_hazard(hazard));
+        for (finding, case) in sampled.findings.into_iter().zip(sampled.shrunk) {
+            let is_alike = |other: &CheckFinding| {
+                other.cause.is_some() && other.cause == finding.cause && subject.hosted.is_none()
+            };
+            match self.findings.iter().position(is_alike) {
+                Some(at) => (self.findings[at], self.shrunk[at]) = (finding, case),
+                None => self.add_finding(finding, case),
+            }
+        }
     }
 
     fn add_trial(&mut self, subject: &Subject<'_>, text: &str, trial: CheckTrial, effort: &Effort) {
@@ -221,11 +288,13 @@ impl SinkCheck {
             if drawn >= effort.cases.saturating_add(extra) || subject.work.get() >= work {
                 break;
             }
-            let Some((result, case)) = try_seed(subject, trial, seed) else { continue };
+            let Some((result, case)) = try_seed(subject, trial, seed, effort.rows) else {
+                continue;
+            };
             match result {
                 Ok(comparison) => {
                     compared += u64::from(!comparison.found.is_empty() || comparison.is_wrong());
-                    self.note_openings(trial, &comparison.openings);
+                    self.note_openings(subject, trial, &comparison.openings);
                     let blame = comparison.is_wrong().then(|| subject.blame(&case, &comparison));
                     let alike = blames.iter().filter(|other| **other == blame).count();
                     let is_settled =
@@ -264,16 +333,22 @@ impl SinkCheck {
         }
     }
 
-    fn note_openings(&mut self, trial: CheckTrial, openings: &[OpenPart]) {
+    fn note_openings(&mut self, subject: &Subject<'_>, trial: CheckTrial, openings: &[OpenPart]) {
         if trial == CheckTrial::Changes {
             for cause in BTreeSet::from_iter(openings.iter().map(|part| part.cause)) {
                 *self.open.entry(cause).or_default() += 1;
             }
         }
-        if matches!(trial, CheckTrial::Changes | CheckTrial::Reordering)
-            && self.order_dependence.is_none()
-        {
-            self.order_dependence = openings.iter().find(|part| depends_on_order(part)).cloned();
+        if matches!(trial, CheckTrial::Changes | CheckTrial::Reordering) {
+            for part in openings.iter().filter(|part| depends_on_order(part)) {
+                self.note_order_hazard(subject.order_hazard(part));
+            }
+        }
+    }
+
+    fn note_order_hazard(&mut self, hazard: PlanHazard) {
+        if self.order_hazards.iter().all(|other| other.kind != hazard.kind) {
+            self.order_hazards.push(hazard);
         }
     }
 

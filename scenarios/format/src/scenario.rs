@@ -236,8 +236,8 @@ pub struct Scenario {
     /// every run, in any order, as `run --rows FILE --final` writes them. "none" expects no rows.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
-    /// Hazards of the script that are accepted, by name, such as "ttl". Others fail the run if they
-    /// change a result. Also accepts an input that is not simulated, and "unaudited:SINK".
+    /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Others fail the run if
+    /// they change a result. Also accepts an input that is not simulated, and "unaudited:SINK".
     #[setting(default)]
     pub allow_hazards: Vec<String>,
     /// The keys for which built-in operators are audited.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_flink_rules::HazardKind;
 use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, CHECKPOINT_MODE};
 use stormglass_flink_rules::unsimulated::{self, RowOrigin, UnsimulatedInput};
 
@@ -11,6 +12,11 @@ impl Scenario {
     /// Whether the user accepts the hazard, input or unaudited sink with this name.
     pub fn allows(&self, name: &str) -> bool {
         self.allow_hazards.iter().any(|allowed| allowed == name)
+    }
+
+    /// Whether the user accepts a hazard in this sink, or in all.
+    pub fn allows_in(&self, kind: HazardKind, sink: &str) -> bool {
+        kind.is_allowed(sink, &self.allow_hazards)
     }
 
     /// Returns the inputs that are not simulated, one per name, whether they are allowed or not.

@@ -291,7 +291,8 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     let hazards = HazardKind::ALL.iter().map(|kind| kind.name());
     let known = Vec::from_iter(hazards.clone().chain(defects));
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
-        let is_hazard = known.contains(&name.as_str());
+        let is_hazard = known.contains(&name.as_str())
+            || HazardKind::of_id(name).is_some_and(|kind| kind != HazardKind::NoCheckpoints);
         if is_hazard && !has_sql && name != HazardKind::NoCheckpoints.name() {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);

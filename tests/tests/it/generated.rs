@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_flink::hazard_search::search_hazards;
+use stormglass_flink::hazard_search::{UserData, search_hazards};
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::{FIRST_SEEDS, Feature, GeneratedJob};
@@ -79,7 +79,9 @@ fn wrong_rows_of_generated_scripts_have_causes() {
         // Statements with expected rows are fixed texts, which other tests judge.
         let mut script = parsed.script().clone();
         script.job.inserts.retain(|insert| !scenario.expected_rows.contains_key(&insert.sink));
-        let sinks = search_hazards(&script, parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
+        let sinks =
+            search_hazards(&script, parsed.text(), UserData::NONE, &(0..15), asked, &|_, _| ())
+                .unwrap();
         if sinks.iter().flat_map(|sink| &sink.findings).any(|finding| finding.cause.is_none()) {
             unexplained.push(format!("-- job {seed}\n{}", parsed.text()));
         }

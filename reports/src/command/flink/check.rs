@@ -1,16 +1,19 @@
 //! `check`: the hazards of a Flink SQL script, and the growth of its state.
 //!
 //! `report` puts the results into words, for `page`, JSON and JUnit. `figure` plots the state.
-//! `saved` writes and replays the case of a finding. `job` knows the engine.
+//! `saved` writes and replays the case of a finding. `job` knows the engine, and `user_data` the
+//! facts and samples.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use stormglass_flink::hazard_search::{search_hazards, state_sizes};
+use stormglass_flink::hazard_search::{
+    OperatorSize, SinkCheck, search_hazards, stale_allowances, state_sizes,
+};
 use stormglass_flink_rules::{HazardKind, flink_defects, script_hazards};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Override;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
 use stormglass_sim::units::Rate;
@@ -18,6 +21,7 @@ use stormglass_topologies::Registry;
 
 use self::job::CheckedJob;
 use self::report::{CheckReport, Load, trial_words};
+use self::user_data::GivenData;
 use super::saved_job::{default_path, with_script, write_case};
 use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
@@ -31,12 +35,12 @@ use crate::summary::script_notes::NoteKind;
 mod figure;
 mod job;
 mod page;
-mod report;
+pub(super) mod report;
 pub(super) mod saved;
+mod user_data;
 
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
-#[command(mut_arg("inputs", |inputs| inputs.hide(true)))]
 #[command(mut_arg("filter", |filter| filter.hide(true)))]
 #[command(mut_arg("env_filter", |filter| filter.hide(true)))]
 #[command(mut_arg("expected", |expected| expected.hide(true)))]
@@ -52,6 +56,12 @@ pub struct CheckArgs {
     #[arg(long = "try", value_name = "HAZARD", value_parser = asked, value_delimiter = ',')]
     #[arg(help_heading = "Search")]
     pub asked: Vec<String>,
+    /// State what holds for all records of a table; may be repeated
+    ///
+    /// Write 'TABLE: never deleted', 'TABLE: equal COLUMN, .. are equal rows' or
+    /// 'TABLE: at most 20s late'. A fact that a sample contradicts is an error.
+    #[arg(long = "fact", value_name = "FACT", help_heading = "Search")]
+    pub facts: Vec<String>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
@@ -74,6 +84,12 @@ pub struct CheckArgs {
     pub junit: Option<PathBuf>,
 }
 
+impl CheckArgs {
+    fn load(&self) -> Load {
+        Load { rate: self.rate, keys: self.keys }
+    }
+}
+
 fn asked(text: &str) -> Result<String, String> {
     if text == "all" { Ok(text.to_string()) } else { script::hazard(text) }
 }
@@ -84,40 +100,43 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
     HazardKind::ALL.iter().copied().filter(is_named).collect()
 }
 
-/// Runs the `check` command.
-///
-/// # Errors
-/// If the arguments or the script are invalid, or the output folder cannot be created.
-pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let given = [("--input", &args.script.inputs), ("--expect", &args.script.expected)];
-    if let Some((option, _)) = given.iter().find(|(_, files)| !files.is_empty()) {
-        let problem = Diagnostic::new(option, "`check` searches among generated rows");
-        let help = "`run` and `campaign` report the hazards that your rows meet";
-        return Err(problem.help(help).into());
-    }
+/// The results of a check.
+pub(super) struct Examined {
+    pub(super) scenario: Scenario,
+    pub(super) sinks: Vec<SinkCheck>,
+    pub(super) sizes: Vec<OperatorSize>,
+    pub(super) report: CheckReport,
+}
+
+/// Loads and checks a job. Creates the output folder, but writes no file.
+pub(super) fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings, registry)?;
     let off = HazardKind::NoCheckpoints.name();
     if args.asked.iter().any(|name| name == off) {
         settings.push(Override::new("checkpoint.interval", "0s").with_origin("--try"));
     }
-    let (scenario, _) = files::load_job(&args.file, &settings, registry)?;
+    let (scenario, files) = files::load_job(&args.file, &settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::script::is_script(&args.file);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };
     let scenario = with_script(scenario)?.with_programs(programs, 0)?;
-    let job = CheckedJob::load(&scenario, &registry.clone().with_programs(programs.clone()))?;
+    let registry = &registry.clone().with_programs(programs.clone());
+    let job = CheckedJob::load(&scenario, registry)?;
     let parsed = job.parsed;
+    let facts = Vec::from_iter(args.facts.iter().map(|fact| ("--fact".to_string(), fact.clone())));
+    let mut given = GivenData::of_facts(parsed.script(), &facts)?;
+    given.add_samples(parsed.script(), &scenario, &files, registry)?;
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
     let asked = hazards_named(&args.asked);
-    let allowed = hazards_named(&scenario.allow_hazards);
+    let allowed = &scenario.allow_hazards;
     let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
     let sinks = match &job.flink {
-        Some(flink) => flink.search(&args.seeds, &asked, &on_trial),
-        None => search_hazards(script, job.text, &args.seeds, &asked, &on_trial),
+        Some(flink) => flink.search(&given.data, &args.seeds, &asked, &on_trial),
+        None => search_hazards(script, job.text, &given.data, &args.seeds, &asked, &on_trial),
     };
     let sinks = sinks.map_err(|error| parsed.locate(error))?;
     let sizes = match parsed.unplanned {
@@ -125,10 +144,9 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         None => state_sizes(script).map_err(|error| parsed.locate(error))?,
     };
     drop(status);
-    let load = Load { rate: args.rate, keys: args.keys };
     let mut defects = flink_defects(script);
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
-    let mut report = CheckReport::new(&job, &sinks, &sizes, load, &allowed, defects);
+    let mut report = CheckReport::new(&job, &sinks, &sizes, args.load(), allowed, defects, &given);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
@@ -139,19 +157,36 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         Some(_) => "this needs the meaning of the script",
         None => "the job cannot have this hazard",
     };
-    for text in untried.map(|name| format!("--try {name}: {reason}")) {
+    let stale = stale_allowances(parsed, &sinks, allowed).into_iter();
+    let stale = stale.map(|name| format!("`{name}` is allowed, but no case has it: remove it"));
+    for text in untried.map(|name| format!("--try {name}: {reason}")).chain(stale) {
         report.brief.push((NoteKind::Warning, text.clone()));
         report.notes.push(("passed over", text));
     }
     report.account_for_checkpoints(&scenario, parsed);
     report.account_for_inputs(&scenario);
+    Ok(Examined { scenario, sinks, sizes, report })
+}
+
+/// Runs the `check` command.
+///
+/// # Errors
+/// If the arguments or the script are invalid, or the output folder cannot be created.
+pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    if !args.script.expected.is_empty() {
+        let problem = Diagnostic::new("--expect", "`check` varies the input, and so the result");
+        return Err(problem.help("`run` and `campaign` compare with expected rows").into());
+    }
+    let Examined { scenario, sinks, sizes, report } = examine(args, registry)?;
     let text =
         if args.json { page::json(&report) } else { page::page(&report, Terminal::of_stdout()) };
     let mut result = CommandResult::new(text, report.exit);
     if let Some(path) = &args.junit {
         result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
     }
-    for (finding, reported) in sinks.iter().flat_map(|sink| &sink.findings).zip(&report.findings) {
+    for (finding, reported) in
+        sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)
+    {
         let name = format!("{}-{}", reported.sink, reported.hazard);
         let in_folder = args.out.as_ref().map(|folder| folder.join(format!("{name}.json")));
         if let Some(path) =
@@ -168,7 +203,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
                 written.push((format!("{name}.remedy.sql"), text.clone().into_bytes()));
             }
         }
-        if let Some(plot) = figure::plot(&parsed.file, &sizes, load) {
+        if let Some(plot) = figure::plot(&report.script, &sizes, args.load()) {
             written.push(("state.svg".into(), svg(&plot).into_bytes()));
             written.push(("state.png".into(), png(&plot)));
         }

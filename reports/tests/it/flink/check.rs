@@ -10,7 +10,7 @@ INSERT INTO places SELECT b.id, d.side FROM boats b JOIN docks d ON b.dock = d.i
 const NO_MATERIALIZER: &str = "SET 'table.exec.sink.upsert-materialize' = 'NONE';";
 
 #[track_caller]
-fn assert_prints(folder: &Folder, arguments: &str, code: i32, part: &str) {
+pub(super) fn assert_prints(folder: &Folder, arguments: &str, code: i32, part: &str) {
     let output = folder.shell(&format!("stormglass {arguments}"));
     let text = output.out + &output.err;
     assert!(output.code == Some(code) && text.contains(part), "{:?}\n{text}", output.code);
@@ -69,11 +69,11 @@ fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
             ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY v) AS place
         FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE))) WHERE place = 1";
     folder.write("job.sql", script);
-    assert_prints(&folder, "check job.sql --seeds 100", 1, "job.sql:3: rows are equal");
+    assert_prints(&folder, "check job.sql --seeds 100", 0, "line 3: rows are equal");
     let counts = "FROM (SELECT window_start, window_end, k, COUNT(*) AS v FROM TABLE(";
     let grouped = " GROUP BY window_start, window_end, k)) WHERE";
     folder.write("job.sql", &script.replace("FROM TABLE(", counts).replace(") WHERE", grouped));
-    assert_prints(&folder, "check job.sql --seeds 100", 1, "job.sql:3: rows are equal");
+    assert_prints(&folder, "check job.sql --seeds 100", 0, "line 3: rows are equal");
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn a_result_that_the_clock_decides_is_left_open() {
     assert_prints(&folder, "check job.sql --seeds 20", 0, "left open");
     assert_prints(&folder, "check job.sql --seeds 20 --try duplicates", 0, "cannot have this");
     assert_prints(&folder, "check job.sql --try duplicate", 64, "did you mean");
-    assert_prints(&folder, "check job.sql --input t=rows.jsonl", 64, "generated rows");
+    assert_prints(&folder, "check job.sql --expect t=rows.jsonl", 64, "varies the input");
     assert_prints(&folder, "check word-count", 64, "topology.script");
 }
 

@@ -1,5 +1,8 @@
 //! Short histories of all tables of a job, in which a few entities change often.
+//!
+//! `facts` fits them to the statements of the user, and `excerpts` takes them from samples.
 
+use stormglass_api::ids::Partition;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
@@ -7,9 +10,14 @@ use stormglass_sql::job::Job;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableConnector;
 
+use self::excerpts::SampleIndex;
 use crate::analysis::Analysis;
+use crate::user_data::UserData;
 use crate::values::{RowDraw, ValueSource};
 use crate::{ATTEMPTS, RowSource, Timeline, read_options};
+
+mod excerpts;
+mod facts;
 
 /// An operation on a table. Any subset of a history with its [required](HistorySource::requires)
 /// events is a valid history.
@@ -25,6 +33,18 @@ pub struct TableEvent {
     pub time: i64,
     /// Whether the row exists before the job starts.
     pub is_initial: bool,
+    /// Set for a row of a sample.
+    pub partition: Option<Partition>,
+}
+
+impl TableEvent {
+    pub fn has_row_of(&self, other: &TableEvent) -> bool {
+        (self.table, &self.id) == (other.table, &other.id)
+    }
+
+    fn has_row_among(&self, others: &[TableEvent]) -> bool {
+        others.iter().any(|other| self.has_row_of(other))
+    }
 }
 
 pub struct HistorySource<'a> {
@@ -34,6 +54,8 @@ pub struct HistorySource<'a> {
     timeline: Timeline,
     /// Per table: the number of rows after which its generator ends.
     limits: Vec<Option<usize>>,
+    data: &'a UserData,
+    sample: SampleIndex,
 }
 
 impl<'a> HistorySource<'a> {
@@ -48,7 +70,36 @@ impl<'a> HistorySource<'a> {
             timeline: Timeline::of(&analysis, &job.tables),
             analysis,
             options,
+            data: UserData::NONE,
+            sample: SampleIndex::default(),
         })
+    }
+
+    pub fn data(&self) -> &'a UserData {
+        self.data
+    }
+
+    /// Returns the tables that have events; only one of those that read the same rows.
+    fn tables(&self) -> impl Iterator<Item = usize> {
+        (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at))
+    }
+
+    fn is_database(&self, table: usize) -> bool {
+        self.job.tables[table].description.connector == TableConnector::Jdbc
+    }
+
+    fn has_initial_rows(&self, table: usize) -> bool {
+        self.analysis.tables[table].is_looked_up || self.is_database(table)
+    }
+
+    /// A scan of a database reads no later changes.
+    fn has_later_changes(&self, table: usize) -> bool {
+        self.analysis.tables[table].is_looked_up || !self.is_database(table)
+    }
+
+    /// Returns the milliseconds from the start of a history to the end of its second period.
+    pub fn time_to_window_end(&self) -> i64 {
+        2 * self.period() - self.timeline.start.rem_euclid(self.period())
     }
 
     /// Fits the rows to a query that is not planned, but whose text compares the columns of a name
@@ -87,7 +138,7 @@ impl<'a> HistorySource<'a> {
 
     /// Whether all rows that the job scans exist before it starts.
     pub fn streams_only_databases(&self) -> bool {
-        self.streamed().all(|at| self.job.tables[at].description.connector == TableConnector::Jdbc)
+        self.streamed().all(|at| self.is_database(at))
     }
 
     /// Returns the tables that are streamed; only one of those that read the same rows.
@@ -115,14 +166,10 @@ impl<'a> HistorySource<'a> {
     ) -> Vec<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), seed);
         values.is_crowded = is_crowded;
-        let tables: Vec<usize> =
-            (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at)).collect();
+        let tables = Vec::from_iter(self.tables());
         let (mut events, mut time) = (Vec::new(), self.timeline.start);
-        let is_database =
-            |at: usize| self.job.tables[at].description.connector == TableConnector::Jdbc;
         for table in tables.iter().copied() {
-            let has_rows = self.analysis.tables[table].is_looked_up || is_database(table);
-            for entity in (0..entities).filter(|_| has_rows) {
+            for entity in (0..entities).filter(|_| self.has_initial_rows(table)) {
                 let event = self.event(&mut values, &events, table, entity, time);
                 let event = event.filter(|event| !event.deletes && values.chance(90));
                 events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
@@ -133,11 +180,8 @@ impl<'a> HistorySource<'a> {
         }
         // Joins of several tables have few rows unless all entities exist from the beginning.
         let is_filled = tables.len() > 1 && values.chance(40);
-        let has_key = |at: &usize| {
-            !self.job.tables[*at].key.is_empty()
-                && !self.analysis.tables[*at].is_looked_up
-                && !is_database(*at)
-        };
+        let has_key =
+            |at: &usize| !self.job.tables[*at].key.is_empty() && !self.has_initial_rows(*at);
         for table in tables.iter().copied().filter(|at| is_filled && has_key(at)) {
             for entity in 0..entities.min(3) {
                 time += gaps.iter().min().unwrap_or(&1);
@@ -148,8 +192,7 @@ impl<'a> HistorySource<'a> {
             time += gap;
             let table = *values.random.pick(&tables);
             let entity = values.random.below(entities);
-            // A scan of a database reads no later changes.
-            if self.analysis.tables[table].is_looked_up || !is_database(table) {
+            if self.has_later_changes(table) {
                 events.extend(self.event(&mut values, &events, table, entity, time));
             }
         }
@@ -232,7 +275,8 @@ impl<'a> HistorySource<'a> {
             }
         }
         let deletes = old.is_some() && values.chance(40);
-        let event = TableEvent { table: index, id, row, deletes, time, is_initial: false };
+        let event =
+            TableEvent { table: index, id, row, deletes, time, is_initial: false, partition: None };
         (has_changes || old.is_none()).then_some(event)
     }
 }

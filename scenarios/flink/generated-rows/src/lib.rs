@@ -7,7 +7,8 @@
 //!
 //! `analysis` finds the demands of the queries on `slots`; `values` draws values that meet them,
 //! within the options of `datagen` and `faker`; `patterns` draws texts for regular expressions.
-//! [`history`] draws short histories of changes for the search for hazards.
+//! [`history`] draws short histories of changes for the search for hazards, which follow the
+//! facts and samples of [`user_data`].
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ pub mod history;
 
 mod patterns;
 mod slots;
+pub mod user_data;
 mod values;
 
 /// Event time of the first row, unless a filter asks for another: 2026-01-01 00:00:00.

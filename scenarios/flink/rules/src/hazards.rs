@@ -32,8 +32,8 @@ pub enum HazardKind {
     UnknownRetraction,
     /// An update without its old row is skipped.
     LostUpdate,
-    /// The result depends on the order in which rows arrive: ties in an `ORDER BY`, also of times;
-    /// `LAST_VALUE` and the like.
+    /// The result depends on the order in which rows arrive: ties that decide which version of a
+    /// key is kept, also of times; `LAST_VALUE` and the like.
     ArrivalOrder,
     /// A row arrives behind the watermark.
     LateRows,
@@ -53,6 +53,25 @@ pub enum HazardKind {
     /// Checkpoints are off: files and transactions are not committed, and a failure ends the job or
     /// makes it read all input again.
     NoCheckpoints,
+    /// Rows tie for a place in a top-N, so their order of arrival decides. Only a warning.
+    RankTie,
+}
+
+impl HazardKind {
+    /// Returns the name of this hazard in one sink. It survives edits of the script.
+    pub fn id(self, sink: &str) -> String {
+        format!("{}:{sink}", self.name())
+    }
+
+    /// Returns the kind in a name or in an [id](Self::id).
+    pub fn of_id(id: &str) -> Option<HazardKind> {
+        Self::ALL.iter().copied().find(|kind| id.split(':').next() == Some(kind.name()))
+    }
+
+    /// Whether the `allowed` names and ids accept this hazard in a sink.
+    pub fn is_allowed(self, sink: &str, allowed: &[String]) -> bool {
+        allowed.iter().any(|name| name == self.name() || *name == self.id(sink))
+    }
 }
 
 /// A way in which a sink can differ from what its query means. Whether it does depends on the run.
@@ -308,7 +327,7 @@ impl PlanHazard {
             Recovery | NoCheckpoints => {
                 ("a replay writes rows again", "give the sink a key or transactions")
             }
-            Ttl | NonDeterministic | ArrivalOrder => (
+            Ttl | NonDeterministic | ArrivalOrder | RankTie => (
                 "the order of the records changes the result",
                 "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",
             ),

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::component::{ComponentError, Record};
-use stormglass_api::ids::Root;
+use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::HazardKind;
@@ -59,6 +59,13 @@ pub(super) fn versioned_tables(relation: &Relation) -> BTreeSet<usize> {
     tables
 }
 
+/// The origin of the rows of a case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CaseRows {
+    Generated,
+    Sampled,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) trial: CheckTrial,
@@ -92,6 +99,10 @@ impl Case {
         times().max().zip(times().min()).map_or(0, |(last, first)| last - first)
     }
 
+    pub(super) fn is_sampled(&self) -> bool {
+        self.events.iter().any(|(event, _)| event.partition.is_some())
+    }
+
     pub(super) fn marked(&self) -> Option<&TableEvent> {
         self.events.iter().find(|(_, is_marked)| *is_marked).map(|(event, _)| event)
     }
@@ -121,8 +132,11 @@ impl Case {
     /// Returns the events in the order of their arrival. The changes of one row stay in order.
     fn arrivals(&self) -> Vec<&(TableEvent, bool)> {
         let mut events: Vec<_> = self.events.iter().collect();
-        use CheckTrial::{FaultyRecord, LateRow, Reordering};
-        if let Reordering | LateRow | FaultyRecord(HazardKind::LateRows) = self.trial
+        use CheckTrial::{FaultyRecord, KnownLateness, LateRow, Reordering};
+        if self.trial == CheckTrial::SlowPartition {
+            events.sort_by_key(|(_, is_marked)| *is_marked);
+        } else if let Reordering | LateRow | KnownLateness(_) | FaultyRecord(HazardKind::LateRows) =
+            self.trial
             && let Some(TableEvent { table, id, time, .. }) = self.marked()
         {
             // The stable sort moves the marked event, and later ones of its row, to the end.
@@ -182,7 +196,9 @@ impl Case {
                     batches[number].push(record);
                 }
             }
-            let holds_watermarks = end == StepEnd::Nothing || is_within_tie(job, &arrivals, index);
+            let holds_watermarks = end == StepEnd::Nothing
+                || self.trial == CheckTrial::SlowPartition
+                || is_within_tie(job, &arrivals, index);
             for records in batches {
                 let next = steps[steps.len() - 1].clock + 1;
                 let clock = if self.is_paced { event.time.max(next) } else { next };
@@ -322,9 +338,9 @@ impl<'a> TopicWriter<'a> {
         }
         let moved = self.live.len().checked_sub(1).filter(|_| fault == Some(HazardKind::KeyChange));
         let old = own.or(moved).map(|at| self.live.remove(at));
-        let mut records = Vec::new();
+        let (mut records, partition) = (Vec::new(), event.partition.unwrap_or(Partition(0)));
         for record in self.records(event, old.as_ref().map(|old| &old.written[..]), fault)? {
-            let (table, position) = (self.table.name.clone(), Root(self.offset));
+            let (table, position) = (self.table.name.clone(), Root::new(partition, self.offset));
             records.push(StepRecord { table, position, record: stamped(record, event) });
             self.offset += 1;
         }

@@ -14,6 +14,7 @@ use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
 use super::case::{Case, CaseInput, stamped};
 use super::reference::{depends_on_order, surplus};
 use super::subject::{Comparison, Subject, is_lateness};
+use super::ties::is_rank_tie;
 use super::trial::{CheckBasis, CheckTrial};
 
 /// A case with exact records, which is independent of the generator.
@@ -28,6 +29,9 @@ pub struct CheckCase {
     struck_table: Option<usize>,
     /// Whether the times of the steps matter.
     pub is_paced: bool,
+    /// Whether it has rows of the user's sample.
+    #[serde(default)]
+    pub is_sampled: bool,
     pub disturbed: CaseInput,
     pub(super) undisturbed: CaseInput,
     /// Later records that move the watermarks of a real job as the last step does.
@@ -122,6 +126,10 @@ impl CheckFinding {
     pub fn kind(&self) -> Option<HazardKind> {
         self.cause.as_ref().map(|cause| cause.kind)
     }
+
+    pub fn is_allowed(&self, allowed: &[String]) -> bool {
+        self.kind().is_some_and(|kind| kind.is_allowed(&self.case.sink, allowed))
+    }
 }
 
 fn expiry(state: &ExpiringState) -> BoltRule {
@@ -150,7 +158,9 @@ impl Subject<'_> {
                 "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",
             ),
         };
-        PlanHazard::new(HazardKind::ArrivalOrder, &self.sink.name, &part.location, message, remedy)
+        let is_place = is_rank_tie(&self.sink.relation, part);
+        let kind = if is_place { HazardKind::RankTie } else { HazardKind::ArrivalOrder };
+        PlanHazard::new(kind, &self.sink.name, &part.location, message, remedy)
     }
 
     /// Returns the hazards of the plan that can have acted in a run, the most likely first.
@@ -196,14 +206,14 @@ impl Subject<'_> {
             Changes | Bursts | Restart | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
             Races => planned(&[Disorder]),
             LookupChanges => planned(&[NonDeterministic]),
-            Reordering => planned(&[NonDeterministic, Disorder]),
+            Reordering | SlowPartition => planned(&[NonDeterministic, Disorder]),
             // Transactions must hide a crash.
             Crash if self.is_transactional() => planned(&[NonDeterministic, Disorder]),
             Crash if self.sink.upsert_key.is_some() => planned(&[Recovery]),
             // The hazard of another order is the last, after those of any replay.
             ReplayOrder => Vec::from_iter(planned(&[Recovery]).pop()),
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
-            QuietTable(at) => in_table(Some(at)),
+            QuietTable(at) | KnownLateness(at) => in_table(Some(at)),
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),
         };
         if causes.is_empty() && self.hosted.is_some() && trial == Pauses {
@@ -260,6 +270,7 @@ impl Subject<'_> {
             trial: case.trial,
             struck_table: case.struck_table(),
             is_paced: case.is_paced,
+            is_sampled: case.is_sampled(),
             disturbed: comparison.input.clone(),
             undisturbed: self.render(&case.control()).unwrap_or_default(),
             closing: self.closing_records(case, &steps[steps.len() - 1].ended),

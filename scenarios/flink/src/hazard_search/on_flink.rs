@@ -16,13 +16,13 @@ use stormglass_sql_reference::hosted::target_name;
 use stormglass_sql_reference::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
 use stormglass_sql_reference::schedule::{Schedule, ScheduleResult, SinkChanges};
 
-use super::case::{Case, CaseInput};
+use super::case::{Case, CaseInput, CaseRows};
 use super::finding::{Blame, CheckFinding, TriedRemedy};
 use super::hosted_sink::{HostedSink, written_tables};
 use super::reference::surplus;
 use super::subject::{Comparison, Subject, Void};
 use super::trial::{CheckBasis, CheckTrial};
-use super::{Effort, SinkCheck, search_hazards};
+use super::{Effort, SinkCheck, UserData, search_hazards};
 
 /// Steps of tasks per case after which a trial on Flink ends early.
 const WORK_PER_CASE: usize = 100;
@@ -53,12 +53,13 @@ impl FlinkScript<'_> {
     /// If rows cannot be generated.
     pub fn search(
         &self,
+        data: &UserData,
         seeds: &Range<u64>,
         asked: &[HazardKind],
         on_trial: &dyn Fn(&str, CheckTrial),
     ) -> Result<Vec<SinkCheck>, SettingsError> {
         let own = match self.is_planned {
-            true => search_hazards(self.script, self.text, seeds, asked, on_trial)?,
+            true => search_hazards(self.script, self.text, data, seeds, asked, on_trial)?,
             false => {
                 let inserts =
                     self.script.job.inserts.iter().filter(|insert| self.is_on_flink(insert));
@@ -76,7 +77,8 @@ impl FlinkScript<'_> {
                     check.unshown = own.unshown;
                 }
                 Ok((script, hosted)) => {
-                    let subject = self.subject(&script, &hosted, check.basis)?;
+                    let mut subject = self.subject(&script, &hosted, check.basis)?;
+                    subject.source.set_data(data);
                     let title = format!("{} on Flink", own.sink);
                     check.confirm(&subject, own);
                     let divisor = if hosted.has_exchange() { 1 } else { SINGLE_CHAIN_DIVISOR };
@@ -152,7 +154,14 @@ fn effort(trial: CheckTrial, first_seed: u64, seeds: usize) -> Effort {
     };
     let cases = (seeds / seeds_per_case).max(LEAST_CASES);
     let work = cases.saturating_mul(WORK_PER_CASE);
-    Effort { first_seed, cases, work, shrunk_cases: 2, shrinking_work: WORK_OF_SHRINKING }
+    Effort {
+        rows: CaseRows::Generated,
+        first_seed,
+        cases,
+        work,
+        shrunk_cases: 2,
+        shrinking_work: WORK_OF_SHRINKING,
+    }
 }
 
 impl SinkCheck {
@@ -284,7 +293,9 @@ mod tests {
     #[test]
     fn only_a_right_result_refutes_a_finding() {
         let (script, text) = parse(&format!("SET 'table.exec.state.ttl' = '1 s'; {SUMS}"));
-        let own = search_hazards(&script, &text, &(0..20), &[], &|_, _| ()).unwrap().remove(0);
+        let own = search_hazards(&script, &text, UserData::NONE, &(0..20), &[], &|_, _| ())
+            .unwrap()
+            .remove(0);
         let confirm = |other: &Script| {
             let mut check = SinkCheck::of(&own.sink);
             check.confirm(&Subject::new(other).unwrap(), own.clone());

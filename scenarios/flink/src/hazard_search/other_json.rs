@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast::list;
 
-use super::case::Case;
+use super::case::{Case, CaseRows};
 use super::subject::{Subject, Void};
 use super::trial::CheckTrial;
 
@@ -65,7 +65,8 @@ impl Subject<'_> {
 
     pub(super) fn error_by_other_json(&self) -> Option<String> {
         let seeds = (0..HISTORIES).filter(|_| self.source.has_variants());
-        let cases = seeds.flat_map(|seed| self.draw(CheckTrial::Changes, seed));
+        let cases =
+            seeds.flat_map(|seed| self.draw(CheckTrial::Changes, seed, CaseRows::Generated));
         cases.filter(|case| self.error_of(case).is_none()).find_map(|case| {
             case.events.iter().enumerate().find_map(|(at, (event, _))| {
                 other_rows(&event.row).into_iter().find_map(|row| {

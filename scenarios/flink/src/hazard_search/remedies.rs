@@ -8,7 +8,7 @@ use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnOrigin, TableConnector, TableDescription,
 };
 
-use super::case::Case;
+use super::case::{Case, CaseRows};
 use super::finding::{CheckFinding, TriedRemedy};
 use super::hosted_sink::HostedSink;
 use super::subject::{Comparison, Subject};
@@ -136,7 +136,10 @@ impl Subject<'_> {
         let mut cases = Vec::new();
         for (trial, is_default) in self.trials() {
             let seeds = (0..REMEDY_SEEDS).filter(|_| is_default || trial == found_by);
-            cases.extend(seeds.filter_map(|seed| self.draw(trial, seed).into_iter().next()));
+            for rows in [CaseRows::Generated, CaseRows::Sampled] {
+                let first = |seed| self.draw(trial, seed, rows).into_iter().next();
+                cases.extend(seeds.clone().filter_map(first));
+            }
         }
         let plain = cases.iter().filter(|case| case.trial == CheckTrial::Changes);
         cases.extend(Vec::from_iter(plain.filter_map(|case| self.in_two_shards(case))));

@@ -7,7 +7,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 
-use super::case::{Case, versioned_tables};
+use super::case::{Case, CaseRows, versioned_tables};
 use super::finding::Blame;
 use super::subject::{Comparison, Subject};
 use super::trial::{CheckBasis, CheckTrial};
@@ -65,7 +65,10 @@ impl Subject<'_> {
         add(true, Crash, hides_replays);
         add(self.depends_on_replay_order(), ReplayOrder, true);
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
-        let has_deletes = versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert);
+        let data = self.source.data();
+        let has_deletes = versioned
+            .iter()
+            .any(|at| tables[*at].mode != ChangelogMode::Insert && !data.is_never_deleted(*at));
         add(has_deletes, VersionDeletes, true);
         let timed: Vec<usize> =
             read.iter().copied().filter(|at| tables[*at].watermark.is_some()).collect();
@@ -82,9 +85,15 @@ impl Subject<'_> {
                 && table.option("sink.buffer-flush.max-rows") == Some("1")
         });
         add(is_keyed && self.sink.has_updates, BriefDeletes, is_unbuffered);
-        for kind in [LateRows, Watermark] {
-            add(!timed.is_empty(), FaultyRecord(kind), false);
+        for at in &timed {
+            // With a lateness of just the delay, a row can be at the watermark but not behind it.
+            let (lateness, delay) = (data.lateness(*at), self.delay(*at));
+            add(lateness >= delay.max(1), KnownLateness(*at), lateness > delay);
         }
+        let has_no_bound = timed.iter().any(|at| data.stated_lateness(*at).is_none());
+        add(has_no_bound, FaultyRecord(LateRows), false);
+        // A row from the future makes the next one late.
+        add(has_no_bound, FaultyRecord(Watermark), false);
         let reads_changes = read.iter().any(|at| tables[*at].mode == ChangelogMode::All);
         for kind in [Duplicates, PartialOldRow, UnknownRetraction, LostUpdate, KeyChange, Disorder]
         {
@@ -93,8 +102,34 @@ impl Subject<'_> {
         trials
     }
 
+    /// Returns the delay of a table's watermark in milliseconds.
+    pub(super) fn delay(&self, table: usize) -> i64 {
+        self.script.job.tables[table].watermark.map_or(0, |(_, delay)| delay)
+    }
+
+    /// Draws gaps with rows just before the end of a window, and others as much later as a row of
+    /// the table can be late.
+    fn draw_late_gaps(&self, table: usize, dice: &mut Dice) -> Vec<i64> {
+        let (lateness, end) =
+            (self.source.data().lateness(table), self.source.time_to_window_end());
+        let margin = (lateness - self.delay(table)).clamp(1, 1_000).min(end / 2);
+        let mut gaps = Vec::new();
+        for gap in [end - 2 * margin, margin, margin, lateness - margin] {
+            gaps.push(gap);
+            gaps.extend((0..dice.below(3)).map(|_| 0));
+        }
+        // The first rows of tables with keys take the shortest gap, so they move no other row.
+        gaps.push(0);
+        gaps
+    }
+
     /// Draws the milliseconds before each event. Returns them with whether the clock follows.
     fn draw_gaps(&self, trial: CheckTrial, seed: u64, dice: &mut Dice) -> (Vec<i64>, bool) {
+        if let CheckTrial::KnownLateness(table) = trial
+            && seed % 4 < 3
+        {
+            return (self.draw_late_gaps(table, dice), false);
+        }
         let longest = *dice.pick(&[5, MAX_EVENTS, MAX_EVENTS]);
         let count = dice.between(2, longest);
         let expiring = self.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
@@ -138,7 +173,13 @@ impl Subject<'_> {
     }
 
     /// Returns one history, once for each event that the disturbance can strike, in random order.
-    pub(super) fn draw(&self, trial: CheckTrial, seed: u64) -> Vec<Case> {
+    pub(super) fn draw(&self, trial: CheckTrial, seed: u64, rows: CaseRows) -> Vec<Case> {
+        // A sample does not tell the true time of a delete.
+        if rows == CaseRows::Sampled
+            && (!self.source.has_sample() || trial == CheckTrial::VersionDeletes)
+        {
+            return Vec::new();
+        }
         let mut dice = Dice::new(seed, &[trial.hazard().map_or(0, |kind| kind as u64)]);
         let (gaps, is_paced) = self.draw_gaps(trial, seed, &mut dice);
         let history_seed = dice.below(u64::MAX);
@@ -150,7 +191,13 @@ impl Subject<'_> {
         // Of a stand-in it is unknown which nulls fail the job.
         let is_crowded =
             self.hosted.is_some() && dice.below(if self.is_planned { 2 } else { 4 }) == 0;
-        let mut history = self.source.draw(history_seed, entities, &gaps, is_crowded);
+        let history = match rows {
+            CaseRows::Generated => self.source.draw(history_seed, entities, &gaps, is_crowded),
+            CaseRows::Sampled => self.source.excerpt(history_seed, gaps.len()),
+        };
+        // A duplicate after a pause finds the state of a deduplication expired.
+        let avoids_late_rows = trial != CheckTrial::Pauses || seed % 2 == 1;
+        let mut history = self.source.with_facts(history, history_seed, avoids_late_rows);
         let (tables, versioned) = (&self.script.job.tables, versioned_tables(&self.sink.relation));
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
         let replays_lookups =
@@ -192,6 +239,7 @@ impl Subject<'_> {
             let is_late_at_the_end = table.watermark.is_some_and(|(_, delay)| {
                 others.any(|(other, _)| other.time > event.time && other.time - delay >= event.time)
             });
+            let data = self.source.data();
             match trial {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
@@ -199,6 +247,19 @@ impl Subject<'_> {
                         && case.events.last().is_some_and(|(last, _)| !std::ptr::eq(last, event))
                 }
                 CheckTrial::LateRow => is_late_at_the_end && table.mode == ChangelogMode::Insert,
+                CheckTrial::KnownLateness(at) => {
+                    let is_within_bound = |(other, _): &(TableEvent, bool)| {
+                        other.table != event.table || other.time - event.time <= data.lateness(at)
+                    };
+                    self.source.readers(at).any(|reader| reader == event.table)
+                        && is_late_at_the_end
+                        && case.events.iter().all(is_within_bound)
+                }
+                CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark)
+                    if data.stated_lateness(event.table).is_some() =>
+                {
+                    false
+                }
                 CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
                 CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),
                 CheckTrial::FaultyRecord(_) => table.mode == ChangelogMode::All,
@@ -219,6 +280,7 @@ impl Subject<'_> {
             | CheckTrial::Restart
             | CheckTrial::Reordering
             | CheckTrial::LateRow
+            | CheckTrial::KnownLateness(_)
             | CheckTrial::FaultyRecord(_) => {
                 let mut places: Vec<usize> = (0..case.events.len())
                     .filter(|at| can_be_struck(&case.events[*at].0))
@@ -236,8 +298,37 @@ impl Subject<'_> {
                 let count = case.events.len();
                 vec![case.marking(count.saturating_sub(EVENTS_READ_AHEAD)..count)]
             }
+            CheckTrial::SlowPartition => Vec::from_iter(self.with_slow_partition(case, &mut dice)),
             _ => vec![case],
         }
+    }
+
+    /// Marks the events of one partition of a sample. If a case has only one, its rows are spread
+    /// over two. The changes of a row stay together, and the log of a database has no partitions.
+    fn with_slow_partition(&self, mut case: Case, dice: &mut Dice) -> Option<Case> {
+        let job = &self.script.job;
+        let can_lag = |event: &TableEvent| {
+            event.partition.is_some()
+                && !event.is_initial
+                && job.is_streamed(event.table)
+                && job.tables[event.table].description.connector != TableConnector::Cdc
+        };
+        let events = Vec::from_iter(case.events.iter().map(|(event, _)| event.clone()));
+        let candidates = Vec::from_iter(events.iter().filter(|event| can_lag(event)));
+        let slow = *candidates.first().map(|_| dice.pick(&candidates))?;
+        let is_partitioned = events
+            .iter()
+            .any(|other| other.table == slow.table && other.partition != slow.partition);
+        for (at, event) in events.iter().enumerate() {
+            case.events[at].1 = match events[..at].iter().position(|other| other.has_row_of(event))
+            {
+                Some(first) => case.events[first].1,
+                None if event.table != slow.table || event.is_initial => false,
+                None if is_partitioned => event.partition == slow.partition,
+                None => dice.below(2) == 0,
+            };
+        }
+        Some(case)
     }
 
     /// Whether a case is worth a run on Flink. Few are of those in which our engine writes nothing.
@@ -276,9 +367,11 @@ impl Subject<'_> {
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
                 let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
                 let smaller_blame = self.blame(&case, &comparison);
-                // A hazard may turn out to be anything else, and any case to be a function's value.
+                // A hazard may turn out to be anything but a warning, and any case to be a
+                // function's value.
                 ([blame, Blame::OtherValue].contains(&smaller_blame)
-                    || matches!(blame, Blame::Hazard(_)))
+                    || matches!(blame, Blame::Hazard(_))
+                        && smaller_blame != Blame::Hazard(HazardKind::RankTie))
                 .then_some((case, comparison))
             });
             match wrong {

@@ -335,7 +335,7 @@ impl<'a> Subject<'a> {
             CheckTrial::SharedKeys => own.wrong = own.displaced.clone(),
             _ => {}
         }
-        let can_depend_on_order = trial == CheckTrial::Reordering
+        let can_depend_on_order = trial.hazard() == Some(HazardKind::ArrivalOrder)
             || trial == CheckTrial::Races && own.openings.iter().any(depends_on_order);
         if !own.is_wrong() && !can_depend_on_order {
             return Ok(own);

@@ -14,6 +14,10 @@ pub enum CheckTrial {
     Bursts,
     /// A row is behind the watermark. Flink may take it, drop it, or do as our engine does.
     LateRow,
+    /// A row of the table with this index is as late as a fact allows, or as one of its sample.
+    KnownLateness(usize),
+    /// One partition of a sample is read after the others. It holds the watermark back.
+    SlowPartition,
     /// Processing time passes as event time does.
     Pauses,
     /// Parallel tasks have different speeds.
@@ -64,7 +68,8 @@ impl CheckTrial {
             | CheckTrial::Pauses
             | CheckTrial::Restart => return None,
             CheckTrial::Races => HazardKind::Disorder,
-            CheckTrial::Reordering => HazardKind::ArrivalOrder,
+            CheckTrial::Reordering | CheckTrial::SlowPartition => HazardKind::ArrivalOrder,
+            CheckTrial::KnownLateness(_) => HazardKind::LateRows,
             CheckTrial::Crash | CheckTrial::ReplayOrder => HazardKind::Recovery,
             CheckTrial::LookupChanges => HazardKind::NonDeterministic,
             CheckTrial::VersionDeletes => HazardKind::VersionTime,

@@ -32,11 +32,15 @@ pub enum CheckVerdict {
     Clear,
 }
 
-/// A way to go wrong that no case shows.
+/// A way to go wrong that no case shows, or that loses nothing.
 #[derive(Clone, Debug)]
 pub enum CheckWarning {
     Defect(FlinkDefect),
     Unshown(PlanHazard),
+    /// A case shows a tie for a place in a top-N.
+    RankTie(PlanHazard),
+    /// No excerpt of the samples had rows in this sink that could be compared.
+    SilentSample(String),
     /// Our engine has shown the hazard, and Flink has not.
     Unconfirmed(PlanHazard),
     /// The job's checkpoints are at least once, but those of the cases are exact.
@@ -52,34 +56,42 @@ pub enum CheckWarning {
 pub fn judge(
     script: &ScenarioScript,
     sinks: &[SinkCheck],
-    allowed: &[HazardKind],
+    allowed: &[String],
     defects: Vec<FlinkDefect>,
 ) -> (CheckVerdict, Vec<CheckWarning>) {
     let defects = defects.into_iter().map(CheckWarning::Defect);
     let unshown = sinks.iter().flat_map(|sink| &sink.unshown);
-    let unshown = unshown.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
+    let unshown = unshown.filter(|hazard| !hazard.kind.is_allowed(&hazard.sink, allowed)).cloned();
     let mut warnings = Vec::from_iter(defects.chain(unshown.map(CheckWarning::Unshown)));
     let unconfirmed = sinks.iter().flat_map(|sink| &sink.unconfirmed);
-    let unconfirmed = unconfirmed.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
+    let unconfirmed =
+        unconfirmed.filter(|hazard| !hazard.kind.is_allowed(&hazard.sink, allowed)).cloned();
     warnings.extend(unconfirmed.map(CheckWarning::Unconfirmed));
-    if script.options.is_at_least_once() && !allowed.contains(&HazardKind::Recovery) {
+    let refused =
+        sinks.iter().flat_map(|sink| &sink.findings).filter(|found| !found.is_allowed(allowed));
+    let ties = refused.filter(|finding| finding.kind() == Some(HazardKind::RankTie));
+    warnings.extend(ties.filter_map(|finding| finding.cause.clone()).map(CheckWarning::RankTie));
+    let silent = sinks.iter().filter(|check| check.sampled == Some(0));
+    warnings.extend(silent.map(|check| CheckWarning::SilentSample(check.sink.clone())));
+    let accepts_recovery =
+        |check: &SinkCheck| HazardKind::Recovery.is_allowed(&check.sink, allowed);
+    if script.options.is_at_least_once() && !sinks.iter().all(accepts_recovery) {
         warnings.push(CheckWarning::AtLeastOnce);
     }
     warnings.extend(sinks.iter().filter_map(|check| match check.commits.clone()? {
         CommitFinding::UnknownLength => None,
         finding => Some(CheckWarning::Commit { sink: check.sink.clone(), finding }),
     }));
-    let findings = || sinks.iter().flat_map(|sink| &sink.findings);
-    let causes = || findings().map(|finding| finding.kind());
+    let findings = || sinks.iter().flat_map(SinkCheck::serious_findings);
     let mostly_fails =
         |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
     let verdict = if findings().any(|finding| finding.violation.is_some()) {
         CheckVerdict::Broken
     } else if findings().any(|finding| finding.blame.is_on_flink()) {
         CheckVerdict::Defect
-    } else if causes().flatten().any(|kind| !allowed.contains(&kind)) {
+    } else if findings().any(|finding| finding.kind().is_some() && !finding.is_allowed(allowed)) {
         CheckVerdict::Hazard
-    } else if causes().any(|kind| kind.is_none()) {
+    } else if findings().any(|finding| finding.kind().is_none()) {
         CheckVerdict::Unexplained
     } else if let Some(why) = sinks.iter().find_map(|sink| sink.obstacle.clone()) {
         CheckVerdict::Obstacle(why)
@@ -98,10 +110,37 @@ pub fn judge(
     (verdict, warnings)
 }
 
-fn empty_trial(check: &SinkCheck, allowed: &[HazardKind]) -> Option<CheckVerdict> {
+/// Returns the accepted hazards that were looked for, and that no sink has.
+pub fn stale_allowances<'a>(
+    script: &ScenarioScript,
+    sinks: &[SinkCheck],
+    allowed: &'a [String],
+) -> Vec<&'a str> {
+    let may_have = |check: &SinkCheck, kind: HazardKind| {
+        let empty = check.tried.iter().filter(|(_, cases)| *cases == 0).map(|(trial, _)| trial);
+        let mut untried = check.assumed.iter().chain(&check.untried).chain(empty);
+        untried.any(|trial| trial.hazard().is_none_or(|own| own == kind))
+            || check.obstacle.is_some()
+            || check.findings.iter().any(|finding| finding.kind() == Some(kind))
+            || check.unshown.iter().chain(&check.unconfirmed).any(|hazard| hazard.kind == kind)
+            || kind == HazardKind::Recovery && script.options.is_at_least_once()
+            // No trial looks for these.
+            || matches!(kind, HazardKind::NoCheckpoints | HazardKind::SourceKey)
+    };
+    let is_stale = |name: &&String| {
+        HazardKind::of_id(name).is_some_and(|kind| {
+            let named = std::slice::from_ref(*name);
+            !sinks.iter().any(|check| kind.is_allowed(&check.sink, named) && may_have(check, kind))
+        })
+    };
+    allowed.iter().filter(is_stale).map(String::as_str).collect()
+}
+
+fn empty_trial(check: &SinkCheck, allowed: &[String]) -> Option<CheckVerdict> {
     // A verdict assumes that no row is late.
     let is_allowed = |trial: CheckTrial| {
-        trial == CheckTrial::LateRow || trial.hazard().is_some_and(|kind| allowed.contains(&kind))
+        trial == CheckTrial::LateRow
+            || trial.hazard().is_some_and(|kind| kind.is_allowed(&check.sink, allowed))
     };
     let &(trial, _) =
         check.tried.iter().find(|&&(trial, cases)| cases == 0 && !is_allowed(trial))?;

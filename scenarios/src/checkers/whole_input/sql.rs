@@ -111,7 +111,7 @@ impl<'a> SqlCheck<'a> {
             self.report_plan(sink, check, findings);
         }
         if (has_read_all || *why == Skipped::Upgraded)
-            && !self.run.scenario.allows(HazardKind::Ttl.name())
+            && !self.run.scenario.allows_in(HazardKind::Ttl, &sink.name)
             && self.rules_before(sink).iter().any(|acted| acted.applied.rule == Rule::Expiry)
         {
             let reason = "state has expired, and no final table shows the effect; `--allow ttl` \
@@ -400,7 +400,9 @@ impl<'a> SqlCheck<'a> {
             DeviationCause::Unexplained => self
                 .of_flink(sink, "its query means", deviation)
                 .unwrap_or(Finding::TableDiffers { component, rows, example }),
-            DeviationCause::Hazard(hazard) if !self.run.scenario.allows(hazard.kind.name()) => {
+            DeviationCause::Hazard(hazard)
+                if !self.run.scenario.allows_in(hazard.kind, &sink.name) =>
+            {
                 let (cause, hazard) = (self.describe(hazard), Name(hazard.kind.name().into()));
                 Finding::HazardOccurred { hazard, component, rows, example, cause }
             }

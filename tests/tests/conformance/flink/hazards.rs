@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::Value as Json;
-use stormglass_flink::hazard_search::search_hazards;
+use stormglass_flink::hazard_search::{UserData, search_hazards};
 use stormglass_flink_rules::{HazardKind, flink_defects};
 
 use super::jobs::parse;
@@ -22,7 +22,8 @@ fn cases() -> impl Iterator<Item = (String, Json)> {
 /// Returns the kind of each finding; `None` for one without a cause, and for an unjudged sink.
 fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
-    let sinks = search_hazards(&script, text, &(0..300), asked, &|_, _| ()).unwrap();
+    let sinks =
+        search_hazards(&script, text, UserData::NONE, &(0..300), asked, &|_, _| ()).unwrap();
     let found = sinks
         .iter()
         .flat_map(|sink| &sink.findings)

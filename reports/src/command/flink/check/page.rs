@@ -39,8 +39,8 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     if !open.is_empty() {
         out.push('\n');
     }
-    let is_open = |name: &&str| open.iter().any(|finding| finding.hazard == *name);
-    let names = Vec::from_iter(HazardKind::ALL.iter().map(|kind| kind.name()).filter(is_open));
+    let ids = open.iter().map(|finding| finding.id.as_str());
+    let names = Vec::from_iter(ids.filter(|id| HazardKind::of_id(id).is_some()));
     if !names.is_empty() {
         let text = format!("with --allow {}, if this cannot happen to your job", names.join(","));
         out += &terminal.line("accept", &text);

@@ -17,6 +17,7 @@ use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use super::job::CheckedJob;
+use super::user_data::GivenData;
 use crate::command::result::ExitStatus;
 use crate::summary::checkpoints;
 use crate::summary::script_notes::{self, NoteKind};
@@ -47,7 +48,7 @@ impl Load {
 }
 
 #[derive(Serialize)]
-pub(super) struct CheckReport {
+pub(in crate::command::flink) struct CheckReport {
     pub(super) script: String,
     /// The engine that the verdict is about.
     engine: String,
@@ -75,6 +76,10 @@ pub(super) struct CheckReport {
 #[derive(Default, Serialize)]
 pub(super) struct ReportedHazard {
     pub(super) hazard: &'static str,
+    /// The name by which `--allow` accepts a hazard in this sink alone.
+    pub(super) id: String,
+    /// Whether the case has rows of a sample.
+    pub(super) is_sampled: bool,
     pub(super) sink: String,
     #[serde(skip)]
     pub(super) sink_title: String,
@@ -129,6 +134,8 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::Changes => "plain input",
         CheckTrial::Bursts => "bursts",
         CheckTrial::LateRow => "a late row",
+        CheckTrial::KnownLateness(_) => "rows as late as yours",
+        CheckTrial::SlowPartition => "a slow partition",
         CheckTrial::Restart => "restarts",
         CheckTrial::Pauses => "pauses",
         CheckTrial::Races => "racing tasks",
@@ -151,6 +158,7 @@ fn assumption(trial: CheckTrial) -> &'static str {
 
         CheckTrial::BriefDeletes => "an updated row may be absent for a moment",
         CheckTrial::QuietTable(_)
+        | CheckTrial::KnownLateness(_)
         | CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark) => {
             "rows keep coming, neither late nor from the future"
         }
@@ -240,6 +248,8 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         CheckTrial::Reordering if finding.depends_on_order => {
             Some("another order of these records gives the expected rows")
         }
+        CheckTrial::SlowPartition => Some("one partition is read after the others"),
+        CheckTrial::KnownLateness(_) => Some("by your fact or sample, a row can be this late"),
         CheckTrial::LateRow => {
             Some("the last record is late; the rows are wrong also if it counts as dropped")
         }
@@ -247,6 +257,7 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         _ => None,
     };
     lines.extend(remark.map(event));
+    lines.extend(finding.case.is_sampled.then(|| event("this case varies rows of your sample")));
     lines
 }
 
@@ -295,7 +306,7 @@ impl ReportedHazard {
     pub(super) fn new(
         job: &CheckedJob<'_>,
         finding: &CheckFinding,
-        allowed: &[HazardKind],
+        allowed: &[String],
     ) -> ReportedHazard {
         let parsed = job.parsed;
         let mut inserts =
@@ -329,9 +340,11 @@ impl ReportedHazard {
         let offered = finding.remedy.as_ref().filter(|remedy| remedy.holds);
         ReportedHazard {
             hazard: finding.blame.name(),
+            id: format!("{}:{}", finding.blame.name(), finding.case.sink),
+            is_sampled: finding.case.is_sampled,
             sink: finding.case.sink.clone(),
             sink_title: sink_title(parsed, &finding.case.sink),
-            allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
+            allowed: finding.is_allowed(allowed),
             is_defect: finding.blame.is_on_flink(),
             fails: finding.failure.is_some(),
             confirmed: job
@@ -437,6 +450,20 @@ fn limits(sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
     lines
 }
 
+fn data_notes(given: &GivenData, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
+    let mut notes = Vec::new();
+    if !given.samples.is_empty() {
+        let cases = plural(sinks.iter().filter_map(|sink| sink.sampled).sum(), "case");
+        let samples = given.samples.join(", ");
+        let text = format!("{cases} with excerpts from {samples}; `run` judges all records");
+        notes.push((NoteKind::Limit, text));
+    }
+    if !given.facts.is_empty() {
+        notes.push((NoteKind::Assumed, given.facts.join("; ")));
+    }
+    notes
+}
+
 fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
     let assumed = assumptions(sinks).map(|text| (NoteKind::Assumed, text));
     limits(sinks)
@@ -504,6 +531,14 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
                 );
                 located.push((text, parsed.line(location)));
             }
+            CheckWarning::RankTie(PlanHazard { location, message, kind, remedy, .. }) => {
+                let text = format!("{message} their places ({}): {remedy}.", kind.name());
+                located.push((text, parsed.line(location)));
+            }
+            CheckWarning::SilentSample(sink) => general.push(format!(
+                "no excerpt of the samples had rows in {} that could be compared",
+                sink_title(parsed, sink)
+            )),
             CheckWarning::Commit { sink, finding } => general.push(commit_text(sink, finding)),
             CheckWarning::AtLeastOnce => general.push(String::from(
                 "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
@@ -519,17 +554,17 @@ fn summary(
     parsed: &ScenarioScript,
     verdict: &CheckVerdict,
     sinks: &[SinkCheck],
-    allowed: &[HazardKind],
+    allowed: &[String],
 ) -> String {
     let (mut accepted, mut open) = (Vec::new(), Vec::new());
-    for finding in sinks.iter().flat_map(|sink| &sink.findings) {
-        let is_allowed = finding.kind().is_some_and(|kind| allowed.contains(&kind));
+    for finding in sinks.iter().flat_map(SinkCheck::serious_findings) {
+        let is_allowed = finding.is_allowed(allowed);
         let list = if is_allowed { &mut accepted } else { &mut open };
         let name = finding.blame.name();
         list.push(format!("{name} in {}", sink_title(parsed, &finding.case.sink)));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
-    let mut findings = sinks.iter().flat_map(|sink| &sink.findings);
+    let mut findings = sinks.iter().flat_map(SinkCheck::serious_findings);
     let has_unknown_cause = findings.any(|finding| finding.blame == Blame::Unknown);
     let mut text = match verdict {
         CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
@@ -598,6 +633,7 @@ impl CheckReport {
         let remedy = checkpoints::remedy(scenario);
         self.findings.push(ReportedHazard {
             hazard,
+            id: hazard.into(),
             sink: Vec::from_iter(parsed.committing_sinks()).join(", "),
             sink_title: "the job".into(),
             allowed,
@@ -624,12 +660,17 @@ impl CheckReport {
         sinks: &[SinkCheck],
         sizes: &[OperatorSize],
         load: Load,
-        allowed: &[HazardKind],
+        allowed: &[String],
         defects: Vec<FlinkDefect>,
+        given: &GivenData,
     ) -> CheckReport {
         let parsed = job.parsed;
-        let (verdict, warnings) = judge(parsed, sinks, allowed, defects);
-        let warnings = warning_texts(parsed, &warnings);
+        let (mut verdict, warnings) = judge(parsed, sinks, allowed, defects);
+        let warnings = [given.warnings.clone(), warning_texts(parsed, &warnings)].concat();
+        if verdict == CheckVerdict::Clear && !warnings.is_empty() {
+            verdict = CheckVerdict::Warning;
+        }
+        let on_data = data_notes(given, sinks);
         let mut summary = summary(parsed, &verdict, sinks, allowed);
         if !warnings.is_empty() {
             summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
@@ -642,7 +683,7 @@ impl CheckReport {
             CheckVerdict::Clear => ("clear", ExitStatus::Holds),
             _ => ("not judged", ExitStatus::CouldNotJudge),
         };
-        let findings = sinks.iter().flat_map(|sink| &sink.findings);
+        let findings = sinks.iter().flat_map(SinkCheck::serious_findings);
         let unknown =
             job.lack_of_meaning.iter().map(|why| format!("the meaning is unknown: {why}"));
         CheckReport {
@@ -658,9 +699,11 @@ impl CheckReport {
             notes: notes(parsed, sinks)
                 .into_iter()
                 .chain(unknown.clone().map(|text| ("limit", text)))
+                .chain(on_data.iter().map(|(kind, text)| (kind.label(), text.clone())))
                 .collect(),
             brief: unknown
                 .map(|text| (NoteKind::Limit, text))
+                .chain(on_data)
                 .chain(brief(parsed, sinks))
                 .collect(),
             load: load.words(),

@@ -134,7 +134,9 @@ impl SortedLines {
         } else {
             let columns = Vec::from_iter(keys.iter().map(|key| key.column));
             let open = lines.iter().map(|line| line.origin_at(&columns).max(line.doubt.as_ref()));
-            open.flatten().fold(&OpenCause::Tie.at(location), Ord::max).clone()
+            // An earlier tie stays the origin: this order may have none of its own.
+            let earlier = open.flatten().max().filter(|origin| origin.cause >= OpenCause::Tie);
+            earlier.cloned().unwrap_or_else(|| OpenCause::Tie.at(location))
         };
         SortedLines { lines, blocks, certain_before, origin, first_key: keys.first().copied() }
     }

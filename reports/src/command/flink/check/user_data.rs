@@ -1,0 +1,134 @@
+//! Reads the facts and samples of a check, and puts the flaws of samples into words.
+
+use std::sync::Arc;
+
+use stormglass_api::component::Record;
+use stormglass_api::ids::{Partition, Root};
+use stormglass_flink::hazard_search::{FlawKind, SampleFlaw, StatedFact, UserData};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_scenarios::run::Setup;
+use stormglass_sql::{Script, duration_text};
+use stormglass_topologies::Registry;
+
+use crate::files::Files;
+use crate::text::words::plural;
+
+#[derive(Default)]
+pub(super) struct GivenData {
+    pub(super) data: UserData,
+    pub(super) facts: Vec<String>,
+    /// The size and the table of each sample, in words.
+    pub(super) samples: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Returns the records of the topic of a table in their order of arrival.
+fn records_of(setup: &Setup, table: &str) -> Vec<(Root, Record)> {
+    let scenario = &setup.scenario;
+    let topic = scenario.topics.get(table).unwrap_or(&scenario.input);
+    let places = scenario.topic_places().filter(|place| std::ptr::eq(place.settings, topic));
+    let mut records = Vec::new();
+    for (number, partition) in (0..).zip(places.flat_map(|place| place.partitions)) {
+        let positions = (0..).map(|offset| Root::new(Partition(number), offset));
+        records.extend(positions.zip(setup.log.partitions[usize::from(partition)].records()));
+    }
+    records.sort_by_key(|(_, record)| record.arrival);
+    records
+}
+
+/// Returns the line of each record, if a file is text with one record per line.
+fn lines_of(files: &Files, source: &InputSource, records: usize) -> Option<Vec<usize>> {
+    let file = source.file()?;
+    let text = files.load(file).ok()?.into_text(file).ok()?;
+    let filled = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
+    let header = usize::from(matches!(source, InputSource::Csv { .. }));
+    Some(Vec::from_iter(filled.skip(header).map(|(number, _)| number)))
+        .filter(|lines| lines.len() == records)
+}
+
+/// Describes a flaw without the values of its rows.
+fn flaw_text(flaw: &SampleFlaw, place: &dyn Fn(Root) -> String) -> String {
+    let (own, earlier) = (place(flaw.position), place(flaw.earlier));
+    match &flaw.kind {
+        FlawKind::Unreadable(why) => format!("{own}: {why}"),
+        FlawKind::Deletes => format!("{own} deletes a row"),
+        FlawKind::Differs(column) if flaw.position == flaw.earlier => {
+            format!("{own} changes `{column}`")
+        }
+        FlawKind::Differs(column) => format!("{own} differs from {earlier} in `{column}`"),
+        FlawKind::Late(millis) => {
+            let limit = if flaw.fact.is_none() { ", more than the WATERMARK waits" } else { "" };
+            format!("{own} is {} behind {earlier}{limit}", duration_text(*millis))
+        }
+        FlawKind::SplitKey => format!(
+            "{own} has the key of {earlier} in another partition, so either can be read last; \
+             partition the topic by the PRIMARY KEY"
+        ),
+        FlawKind::RepeatedKey => format!(
+            "{own} inserts the PRIMARY KEY of {earlier} again; the cases leave such records out \
+             (--try duplicates)"
+        ),
+    }
+}
+
+impl GivenData {
+    /// Each of the `facts` comes after its place.
+    pub(super) fn of_facts(
+        script: &Script,
+        facts: &[(String, String)],
+    ) -> Result<Self, Diagnostic> {
+        let mut given = GivenData::default();
+        for (place, text) in facts {
+            StatedFact::parse(text)
+                .and_then(|fact| given.data.add_fact(&script.job, &fact))
+                .map_err(|error| Diagnostic::new(place, error.message).help(error.help))?;
+            given.facts.push(text.clone());
+        }
+        Ok(given)
+    }
+
+    /// Reads the files of the tables as `run` does. One that contradicts a fact is an error.
+    pub(super) fn add_samples(
+        &mut self,
+        script: &Script,
+        scenario: &Scenario,
+        files: &Files,
+        registry: &Registry,
+    ) -> Result<(), Diagnostic> {
+        let topics = scenario.script_topics();
+        if topics.iter().all(|(_, topic)| topic.source.file().is_none()) {
+            return Ok(());
+        }
+        let read =
+            |scenario| Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), 0);
+        let setup = read(scenario.clone())?;
+        for (table, topic) in topics {
+            let Some(file) = topic.source.file() else { continue };
+            let records = records_of(&setup, &table.name);
+            let size = plural(records.len() as u64, "record");
+            self.samples.push(format!("{size} of {}", table.name));
+            let flaws = self.data.add_sample(&script.job, &table.storage, &records);
+            if flaws.is_empty() {
+                continue;
+            }
+            let lines = lines_of(files, &topic.source, records.len());
+            let place = |position: Root| {
+                let at = records.iter().position(|(other, _)| *other == position).unwrap_or(0);
+                let line = lines.as_ref().and_then(|lines| lines.get(at));
+                line.map_or(format!("record {}", at + 1), |line| format!("line {line}"))
+            };
+            for flaw in &flaws {
+                let text = flaw_text(flaw, &place);
+                if let Some(fact) = &flaw.fact {
+                    let message = format!("{text}, which contradicts the fact `{fact}`");
+                    return Err(Diagnostic::new(file, message).help("correct or remove the fact"));
+                } else if matches!(flaw.kind, FlawKind::Unreadable(_)) {
+                    return Err(Diagnostic::new(file, text).help("correct the record or the table"));
+                }
+                self.warnings.push(format!("{file}: {text}"));
+            }
+        }
+        Ok(())
+    }
+}

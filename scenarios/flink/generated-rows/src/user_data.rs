@@ -1,0 +1,79 @@
+//! The user's knowledge of the tables of a job: each stated `fact`, and each `sample`.
+
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql::job::Job;
+
+pub use self::fact::StatedFact;
+use self::fact::TableFacts;
+use self::sample::TableSample;
+pub use self::sample::{FlawKind, SampleFlaw};
+
+pub(crate) mod fact;
+pub(crate) mod sample;
+
+/// Facts and samples by the index of their table. The default has none.
+#[derive(Debug, Default)]
+pub struct UserData {
+    facts: Vec<TableFacts>,
+    samples: Vec<Option<TableSample>>,
+}
+
+impl UserData {
+    pub const NONE: &'static UserData = &UserData { facts: Vec::new(), samples: Vec::new() };
+
+    /// Adds a fact. All facts come before the samples.
+    ///
+    /// # Errors
+    /// If the job lacks its table, columns or event time.
+    pub fn add_fact(&mut self, job: &Job, fact: &StatedFact) -> Result<(), SettingsError> {
+        self.facts.resize_with(job.tables.len(), TableFacts::default);
+        for at in fact.tables(job)? {
+            self.facts[at].add(fact, &job.tables[at])?;
+        }
+        Ok(())
+    }
+
+    /// Adds the records of a storage, in their order of arrival. Returns the first flaw of each
+    /// kind, and the greatest lateness.
+    pub fn add_sample(
+        &mut self,
+        job: &Job,
+        storage: &str,
+        records: &[(Root, Record)],
+    ) -> Vec<SampleFlaw> {
+        self.samples.resize_with(job.tables.len(), || None);
+        let mut flaws = Vec::new();
+        for (at, table) in job.tables.iter().enumerate() {
+            if table.description.storage == storage && job.is_read(at) {
+                self.samples[at] =
+                    Some(TableSample::read(table, self.facts(at), records, &mut flaws));
+            }
+        }
+        flaws
+    }
+
+    pub(crate) fn facts(&self, table: usize) -> &TableFacts {
+        self.facts.get(table).unwrap_or(TableFacts::NONE)
+    }
+
+    pub(crate) fn sample(&self, table: usize) -> Option<&TableSample> {
+        self.samples.get(table)?.as_ref()
+    }
+
+    pub fn is_never_deleted(&self, table: usize) -> bool {
+        self.facts(table).never_deleted.is_some()
+    }
+
+    /// Returns the milliseconds by which a row can be behind others of its partition, by a fact.
+    pub fn stated_lateness(&self, table: usize) -> Option<i64> {
+        self.facts(table).lateness.as_ref().map(|(millis, _)| *millis)
+    }
+
+    /// Returns the lateness that a fact allows, or else that the sample has, or else 0.
+    pub fn lateness(&self, table: usize) -> i64 {
+        let sampled = self.sample(table).map(|sample| sample.lateness);
+        self.stated_lateness(table).or(sampled).unwrap_or(0)
+    }
+}

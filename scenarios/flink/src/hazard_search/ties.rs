@@ -1,0 +1,52 @@
+//! Tells a tie for a place in a top-N from one that decides which version of a key is kept.
+
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
+
+/// Whether a part of a result is open by a tie for a place. In doubt it is not.
+pub(super) fn is_rank_tie(query: &Relation, part: &OpenPart) -> bool {
+    // A view can be the top-N of one reader and the deduplication of another.
+    part.cause == OpenCause::Tie
+        && query.any(&|relation| sorts_at(relation, part))
+        && !query.any(&|relation| sorts_at(relation, part) && !ranks_places(relation))
+}
+
+/// Whether an operator can have the `ORDER BY` of a part. The location of a `LIMIT` is its query.
+fn sorts_at(relation: &Relation, part: &OpenPart) -> bool {
+    match &relation.operator {
+        Operator::Rank { location, .. } | Operator::Over { location, .. } => {
+            location.contains(&part.location.start)
+        }
+        operator => matches!(operator, Operator::Match(..)),
+    }
+}
+
+/// Whether an operator keeps several rows, has no key besides its window, or sorts by a score.
+fn ranks_places(relation: &Relation) -> bool {
+    let Operator::Rank { partition, order, to, .. } = &relation.operator else { return false };
+    let (input, Some(first)) = (&relation.inputs[0], order.first()) else { return false };
+    let is_bound =
+        |at: &usize| matches!(input.columns[*at].role, Role::WindowStart | Role::WindowEnd);
+    *to > 1 || partition.iter().all(is_bound) || is_score(input, first.column)
+}
+
+/// Whether a column is the count, sum or average of a group.
+fn is_score(relation: &Relation, column: usize) -> bool {
+    let is_input_score =
+        |at: usize| at < relation.inputs[0].width() && is_score(&relation.inputs[0], at);
+    match &relation.operator {
+        Operator::Group { keys, calls, .. } => {
+            column.checked_sub(keys.len()).and_then(|at| calls.get(at)).is_some_and(|call| {
+                matches!(call.function, Aggregate::Count | Aggregate::Sum | Aggregate::Average)
+            })
+        }
+        Operator::Step(Step::Project(columns)) => {
+            columns[column].as_column().is_some_and(is_input_score)
+        }
+        Operator::Step(Step::Filter(_) | Step::Extend(_)) => is_input_score(column),
+        _ => false,
+    }
+}
