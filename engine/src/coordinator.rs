@@ -27,6 +27,7 @@ use stormglass_cluster::model::state_transaction::{TransactionPhase, TxState};
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::{Observation, RegisterOp};
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::{QuietSkip, TimerRole};
 use stormglass_cluster::raft;
 use stormglass_cluster::raft::types::RaftRefusal;
 use stormglass_cluster::raft::{Entry, EntryBody, RaftSnapshot};
@@ -88,6 +89,26 @@ impl Coordinator {
     /// Raft membership according to the local log; `None` while the log is being loaded.
     pub fn membership(&self) -> Option<&raft::Membership> {
         self.log.replica.membership()
+    }
+
+    /// Whether no failover, rebalance, checkpoint or repair is in progress.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.leading.as_deref().is_none_or(|(job, leader)| leader.is_idle(job))
+    }
+
+    pub(crate) fn timer_role(&self, token: u64) -> TimerRole {
+        match self.leading.as_deref() {
+            _ if token == metadata_replica::RAFT_TIMER => TimerRole::Heartbeat,
+            Some((job, leader)) => leader.timer_role(token, job, &self.log),
+            None => TimerRole::Poll,
+        }
+    }
+
+    pub(crate) fn on_skip(&mut self, skip: QuietSkip) {
+        self.log.replica.skipped += skip.length;
+        if let Some((_, leader)) = self.leading.as_deref_mut() {
+            leader.on_skip(skip);
+        }
     }
 
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {

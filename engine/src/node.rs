@@ -6,8 +6,10 @@ use core::any::Any;
 use stormglass_cluster::connector::ServiceProcess;
 use stormglass_cluster::context::{ClusterProtocol, Cx, WorkerImage};
 use stormglass_cluster::message::Message;
+use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_cluster::services::directory::InDirectory;
 use stormglass_sim::node::{Event, Lane, Process};
+use stormglass_sim::time::Instant;
 
 use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
@@ -40,6 +42,38 @@ impl Node {
         match process.downcast_ref::<InDirectory>() {
             Some(confined) => (&*confined.process as &dyn Any).downcast_ref(),
             None => process.downcast_ref(),
+        }
+    }
+}
+
+/// The part of a process in [quiet time](stormglass_cluster::quiet).
+impl Node {
+    /// Returns the time on its clock from which the process has work that no timer announces. The
+    /// time is in the past if it has such work now.
+    pub fn next_work(&self) -> Option<Instant> {
+        match self {
+            Node::Coordinator(coordinator) => (!coordinator.is_idle()).then_some(Instant::ZERO),
+            Node::Worker(worker) => worker.next_work(),
+            _ => None,
+        }
+    }
+
+    pub fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        match self {
+            Node::Coordinator(coordinator) => coordinator.timer_role(timer.token),
+            Node::Supervisor(_) => Supervisor::timer_role(timer.token),
+            Node::Worker(worker) => worker.timer_role(timer.token),
+            Node::Service(process) => process.timer_role(timer),
+            Node::Store(_) | Node::Client(_) | Node::Query(_) => TimerRole::Deadline,
+        }
+    }
+
+    pub fn on_skip(&mut self, skip: QuietSkip) {
+        match self {
+            Node::Coordinator(coordinator) => coordinator.on_skip(skip),
+            Node::Worker(worker) => worker.on_skip(skip),
+            Node::Service(process) => process.on_skip(skip),
+            Node::Supervisor(_) | Node::Store(_) | Node::Client(_) | Node::Query(_) => {}
         }
     }
 }

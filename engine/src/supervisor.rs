@@ -6,6 +6,7 @@ use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::{Cx, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::node::{Event, Exit, Lane};
 use stormglass_sim::time::{Instant, Span};
 
@@ -44,6 +45,10 @@ impl Supervisor {
     /// machine that joins the cluster.
     pub fn new(cluster: Arc<Cluster>, starts_at: Instant) -> Self {
         Supervisor { cluster, starts_at, is_killed: false }
+    }
+
+    pub(crate) const fn timer_role(token: u64) -> TimerRole {
+        TimerRole::Heartbeat.only_if(token == HEARTBEAT)
     }
 
     #[inline(never)]

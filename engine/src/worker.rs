@@ -43,6 +43,7 @@ pub mod bugs;
 mod coordinator_link;
 mod frames;
 mod queries;
+mod quiet;
 mod store_replies;
 mod task_driver;
 

@@ -442,6 +442,12 @@ impl Report<'_> {
             let changes = plural(facts.intervals.len() as u64, "change");
             line("", format!("interval {} after {changes}", words::span(last.interval)));
         }
+        let quiet = self.outcome.quiet;
+        if !quiet.is_empty() {
+            let (time, empty) =
+                (words::span(quiet.skipped), plural(quiet.checkpoints, "empty checkpoint"));
+            line("quiet time", format!("{time} skipped, with {empty}"));
+        }
     }
 
     /// Adds the number of late records, and lists the first few.

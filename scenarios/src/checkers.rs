@@ -20,6 +20,7 @@ use stormglass_api::ids::{CheckpointId, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
 use stormglass_reference::dataflow::Dataflow;
@@ -141,6 +142,9 @@ macro_rules! checkers {
             }
             fn on_fault(&mut self, effects: &FaultEffects) {
                 $(self.$name.on_fault(effects);)+
+            }
+            fn on_skip(&mut self, skip: QuietSkip) {
+                $(self.$name.on_skip(skip);)+
             }
             fn finish(&mut self, findings: &mut Findings) {
                 $(self.$name.finish(findings);)+
@@ -424,6 +428,10 @@ impl Checkers {
         self.findings.now = snapshot.now;
         self.common.on_cluster_snapshot(snapshot, &mut self.findings);
         snapshot.file_defects.iter().for_each(|file| self.check_file(file));
+    }
+
+    pub(crate) fn on_skip(&mut self, skip: QuietSkip) {
+        self.common.on_skip(skip);
     }
 
     /// Checks a file that is reported as lost or not durable.

@@ -10,6 +10,7 @@ use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::records;
 use stormglass_sim::fault::Fault;
@@ -109,6 +110,7 @@ pub(crate) struct Metrics {
     pub(crate) useful: WorkTracker,
     latency: Histogram,
     checkpoint_time: Histogram,
+    last_checkpoint_time: Span,
     checkpoints: CheckpointFacts,
     last_trigger: Instant,
     /// Number of checkpoint aborts since the last completed checkpoint, by reason.
@@ -177,6 +179,7 @@ impl Metrics {
             useful: WorkTracker::new(&topology, fault_phase),
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
+            last_checkpoint_time: Span::ZERO,
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
             aborted: SortedMap::new(),
@@ -414,7 +417,8 @@ impl Metrics {
                 self.pending_offsets.retain(|id, _| *id > checkpoint);
                 self.checkpoints.last_bytes = bytes;
                 if let Some(completed) = protocols.checkpoints.get(checkpoint) {
-                    self.checkpoint_time.add(now.since(completed.triggered).as_nanos());
+                    self.last_checkpoint_time = now.since(completed.triggered);
+                    self.checkpoint_time.add(self.last_checkpoint_time.as_nanos());
                     if let Some(timeliness) = &mut self.timeliness {
                         timeliness.last_trigger = completed.triggered;
                     }
@@ -561,6 +565,18 @@ impl Metrics {
         }
         let normal_lag = self.normal_lag.unwrap_or(u64::MAX);
         self.restarts.on_sample(now, &self.positions, lag <= normal_lag);
+    }
+
+    /// Counts the samples and the empty checkpoints that a skip leaves out, each like the last one.
+    pub(crate) fn on_skip(&mut self, now: Instant, skip: QuietSkip, checkpoints: u64) {
+        self.checkpoints.triggered += checkpoints;
+        self.checkpoints.completed += checkpoints;
+        self.checkpoint_time.add_times(self.last_checkpoint_time.as_nanos(), checkpoints);
+        self.last_trigger += skip.checkpoint_delay;
+        let samples = self.faults_start.since(now).min(skip.length).as_nanos()
+            / series::SAMPLE_INTERVAL.as_nanos();
+        *self.lag_samples.entry(self.lag.unwrap_or(0)).or_default() += samples.saturating_sub(1);
+        self.useful.on_skip(now + skip.length);
     }
 
     /// Counts the records that have arrived since the last sample.

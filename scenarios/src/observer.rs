@@ -36,6 +36,7 @@ use crate::outcome::rows::RowRecorder;
 use crate::protocol_state::ProtocolTracker;
 use crate::trace::recorder::TraceRecorder;
 
+mod activity;
 mod dedup;
 mod deployments;
 pub(crate) mod queue_reader;
@@ -43,6 +44,7 @@ mod sums;
 pub(crate) mod targets;
 pub(crate) mod trigger;
 
+use activity::Activity;
 use dedup::DecisionDeduplicator;
 use queue_reader::QueueReader;
 use sums::SumValidator;
@@ -60,6 +62,7 @@ const MAX_CONTROL_EVENTS: usize = 100_000;
 pub(crate) struct RunObserver {
     pub(crate) checkers: Checkers,
     pub(crate) metrics: Metrics,
+    pub(crate) activity: Activity,
     /// Whether checkers and metrics get observations, which needs the whole input.
     pub(crate) is_judging: bool,
     /// Whether the checkers take the `Ended` of a batch after all of its executions.
@@ -170,6 +173,7 @@ impl RunObserver {
             checkers: Checkers::new(run),
             metrics: Metrics::new(run, fault_phase),
             is_judging: true,
+            activity: Activity::default(),
             can_defer_ends: false,
             decisions: DecisionDeduplicator::default(),
             triggers: Vec::new(),
@@ -614,6 +618,7 @@ impl RunObserver {
 
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
+        self.activity.on_work(at.time);
         if self.is_judging {
             self.checkers.on_executed(at.time, at.node, batch);
             self.metrics.on_executed(at.time, batch, &self.protocols.generations);
@@ -691,6 +696,7 @@ impl RunObserver {
             self.checkers.on_observation(at.time, at.node, observation);
         }
         self.protocols.on_observation(at.time, at.node, observation);
+        self.activity.on_observation(at.time, observation);
         if self.is_judging {
             self.metrics.on_observation(at, observation, &self.protocols);
         }

@@ -102,8 +102,10 @@ pub struct RunOutcome {
     /// Set if the job falls behind even without faults. The verdict or a warning reports it.
     #[serde(skip)]
     pub shortfall: Option<Shortfall>,
-    /// CPU, network, disk and memory used by the cluster.
+    /// CPU, network, disk and memory used by the cluster, except in skipped quiet time.
     pub resources: ResourceFacts,
+    #[serde(skip_serializing_if = "QuietFacts::is_empty")]
+    pub quiet: QuietFacts,
     /// Share of useful work in the busiest component.
     pub useful_work: UsefulWork,
     /// Load of each component, in name order.
@@ -501,6 +503,21 @@ pub struct CheckpointFacts {
     /// Each change of the interval, if it is adaptive.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub intervals: Vec<IntervalFact>,
+}
+
+/// The quiet time that a run has skipped (`phases.skip-quiet`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct QuietFacts {
+    #[serde(rename = "skipped_ns", serialize_with = "span")]
+    pub skipped: Span,
+    /// Number of empty checkpoints in that time. [`CheckpointFacts`] includes them.
+    pub checkpoints: u64,
+}
+
+impl QuietFacts {
+    pub const fn is_empty(&self) -> bool {
+        self.skipped.is_zero()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -12,6 +12,7 @@
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
 //!   `limits` ends a run that takes too much, and `overload` one that cannot keep up.
 //!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
+//!   `quiet` skips the time in which all jobs wait.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
 //!   `hosted`, `warnings` and the recovery time from `baseline`.
 
@@ -19,6 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
+use inspect::quiet::{self, QuietPeriod};
 use limits::Limits;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
@@ -207,8 +209,10 @@ impl Run {
     fn resume(mut first: TopologyRun) -> Run {
         let now = first.cluster.world.now();
         first.faults.cancel_from(now);
+        let mut limits = Limits::new(&first.cluster.setup);
+        limits.skipped = first.quiet.facts.skipped;
         Run {
-            limits: Limits::new(&first.cluster.setup),
+            limits,
             first,
             submitted: SubmittedRuns::default(),
             forks: Vec::new(),
@@ -317,7 +321,8 @@ impl Run {
         self.first.faults.inject_due(&mut self.first.cluster);
         self.submitted.inject_due(&mut self.first.cluster);
         self.submitted.share_faults(&mut self.first);
-        if now >= self.next_sample {
+        let is_sample = now >= self.next_sample;
+        if is_sample {
             self.next_sample += SAMPLE_INTERVAL;
             self.limits.sample(&mut self.first.cluster, now);
             self.first.sample(now);
@@ -327,7 +332,31 @@ impl Run {
         if self.first.is_hand_over_due() {
             let outcome = self.check_all().unwrap_or_else(|panic| self.cut_short(Some(*panic)));
             self.first.hand_over(outcome);
+        } else if is_sample && self.first.quiet.is_on {
+            self.skip_quiet_time();
         }
+    }
+
+    /// Postpones the routine timers and the next sample, if all jobs are quiet. The world then
+    /// passes that time without events, so a pause or a fork within it changes nothing.
+    fn skip_quiet_time(&mut self) {
+        let now = self.now();
+        let mut period = Some(QuietPeriod::before(self.submitted.next_due()));
+        self.for_each_job(&mut |run| {
+            period = run.quiet_period().zip(period).map(|(own, all)| all.shared_with(own))
+        });
+        let Some(mut end) = period.and_then(|period| period.end(now)) else { return };
+        let Some(timers) = self.first.cluster.world.idle_timers() else { return };
+        self.for_each_job(&mut |run| end = end.min(run.quiet.next_deadline(&timers, &run.cluster)));
+        let Some(length) = quiet::skip_length(now, end).filter(|_| !self.is_over()) else { return };
+        self.for_each_job(&mut |run| run.skip_until(now + length, &timers));
+        self.next_sample = now + length;
+        self.limits.skipped += length;
+    }
+
+    fn for_each_job(&mut self, act: &mut dyn FnMut(&mut TopologyRun)) {
+        act(&mut self.first);
+        self.submitted.for_each_begun(&mut self.first.cluster, act);
     }
 
     fn is_over(&self) -> bool {
@@ -352,7 +381,7 @@ impl Run {
         self.conclude(panicked.err())
     }
 
-    /// Like [`Run::finish`], but calls `listen` every virtual second with the run. If
+    /// Like [`Run::finish`], but calls `listen` every simulated second with the run. If
     /// `with_observations` is set, it also receives the observations since the last call, which are
     /// not kept. [`Run::topology_at`] names their tasks.
     pub fn finish_with_listener(
@@ -367,7 +396,7 @@ impl Run {
             listen(run, &observations);
         };
         let panicked = catch_unwind(AssertUnwindSafe(|| {
-            while self.advance(self.now() + Span::secs(1)) {
+            while self.advance(self.next_sample.max(self.now() + Span::secs(1))) {
                 notify(&mut self);
             }
         }));

@@ -119,6 +119,15 @@ impl<K: Ord, V> SortedMap<K, V> {
     {
         self.find(key).is_ok()
     }
+    /// Returns the values of a range of keys, in order.
+    pub fn values_in(&self, keys: core::ops::RangeInclusive<K>) -> impl Iterator<Item = &V> {
+        let from = self.entries.partition_point(|(key, _)| key < keys.start());
+        self.entries[from..]
+            .iter()
+            .take_while(move |(key, _)| key <= keys.end())
+            .map(|(_, value)| value)
+    }
+
     /// Sets the value of a key and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {

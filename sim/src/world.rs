@@ -46,6 +46,7 @@ pub(crate) mod queue;
 pub mod run_digest;
 #[cfg(test)]
 mod tests;
+pub mod timers;
 mod transport;
 
 /// A simulated world with one type of process and one watcher.

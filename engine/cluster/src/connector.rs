@@ -30,6 +30,7 @@ use crate::cluster::Cluster;
 use crate::context::Cx;
 use crate::message::Message;
 use crate::observation::{Observation, Resource};
+use crate::quiet::{IdleTimer, QuietSkip, TimerRole};
 
 pub mod client;
 pub mod durable;
@@ -173,6 +174,14 @@ pub trait ServiceProcess: ServiceProcessClone + Any + fmt::Debug + Send + Sync {
     fn rows(&self) -> Vec<Observation> {
         Vec::new()
     }
+
+    /// Returns whether [quiet time](crate::quiet) may be skipped across a timer. By default not.
+    fn timer_role(&self, _timer: IdleTimer) -> TimerRole {
+        TimerRole::Deadline
+    }
+
+    /// Handles a skip of quiet time, in which no [`TimerRole::Heartbeat`] fires.
+    fn on_skip(&mut self, _skip: QuietSkip) {}
 }
 stormglass_api::cloneable!(pub ServiceProcess: ServiceProcessClone);
 

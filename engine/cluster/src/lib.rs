@@ -8,6 +8,7 @@
 //! * A process acts through its [`context`]. It sends a [`message`], reports an [`observation`],
 //!   and counts rare situations with [`probes`]. Messages and files hold the values of [`model`].
 //! * [`cluster`] has the members and settings that every process receives.
+//! * In [`quiet`] time, a process states which of its timers a run may skip.
 //! * State machines without I/O: [`raft`], Trident's [`micro_batches`], and the [`store_client`].
 #![no_std]
 extern crate alloc;
@@ -24,6 +25,7 @@ pub mod micro_batches;
 pub mod model;
 pub mod observation;
 pub mod probes;
+pub mod quiet;
 pub mod raft;
 pub mod services;
 pub mod store_client;

@@ -90,6 +90,11 @@ impl Heartbeats {
         self.has_heartbeat = true;
     }
 
+    /// Keeps skipped quiet time from counting as silence.
+    pub(super) fn on_skip(&mut self, length: Span) {
+        self.last_arrival += length;
+    }
+
     fn record_interval(&mut self, interval: Span, window: usize) {
         while self.intervals.len() >= window {
             let oldest = u128::from(self.intervals.pop_front().expect("a full window"));

@@ -136,6 +136,11 @@ impl ReplicationMonitor {
         self.stores[usize::from(store)].down_since = None;
     }
 
+    /// Whether all stores are reachable, and no file is being copied or verified.
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending_copies.is_empty() && self.stores.iter().all(|store| store.down_since.is_none())
+    }
+
     /// Marks a store as unreachable, and forgets the copies that it was sending.
     pub fn on_disconnected(&mut self, store: u16, now: Instant) {
         self.stores[usize::from(store)] = StoreFacts { down_since: Some(now), files: None };

@@ -11,6 +11,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{ControlSender, Generation, TaskId};
+use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Deployment, Message, not_to, to};
@@ -22,6 +23,7 @@ use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::{QuietSkip, TimerRole};
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, NodeId, TimerId};
 use stormglass_sim::sorted::SortedMap;
@@ -119,6 +121,32 @@ impl Leader {
         env.cx.cancel_timer(self.monitor_timer);
         let resources = env.job.resources.iter().filter_map(|resource| resource.conn);
         env.job.workers.values().copied().chain(resources).for_each(|conn| env.cx.close(conn));
+    }
+
+    pub(super) fn is_idle(&self, job: &Job) -> bool {
+        let is_stable =
+            job.stage == Stage::Running && self.staffing.is_stable() && self.recovery.is_idle();
+        (is_stable || job.stage == Stage::Stopped) && self.files.replication.is_idle()
+    }
+
+    pub(super) fn timer_role(&self, token: u64, job: &Job, log: &MetadataLog) -> TimerRole {
+        let settings = CheckpointSettings { interval: job.interval, ..log.cluster.checkpoint };
+        match token & !u64::from(u32::MAX) {
+            MONITOR => TimerRole::Heartbeat,
+            kind => match self.recovery.timer_role(kind, &settings) {
+                // Below its maximum, an adaptive interval can grow with each checkpoint.
+                role @ TimerRole::Checkpoint { .. } => role.only_if(
+                    job.stage == Stage::Running
+                        && settings.adaptive.is_none_or(|adaptive| adaptive.max == job.interval),
+                ),
+                role => role,
+            },
+        }
+    }
+
+    pub(super) fn on_skip(&mut self, skip: QuietSkip) {
+        self.staffing.on_skip(skip.length);
+        self.recovery.delay_checkpoints(skip.checkpoint_delay);
     }
 
     pub(super) fn on_event(&mut self, event: Event<Message>, env: &mut Env) {

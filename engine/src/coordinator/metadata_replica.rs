@@ -66,6 +66,8 @@ pub struct Replica {
     snapshot_index: Index,
     switches: BugSwitches,
     timer: Option<(TimerId, Instant)>,
+    /// Skipped quiet time, in which the leader would have sent its heartbeats.
+    pub(super) skipped: Span,
 }
 
 /// Output of the replica that the coordinator has to handle.
@@ -108,6 +110,7 @@ impl Replica {
             snapshot_index: Index(0),
             switches: BugSwitches::default(),
             timer: None,
+            skipped: Span::ZERO,
         }
     }
 
@@ -141,6 +144,11 @@ impl Replica {
         self.cluster.coordinators.get(usize::from(leader.0)).copied()
     }
 
+    /// Reads Raft's clock, which stands still during a skip.
+    fn now(&self, cx: &Cx) -> Instant {
+        cx.now() - self.skipped
+    }
+
     fn with_raft<T>(&mut self, f: impl FnOnce(&mut Raft, &mut Vec<RaftOutput>) -> T) -> Option<T> {
         let raft = self.raft.as_mut()?;
         // Neither conversion allocates.
@@ -153,7 +161,7 @@ impl Replica {
     /// Proposes a command; returns false if Raft refuses it. [`ReplicaOutput::Apply`] follows
     /// unless leadership is lost.
     pub fn propose(&mut self, command: Arc<[u8]>, cx: &mut Cx) -> bool {
-        let now = cx.now();
+        let now = self.now(cx);
         self.with_raft(|raft, out| raft.propose(Vec::from([command]), now, out).is_ok())
             .unwrap_or(false)
     }
@@ -161,7 +169,7 @@ impl Replica {
     /// Starts a linearizable read. If this returns true, [`ReplicaOutput::ReadReady`] or
     /// [`ReplicaOutput::ReadLost`] follows.
     pub fn read(&mut self, request: u64, cx: &mut Cx) -> bool {
-        let now = cx.now();
+        let now = self.now(cx);
         self.with_raft(|raft, out| raft.read(request, now, out).is_ok()).unwrap_or(false)
     }
 
@@ -170,7 +178,7 @@ impl Replica {
     /// # Errors
     /// As [`Raft::transfer`], and if there is no other voter.
     pub fn transfer(&mut self, cx: &mut Cx) -> Result<(), RaftRefusal> {
-        let now = cx.now();
+        let now = self.now(cx);
         let transfer = |raft: &mut Raft, out: &mut Vec<RaftOutput>| {
             let (me, voters) = (raft.id(), raft.membership().voters.clone());
             let mut others = voters.iter().filter(|id| **id != me);
@@ -191,7 +199,7 @@ impl Replica {
         learners: Vec<ReplicaId>,
         cx: &mut Cx,
     ) -> Result<bool, RaftRefusal> {
-        let (now, coordinators) = (cx.now(), self.cluster.coordinators.len());
+        let (now, coordinators) = (self.now(cx), self.cluster.coordinators.len());
         if voters.iter().chain(&learners).any(|id| usize::from(id.0) >= coordinators) {
             return Err(RaftRefusal::BadMembership);
         }
@@ -209,13 +217,13 @@ impl Replica {
         let Some(index) = self.cluster.coordinators.iter().position(|node| *node == from) else {
             return;
         };
-        let now = cx.now();
+        let now = self.now(cx);
         self.with_raft(|raft, out| raft.receive(ReplicaId(index as u16), message, now, out));
     }
 
     /// Ticks Raft if its deadline has passed. Returns whether it had.
     pub fn tick(&mut self, cx: &mut Cx) -> bool {
-        let now = cx.now();
+        let now = self.now(cx);
         let due = self.raft.as_ref().is_some_and(|raft| raft.deadline() <= now);
         if due {
             self.with_raft(|raft, out| raft.tick(now, out));
@@ -225,6 +233,7 @@ impl Replica {
 
     /// Whether there is no output to perform and nothing to write.
     pub fn is_idle(&self, now: Instant) -> bool {
+        let now = now - self.skipped;
         let is_seal_due = self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER);
         self.outputs.is_empty() && self.queued_writes.is_empty() && !is_seal_due
     }
@@ -285,7 +294,7 @@ impl Replica {
 
     /// Reports to Raft that all writes up to `through` are durable.
     fn on_persisted(&mut self, through: PersistId, cx: &mut Cx) {
-        let now = cx.now();
+        let now = self.now(cx);
         self.unsealed_since = Some(now);
         self.with_raft(|raft, out| raft.on_persisted(through, now, out));
     }
@@ -323,13 +332,13 @@ impl Replica {
             cx.probe(Probe::LogTorn);
             self.rewrite_log(bytes[..valid_len].to_vec(), PersistId(0), cx);
         }
-        self.unsealed_since = (valid_len > 0).then_some(cx.now());
+        self.unsealed_since = (valid_len > 0).then_some(self.now(cx));
         self.snapshot_index = durable.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index);
         let me = self.cluster.coordinators.iter().position(|node| *node == cx.me());
         let id = ReplicaId(me.expect("a coordinator is one of the coordinators") as u16);
         let voters = (0..self.cluster.coordinators.len() as u16).map(ReplicaId).collect();
         let bootstrap = Membership::new(voters, Vec::new());
-        let (settings, random, now) = (self.cluster.raft.protocol, cx.random(), cx.now());
+        let (settings, random, now) = (self.cluster.raft.protocol, cx.random(), self.now(cx));
         let (switches, mut out) = (self.switches.clone(), Vec::new());
         let raft = Raft::new(id, bootstrap, settings, durable, switches, random, now, &mut out);
         self.raft = Some(raft);
@@ -428,7 +437,8 @@ impl Replica {
     /// Appends an empty frame if the log has been idle for `SEAL_AFTER`. Corruption in the frame
     /// before it can then no longer be mistaken for a torn write.
     fn seal(&mut self, cx: &mut Cx) {
-        if self.unsealed_since.take_if(|since| cx.now() >= *since + SEAL_AFTER).is_some() {
+        let now = self.now(cx);
+        if self.unsealed_since.take_if(|since| now >= *since + SEAL_AFTER).is_some() {
             assert!(self.frames != FrameEncoder::default(), "the first frame is never appended");
             let data = Payload::new(self.frames.encode(&[]));
             cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
@@ -447,7 +457,7 @@ impl Replica {
         if let Some((timer, _)) = self.timer.take() {
             cx.cancel_timer(timer);
         }
-        let after = deadline.max(cx.now()).since(cx.now());
+        let after = deadline.since(self.now(cx));
         self.timer = Some((cx.set_timer(MAIN, after, RAFT_TIMER), deadline));
     }
 

@@ -50,6 +50,11 @@ impl LoadCounter {
         *total_cpu += cpu;
     }
 
+    /// Leaves skipped quiet time out of the next report, which would else dilute new load.
+    pub(crate) fn on_skip(&mut self, length: Span) {
+        self.last_report_at += length;
+    }
+
     /// Returns the load since the previous report and resets the counts.
     pub fn report(&mut self, now: Instant) -> LoadReport {
         self.report_count += 1;

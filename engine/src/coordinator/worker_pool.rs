@@ -190,6 +190,13 @@ impl WorkerPool {
         self.rebalancing.is_none() && self.slots.values().all(|slot| slot.suspected.is_none())
     }
 
+    pub(super) fn on_skip(&mut self, length: Span) {
+        let workers = self.slots.values_mut().map(|slot| &mut slot.heartbeats);
+        workers
+            .chain(self.supervisors.values_mut())
+            .for_each(|heartbeats| heartbeats.on_skip(length));
+    }
+
     /// The facts about all slots, in scheduling order.
     pub(super) fn slot_facts(&self, env: &Env) -> Vec<SlotFacts> {
         let (now, detector) = (env.cx.now(), env.cluster().control.detector);

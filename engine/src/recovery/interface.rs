@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::fetch::Records;
 use stormglass_cluster::message::topics::TopicRead;
@@ -14,6 +15,8 @@ use stormglass_cluster::model::checkpoint::{Barrier, CheckpointKind};
 use stormglass_cluster::model::command::{ClientRequestId, Request};
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::quiet::TimerRole;
+use stormglass_sim::time::Span;
 
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
@@ -48,6 +51,16 @@ pub(crate) trait CoordinatorRecovery:
     fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
     /// Handles a timer that the mechanism has set.
     fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    /// Whether no checkpoint is requested or in progress.
+    fn is_idle(&self) -> bool {
+        true
+    }
+    /// Returns the role in quiet time of the timers of one kind, while the mechanism is idle.
+    fn timer_role(&self, _kind: u64, _: &CheckpointSettings) -> TimerRole {
+        TimerRole::Deadline
+    }
+    /// Moves the schedule past the empty checkpoints that a skip leaves out.
+    fn delay_checkpoints(&mut self, _delay: Span) {}
     /// Called after a replicated command was applied.
     fn on_applied(
         &mut self,

@@ -21,6 +21,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::step::StepKind;
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
@@ -297,6 +298,21 @@ impl Source {
     /// Whether the source has no fetch in flight and no poll timer set, and has not stopped.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_fetching && !self.is_poll_timer_set && !self.is_stopped
+    }
+
+    /// Returns the time from which a poll has an effect even if no record arrives.
+    pub(crate) fn next_work(&self) -> Option<Instant> {
+        let must_replay =
+            self.tracker.as_ref().is_some_and(|tracker| tracker.pending.replay_queue().len() > 0);
+        if must_replay {
+            Some(Instant::ZERO)
+        } else {
+            self.time.as_ref().filter(|_| !self.is_stopped)?.next_idleness()
+        }
+    }
+
+    pub(crate) fn reader_timer_role(&self) -> TimerRole {
+        self.reader.connector.timer_role()
     }
 
     /// Returns the maximum number of records per partition in one fetch. With over 100 partitions

@@ -13,6 +13,7 @@ use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::probes::Site;
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_format::plan::{Plan, PlannedAction};
 use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
@@ -359,6 +360,10 @@ pub(crate) trait Checker {
 
     /// Handles an injected fault. The argument includes the effects of earlier faults.
     fn on_fault(&mut self, _effects: &FaultEffects) {}
+
+    /// Handles a skip of quiet time, given in true time. The heartbeats and checkpoints that it
+    /// leaves out are not missing.
+    fn on_skip(&mut self, _skip: QuietSkip) {}
 
     /// Runs the checks that need the complete run.
     fn finish(&mut self, _findings: &mut Findings) {}

@@ -14,7 +14,7 @@ const SUB_BUCKETS: u64 = 32;
 /// Histogram of durations in nanoseconds, with buckets that widen with the value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Histogram {
-    counts: Vec<u32>,
+    counts: Vec<u64>,
     total: u64,
     max: u64,
 }
@@ -41,12 +41,17 @@ fn upper_bound(bucket: usize) -> u64 {
 impl Histogram {
     #[inline(always)]
     pub(crate) fn add(&mut self, value: u64) {
+        self.add_times(value, 1);
+    }
+
+    #[inline]
+    pub(crate) fn add_times(&mut self, value: u64, times: u64) {
         let bucket = bucket_of(value);
         if bucket >= self.counts.len() {
             self.grow(bucket + 1);
         }
-        self.counts[bucket] += 1;
-        self.total += 1;
+        self.counts[bucket] += times;
+        self.total += times;
         self.max = self.max.max(value);
     }
 
@@ -77,7 +82,7 @@ impl Histogram {
         let rank = (self.total * percent).div_ceil(100);
         let mut seen = 0;
         for (bucket, count) in self.counts.iter().enumerate() {
-            seen += u64::from(*count);
+            seen += count;
             if seen >= rank && seen > 0 {
                 return upper_bound(bucket).min(self.max);
             }

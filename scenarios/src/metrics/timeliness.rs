@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::ComponentId;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario, UnknownRecovery};
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 /// Delays up to this length are treated as noise.
@@ -38,25 +39,22 @@ pub(crate) enum RecoveryMeasurement {
 /// The highest latency of a component, by the arrival time of the record.
 #[derive(Clone, Debug, Default)]
 struct Envelope {
-    buckets: Vec<Option<Span>>,
+    buckets: SortedMap<usize, Span>,
     highest: Option<Span>,
 }
 
 impl Envelope {
     fn add(&mut self, bucket: usize, latency: Span) {
-        if self.buckets.len() <= bucket {
-            self.buckets.resize(bucket + 1, None);
-        }
-        self.buckets[bucket] = self.buckets[bucket].max(Some(latency));
+        let known = self.buckets.entry(bucket).or_default();
+        *known = latency.max(*known);
         self.highest = self.highest.max(Some(latency));
     }
 
     /// Returns the highest latency near a bucket, or the overall highest if there is no sample
     /// nearby.
     fn max_near(&self, bucket: usize) -> Option<Span> {
-        let (reach, len) = (BUCKETS as usize, self.buckets.len());
-        let near = bucket.saturating_sub(reach).min(len)..(bucket + reach + 1).min(len);
-        self.buckets[near].iter().copied().max().flatten().or(self.highest)
+        let near = bucket.saturating_sub(BUCKETS as usize)..=bucket + BUCKETS as usize;
+        self.buckets.values_in(near).copied().max().or(self.highest)
     }
 }
 

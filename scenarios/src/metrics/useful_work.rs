@@ -129,6 +129,13 @@ impl WorkTracker {
         }
     }
 
+    /// Takes the samples that fall into skipped quiet time.
+    pub(super) fn on_skip(&mut self, end: Instant) {
+        for at in [self.fault_phase.min, self.fault_phase.max] {
+            self.on_sample(at.min(end));
+        }
+    }
+
     /// Returns the useful work of the component with the highest share.
     pub(crate) fn facts(&self, now: Instant) -> UsefulWork {
         let Some((began, before)) = &self.at_start else { return UsefulWork::default() };

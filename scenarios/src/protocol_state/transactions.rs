@@ -153,6 +153,11 @@ impl TransactionTracker {
         }
     }
 
+    /// Returns the transactions with outputs that are not visible yet, of all generations.
+    pub(crate) fn unpublished(&self) -> impl Iterator<Item = TransactionKey> {
+        self.staged.iter().filter(|(_, roots)| !roots.is_empty()).map(|(key, _)| *key)
+    }
+
     /// Returns the sink task of the newest transaction that is pre-committed and not yet published.
     pub(crate) fn last_pre_committed(&self) -> Option<TaskId> {
         self.pre_committed.last().map(|((task, ..), _)| *task)

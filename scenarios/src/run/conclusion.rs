@@ -126,6 +126,7 @@ pub(super) fn outcome(
         flow: observer.metrics.flow_facts(world.events(), late_records),
         shortfall: run.overload.proved().and_then(Overload::shortfall),
         resources: load::resources(&run.load, cluster),
+        quiet: run.quiet.facts,
         useful_work: observer.metrics.useful.facts(now),
         components: observer.metrics.component_facts(&run.load),
         errors: observer.checkers.errors(),

@@ -9,7 +9,7 @@ use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_inputs::records;
 use stormglass_sim::node::Work;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::layout::ClusterLayout;
 
 use super::cluster::SimulatedCluster;
@@ -42,6 +42,8 @@ pub(super) struct Limits {
     state: u64,
     /// Charged bytes at that measurement.
     measured: u64,
+    /// Skipped quiet time, which has no samples.
+    pub(super) skipped: Span,
 }
 
 impl Limits {
@@ -52,13 +54,23 @@ impl Limits {
             events: stated.events.unwrap_or(BASE.events + default.events),
             bytes: stated.memory.map_or(BASE.bytes + default.bytes, |size| size.0),
         };
-        Limits { max, epoch: (0, Generation(0)), released: 0, state: 0, measured: 0 }
+        Limits {
+            max,
+            epoch: (0, Generation(0)),
+            released: 0,
+            state: 0,
+            measured: 0,
+            skipped: Span::ZERO,
+        }
     }
 
     /// Returns the world's work limit until the next sample. Each sample counts as an event.
     pub(super) fn world_limit(&self, now: Instant) -> Work {
         Work {
-            events: self.max.events.saturating_sub(now.nanos() / SAMPLE_INTERVAL.as_nanos()),
+            events: self
+                .max
+                .events
+                .saturating_sub((now - self.skipped).nanos() / SAMPLE_INTERVAL.as_nanos()),
             bytes: self.released.saturating_add(self.max.bytes).saturating_sub(self.state),
         }
     }

@@ -1,5 +1,6 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::StopMode;
 use stormglass_inputs::records;
@@ -85,6 +86,15 @@ impl Progress {
             if progress > self.progress {
                 (self.progress, self.advanced_at) = (progress, now);
             }
+        }
+    }
+
+    /// Keeps skipped quiet time from counting as a standstill, unless acks are outstanding.
+    pub(super) fn on_skip(&mut self, cluster: &SimulatedCluster, skip: QuietSkip) {
+        if cluster.setup.scenario.recovery.takes_checkpoints() {
+            self.committed_at += skip.checkpoint_delay;
+        } else if cluster.world.watcher().checkers.recovery.in_flight() == 0 {
+            self.committed_at += skip.length;
         }
     }
 

@@ -1,11 +1,13 @@
 //! One topology in a run: its cluster, and the parts that disturb and watch it.
 
 use stormglass_sim::time::Instant;
+use stormglass_sim::world::timers::PendingTimer;
 
 use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::inspect::load::ResourceSampler;
+use super::inspect::quiet::{QuietPeriod, QuietTime};
 use super::inspect::{Inspector, load};
 use super::other_jobs::topic_sealer::TopicSealer;
 use super::setup::Setup;
@@ -22,6 +24,7 @@ pub(super) struct TopologyRun {
     pub services: ServiceRestarter,
     pub inspector: Inspector,
     pub progress: Progress,
+    pub quiet: QuietTime,
     pub sealer: TopicSealer,
     pub load: LoadSampler,
     pub resources: ResourceSampler,
@@ -39,6 +42,7 @@ impl TopologyRun {
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
             progress: Progress::new(&cluster.setup),
+            quiet: QuietTime::new(&cluster.setup),
             load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
             resources: ResourceSampler::default(),
             overload: OverloadTrial::Untried,
@@ -51,6 +55,7 @@ impl TopologyRun {
     /// Renews the parts that belong to one deployment.
     pub(super) fn replace_job(&mut self, setup: Setup) {
         self.progress = Progress::new(&setup);
+        self.quiet = self.quiet.for_next_deployment(&setup);
         self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
         (self.inspector, self.resources, self.event_times) = Default::default();
         if self.overload != OverloadTrial::Off {
@@ -102,6 +107,18 @@ impl TopologyRun {
         if self.sealer.is_open() && (self.progress.complete_at.is_some() || self.is_job_over()) {
             self.sealer.seal(&mut self.cluster);
         }
+    }
+
+    pub(super) fn quiet_period(&mut self) -> Option<QuietPeriod> {
+        self.quiet.sample(&mut self.cluster, &self.faults, &self.progress)
+    }
+
+    pub(super) fn skip_until(&mut self, end: Instant, timers: &[PendingTimer]) {
+        let skip = self.quiet.skip_until(end, timers, &mut self.cluster);
+        self.progress.on_skip(&self.cluster, skip);
+        let rest_of_input =
+            (Instant::ZERO + self.progress.input_duration).since(self.cluster.world.now());
+        self.resources.during_input.add(skip.length.min(rest_of_input), &[]);
     }
 
     pub(super) fn drain_storage_events(&mut self) {

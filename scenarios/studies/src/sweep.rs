@@ -135,7 +135,9 @@ impl Sweep {
         let cell = (number / self.runs_per_cell()) as usize;
         let seed = self.seeds.start + number % self.runs_per_cell();
         let scenario = &self.cells[cell];
-        let setup = Setup::new(scenario, registry, load, seed)?;
+        let mut setup = Setup::new(scenario, registry, load, seed)?;
+        // The CPU time and traffic of a cell include those of its idle cluster.
+        Arc::make_mut(&mut setup.scenario).phases.skip_quiet = false;
         let outcome = setup.recording(|record| record.recovery_time = self.recovery_time).run();
         let facts = SweepFacts::of(&outcome, scenario);
         Ok(SweepRow { cell, at: self.grid.labels(cell), seed, facts })

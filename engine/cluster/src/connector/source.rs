@@ -30,6 +30,7 @@ use crate::message::Message;
 use crate::message::acking::Offsets;
 use crate::message::fetch::{Fetch, Records};
 use crate::model::files::{FileId, FileRef};
+use crate::quiet::TimerRole;
 
 /// The spout that a reader is created for.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +45,11 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     /// The way in which the service hands out records.
     fn kind(&self) -> SourceKind {
         SourceKind::Log
+    }
+
+    /// Returns whether [quiet time](crate::quiet) may be skipped across the reader's timers.
+    fn timer_role(&self) -> TimerRole {
+        TimerRole::Deadline
     }
 
     /// Sets the positions at which the task starts. No earlier record will be fetched.

@@ -19,6 +19,7 @@ use crate::context::{ClusterProtocol, Cx, WorkerImage};
 use crate::message::Message;
 use crate::observation::Observation;
 use crate::probes::{Probe, Site};
+use crate::quiet::{IdleTimer, QuietSkip, TimerRole};
 
 /// A process that sees `directory` as the root of the disk.
 #[derive(Clone, Debug)]
@@ -29,6 +30,14 @@ pub struct InDirectory {
 }
 
 impl ServiceProcess for InDirectory {
+    fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        self.process.timer_role(timer)
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.process.on_skip(skip);
+    }
+
     fn on_event(&mut self, mut event: Event<Message>, cx: &mut Cx) {
         let directory = self.directory.as_str();
         if let Event::Disk { result: Ok(DiskReply::Names(names)), .. } = &mut event {

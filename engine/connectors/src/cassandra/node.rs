@@ -27,6 +27,7 @@ use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::{IdleTimer, TimerRole};
 use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
@@ -115,6 +116,12 @@ impl TableNode {
 }
 
 impl ServiceProcess for TableNode {
+    fn timer_role(&self, _: IdleTimer) -> TimerRole {
+        let has_requests = !self.requests.is_empty() || !self.conditional.is_empty();
+        let has_hints = self.hints.iter().any(|rows| !rows.is_empty());
+        TimerRole::Poll.only_if(self.is_bootstrapped && !has_requests && !has_hints)
+    }
+
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             Event::Start => {

@@ -33,6 +33,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
@@ -123,6 +124,8 @@ struct NameNode {
     last_contact: SortedMap<u16, Instant>,
     /// Start time of the process, which counts as a contact with every writer.
     started_at: Instant,
+    /// Skipped quiet time, in which writers would have renewed their leases.
+    skipped: Span,
     /// Fetches that wait for records, with their deadlines.
     waiting: Vec<(ConnId, ClientId, Fetch, Instant)>,
     /// Blocks to free when the timer fires; `None` if it is not set.
@@ -147,6 +150,7 @@ impl NameNode {
             queued_replies: Vec::new(),
             last_contact: SortedMap::new(),
             started_at: Instant::ZERO,
+            skipped: Span::ZERO,
             waiting: Vec::new(),
             freeing: None,
         }
@@ -161,7 +165,7 @@ impl NameNode {
             Message::File { writer, request } => {
                 let request = *request;
                 cx.spend(Lane(0), REQUEST_CPU);
-                let now = cx.elapsed();
+                let now = cx.elapsed() - self.skipped;
                 cx.detail(&LeaseReport::Heard { writer, now });
                 self.last_contact.insert(writer, now);
                 self.on_file_request(conn, writer, request, cx);
@@ -215,7 +219,8 @@ impl NameNode {
         let answer = match request {
             FileRequest::Renew => return,
             FileRequest::Open { folder } => {
-                let (now, started_at, lease) = (cx.elapsed(), self.started_at, self.settings.lease);
+                let (now, started_at, lease) =
+                    (cx.elapsed() - self.skipped, self.started_at, self.settings.lease);
                 let last_contact = &self.last_contact;
                 let is_alive = |writer: u16| {
                     now.since(*last_contact.get(&writer).unwrap_or(&started_at)) < lease
@@ -376,6 +381,14 @@ impl NameNode {
 }
 
 impl ServiceProcess for NameNode {
+    fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        TimerRole::Poll.only_if(timer.token != FREE_TIMER)
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.skipped += skip.length;
+    }
+
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {

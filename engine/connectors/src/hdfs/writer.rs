@@ -22,6 +22,7 @@ use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::files::{FileAnswer, FileBlock, FileRequest};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas};
+use stormglass_cluster::quiet::{IdleTimer, TimerRole};
 use stormglass_cluster::services::link::Link;
 use stormglass_cluster::store_client::{Stores, UploadStatus};
 use stormglass_sim::node::{ConnId, Event, Lane};
@@ -80,6 +81,18 @@ impl FileWriter {
 }
 
 impl ServiceProcess for FileWriter {
+    fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        let has_work = |partition: &Partition| {
+            let at = usize::from(partition.0);
+            let (folder, arrived) =
+                (&self.folders[at], self.log.partitions[at].end_at(timer.elapsed));
+            let must_rename = folder.has_records && self.settings.rename;
+            folder.lease.is_some() && (folder.next_offset < arrived || must_rename)
+        };
+        TimerRole::Heartbeat
+            .only_if(timer.token == FLUSH_TIMER && !self.partitions.iter().any(has_work))
+    }
+
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         if let Event::Start = event {
             let name_node = Link::connect(self.cluster.brokers[0], cx);

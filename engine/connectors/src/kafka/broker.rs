@@ -22,6 +22,7 @@ use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
@@ -157,6 +158,17 @@ impl Broker {
 }
 
 impl ServiceProcess for Broker {
+    fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        let is_expiry = self.requests.as_ref().is_some_and(|log| log.has_timer(timer.id));
+        let is_replicated = self.replicas.as_ref().is_none_or(|all| all.is_idle(&self.logs));
+        TimerRole::Poll.only_if(is_replicated && !is_expiry)
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.replicas.iter_mut().for_each(|replicas| replicas.on_skip(skip.length));
+        self.requests.iter_mut().for_each(|requests| requests.on_skip(skip.length));
+    }
+
     fn rows(&self) -> Vec<Observation> {
         let requests = self.requests.as_ref().filter(|_| self.lists_rows());
         requests.map_or(Vec::new(), |requests| requests.state.final_rows())

@@ -15,6 +15,7 @@ use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, Sour
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::MessageBody;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::sorted::SortedMap;
 
@@ -186,6 +187,10 @@ impl OrderedQueueReader {
 }
 
 impl SourceReader for OrderedQueueReader {
+    fn timer_role(&self) -> TimerRole {
+        TimerRole::Poll
+    }
+
     fn kind(&self) -> SourceKind {
         SourceKind::OrderedQueue
     }

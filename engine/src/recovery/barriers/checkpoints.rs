@@ -25,6 +25,7 @@ use stormglass_cluster::model::checkpoint::{
 use stormglass_cluster::model::command::ClientRequestId;
 use stormglass_cluster::model::files::{FileId, FileRef, SnapshotHandle};
 use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -47,6 +48,8 @@ pub struct CheckpointRegistry {
     /// Request for which a checkpoint id is being reserved.
     reserving: Option<CheckpointRequest>,
     last_trigger: Instant,
+    /// Time at which the last checkpoint was due; `None` if it was requested.
+    last_due: Option<Instant>,
     pub(super) flink_timer: FlinkTimer,
     last_completion: Option<Instant>,
     failures: CheckpointFailureManager,
@@ -198,6 +201,29 @@ impl CheckpointRegistry {
         !self.queue.is_empty()
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        !self.has_pending() && !self.has_requests() && self.reserving.is_none()
+    }
+
+    /// Returns the schedule, whose period includes the pause and the time to reserve an id.
+    pub(super) fn timer_role(&self, settings: &CheckpointSettings) -> TimerRole {
+        match self.next_trigger_time(settings).zip(self.last_due) {
+            Some((due, last)) if due > last => {
+                TimerRole::Checkpoint { due, period: due.since(last) }
+            }
+            _ => TimerRole::Deadline,
+        }
+    }
+
+    /// Moves the whole schedule to a later time.
+    pub(super) fn delay(&mut self, delay: Span) {
+        self.last_trigger += delay;
+        self.last_due.iter_mut().chain(&mut self.last_completion).for_each(|at| *at += delay);
+        if let Some(tick) = self.flink_timer.next_tick() {
+            self.flink_timer.move_to(tick + delay);
+        }
+    }
+
     pub fn request_immediate(&mut self) {
         let is_requested = self.queue.contains(&CheckpointRequest::Immediate)
             || self.reserving == Some(CheckpointRequest::Immediate);
@@ -245,8 +271,9 @@ impl CheckpointRegistry {
         settings: &CheckpointSettings,
         now: Instant,
     ) -> Option<CheckpointRequest> {
-        self.next_trigger_time(settings).filter(|due| *due <= now)?;
+        let due = self.next_trigger_time(settings).filter(|due| *due <= now)?;
         let queued = !self.queue.is_empty();
+        self.last_due = (!queued).then_some(due);
         let request = if queued { self.queue.remove(0) } else { CheckpointRequest::Periodic };
         if !queued {
             self.flink_timer.on_trigger(settings, self.last_completion, now);

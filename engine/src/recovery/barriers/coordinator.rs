@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind, Grouping};
+use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
@@ -14,6 +15,7 @@ use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation, Resource};
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
@@ -137,6 +139,21 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             }
             not_to!(barriers_coordinator) => CoordinatorAction::Nothing,
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.checkpoints.is_idle()
+    }
+
+    fn timer_role(&self, kind: u64, settings: &CheckpointSettings) -> TimerRole {
+        match kind {
+            TRIGGER_TIMER => self.checkpoints.timer_role(settings),
+            _ => TimerRole::Poll.only_if(kind == TIMEOUT_TIMER),
+        }
+    }
+
+    fn delay_checkpoints(&mut self, delay: Span) {
+        self.checkpoints.delay(delay);
     }
 
     fn on_timer(&mut self, token: u64, env: &mut Env) -> CoordinatorAction {

@@ -19,6 +19,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::model::files::SnapshotHandle;
 use stormglass_cluster::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
@@ -81,6 +82,18 @@ impl CheckpointSpout {
     /// Makes the next transaction due immediately.
     pub fn request_immediate(&mut self) {
         self.is_requested = true;
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.step == StepState::Idle && !self.recovering && !self.is_requested
+    }
+
+    pub(super) fn timer_role(&self, period: Span) -> TimerRole {
+        TimerRole::Checkpoint { due: self.last_start + period, period }
+    }
+
+    pub(super) fn delay(&mut self, delay: Span) {
+        self.last_start += delay;
     }
 
     /// Returns the next action, given the persisted transaction state.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use stormglass_api::topology::ComponentKind;
-use stormglass_cluster::cluster::AckingSettings;
+use stormglass_cluster::cluster::{AckingSettings, CheckpointSettings};
 use stormglass_cluster::message::acking::{CheckpointTuple, Emission};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
@@ -15,6 +15,7 @@ use stormglass_cluster::model::files::SnapshotHandle;
 use stormglass_cluster::model::state_transaction::TransactionPhase;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::probes::Probe;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::node::Lane;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
@@ -69,6 +70,21 @@ impl CoordinatorRecovery for CommitCoordinator {
             not_to!(bolts_coordinator) => {}
         }
         CoordinatorAction::Nothing
+    }
+
+    fn is_idle(&self) -> bool {
+        self.spout.is_idle()
+    }
+
+    fn timer_role(&self, kind: u64, settings: &CheckpointSettings) -> TimerRole {
+        match kind {
+            STEP_TIMER => self.spout.timer_role(settings.interval),
+            _ => TimerRole::Poll.only_if(kind == TIMEOUT_TIMER),
+        }
+    }
+
+    fn delay_checkpoints(&mut self, delay: Span) {
+        self.spout.delay(delay);
     }
 
     fn on_timer(&mut self, token: u64, env: &mut Env) -> CoordinatorAction {

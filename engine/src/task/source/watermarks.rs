@@ -116,6 +116,14 @@ impl SourceTime {
         positions.iter().find(has_become_idle).copied()
     }
 
+    /// Returns the time at which the next partition becomes idle, unless it gets a record.
+    pub(super) fn next_idleness(&self) -> Option<Instant> {
+        let idle = self.strategy.idle?;
+        let active =
+            self.last_record_at.iter().filter(|(partition, _)| self.progress.is_active(*partition));
+        active.map(|(_, heard)| *heard + idle).min()
+    }
+
     /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
     pub(super) fn tick(&mut self, next: Root, cx: &mut Emitter) {
         self.begin_tick(next, Child::tick, cx);

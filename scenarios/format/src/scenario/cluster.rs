@@ -239,6 +239,10 @@ pub struct Phases {
     /// gets at least the sum of the timeouts of a failover and a checkpoint.
     #[setting(default)]
     pub lull: Option<Span>,
+    /// Skips the heartbeats, polls and empty checkpoints of a healthy cluster that waits for the
+    /// next record or fault, after the first five minutes. Clocks, timers and expiries run on.
+    #[setting(default = true)]
+    pub skip_quiet: bool,
 }
 
 /// Limits on the work of the machine that runs the simulation. A run that reaches one ends and

@@ -16,6 +16,7 @@ use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, Observation};
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::budget::Name;
 use stormglass_inputs::records;
 use stormglass_sim::node::NodeId;
@@ -101,6 +102,13 @@ impl Checker for ScheduleChecker {
             self.backlog_ended.take_if(|_| has_readers);
         }
         self.current.requested += u32::from(matches!(detail, Detail::CheckpointRequested));
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        let Schedule { last_trigger, last_completion, timer_started, .. } = &mut self.current;
+        for witness in [last_trigger, last_completion, timer_started].into_iter().flatten() {
+            witness.at += skip.checkpoint_delay;
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

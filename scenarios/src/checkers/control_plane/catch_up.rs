@@ -6,6 +6,7 @@
 //! promised no time.
 
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_cluster::raft::{Index, RaftPoint};
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::node::NodeId;
@@ -38,6 +39,10 @@ impl Checker for CatchUpChecker {
             committed: Index(0),
             replicas,
         }
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.replicas.iter_mut().for_each(|(.., since)| *since += skip.length);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

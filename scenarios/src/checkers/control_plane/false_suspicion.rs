@@ -8,6 +8,7 @@
 //! can forbid them.
 
 use stormglass_cluster::observation::{Observation, Suspicion};
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;
 use stormglass_sim::node::NodeId;
@@ -51,6 +52,10 @@ impl Checker for SuspicionChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.clock_ppm = effects.clock_ppm;
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.last_heartbeats.values_mut().for_each(|heard| heard.at += skip.length);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -6,6 +6,7 @@
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::quiet::QuietSkip;
 use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;
 use stormglass_sim::node::NodeId;
@@ -50,6 +51,10 @@ impl Checker for DetectionChecker {
 
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.clock_ppm = effects.clock_ppm;
+    }
+
+    fn on_skip(&mut self, skip: QuietSkip) {
+        self.last_heartbeat.values_mut().for_each(|heard| heard.at += skip.length);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

@@ -21,7 +21,6 @@ use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::layout::ClusterLayout;
 
-use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::{RunOutcome, TopicFacts, Verdict};
 use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
 use crate::run::{Run, conclusion};
@@ -96,7 +95,7 @@ impl Run {
         // Job 0 is `first`. The others are in `submitted`, at their index minus one.
         let is_over = |run: &Run| index > 0 && run.submitted.has_ended(index - 1);
         let panicked = catch_unwind(AssertUnwindSafe(|| {
-            while !is_over(&self) && self.advance(self.now() + SAMPLE_INTERVAL) {}
+            while !is_over(&self) && self.advance(self.next_sample) {}
         }));
         let (sealed, queue) = match index {
             0 => (self.first.sealer.sealed.clone(), self.observer_mut().queue.take()),

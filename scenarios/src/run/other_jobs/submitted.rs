@@ -206,6 +206,17 @@ impl SubmittedRuns {
         }
     }
 
+    /// Calls `act` on the run of each job that has begun, while that run has the world.
+    pub(crate) fn for_each_begun(
+        &mut self,
+        first: &mut SimulatedCluster,
+        act: &mut dyn FnMut(&mut TopologyRun),
+    ) {
+        for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
+            other.with_world(first, index, &mut *act);
+        }
+    }
+
     /// Merges the violations so far into the outcome of a run that ends without final checks.
     pub(crate) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
         for (other, SubmittedObserver { observer, .. }) in

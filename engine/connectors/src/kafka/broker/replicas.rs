@@ -206,6 +206,36 @@ impl ReplicaManager {
         true
     }
 
+    /// Whether the controller owes no answer, and each follower has all that this broker leads.
+    pub(super) fn is_idle(&self, logs: &BrokerLogs) -> bool {
+        let is_replicated = |(at, replica): (usize, &PartitionReplica)| match &replica.role {
+            ReplicaRole::Leader { followers, .. } => {
+                let end = logs.log(at).end();
+                replica.committed == end
+                    && self.others().all(|broker| followers[broker].durable_end == Some(end))
+            }
+            ReplicaRole::Follower { is_reconciled, .. } => *is_reconciled,
+            ReplicaRole::Resigning => false,
+        };
+        !self.request.is_busy() && self.partitions.iter().enumerate().all(is_replicated)
+    }
+
+    /// Keeps skipped quiet time from counting as the silence of another broker.
+    pub(super) fn on_skip(&mut self, length: Span) {
+        for replica in &mut self.partitions {
+            match &mut replica.role {
+                ReplicaRole::Leader { followers, .. } => {
+                    for follower in followers {
+                        follower.last_contact += length;
+                        follower.caught_up_at += length;
+                    }
+                }
+                ReplicaRole::Follower { leader_seen_at, .. } => *leader_seen_at += length,
+                ReplicaRole::Resigning => {}
+            }
+        }
+    }
+
     pub(super) fn on_appended(&mut self, cx: &mut Cx) {
         self.schedule_tick(Span::ZERO, cx);
     }

@@ -184,6 +184,10 @@ impl RequestLog {
         self.append(StateChange::Seal, None, logs, cx);
     }
 
+    pub(super) fn on_skip(&mut self, length: Span) {
+        self.members.iter_mut().for_each(|members| members.skipped += length);
+    }
+
     pub(super) fn has_timer(&self, timer: TimerId) -> bool {
         self.expiry_timer == Some(timer)
     }

@@ -20,6 +20,7 @@ use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{CloseReason, ConnId};
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Span;
 
 use super::checker::{GroupReport, MemberRequest, PollResult};
 use super::{ConsumerGroupSettings, GroupReply, GroupRequest};
@@ -41,10 +42,8 @@ pub(crate) struct HostedMembers {
     /// The model, from the first poll after this broker has become the coordinator.
     topics: Option<Topics>,
     consumers: SortedMap<ConnId, TopicConsumer>,
-}
-
-fn now_ms(cx: &Cx) -> i64 {
-    (cx.elapsed().nanos() / 1_000_000) as i64
+    /// Skipped quiet time, in which all members would have polled.
+    pub(crate) skipped: Span,
 }
 
 /// Returns whether the model accepts a member's commit of these offsets.
@@ -65,7 +64,11 @@ fn commit(
 impl HostedMembers {
     pub(crate) fn new(cluster: &Arc<Cluster>, settings: ConsumerGroupSettings) -> Self {
         let (cluster, consumers) = (Arc::clone(cluster), SortedMap::new());
-        HostedMembers { cluster, settings, topics: None, consumers }
+        HostedMembers { cluster, settings, topics: None, consumers, skipped: Span::ZERO }
+    }
+
+    fn now_ms(&self, cx: &Cx) -> i64 {
+        ((cx.elapsed() - self.skipped).nanos() / 1_000_000) as i64
     }
 
     fn begin(&self, cx: &mut Cx) -> Topics {
@@ -112,7 +115,7 @@ impl HostedMembers {
         task: TaskId,
         cx: &mut Cx,
     ) -> Option<(GroupReply, Option<GroupCommit>)> {
-        let now = now_ms(cx);
+        let now = self.now_ms(cx);
         let is_poll = matches!(request, GroupRequest::Poll(_));
         if is_poll && !self.consumers.contains_key(&conn) {
             self.topics = self.topics.take().or_else(|| Some(self.begin(cx)));
@@ -120,7 +123,7 @@ impl HostedMembers {
             self.consumers.insert(conn, consumer);
         }
         let (topics, consumer) = (self.topics.as_mut()?, self.consumers.get_mut(&conn)?);
-        let heard = MemberRequest { member: conn, task, now: cx.elapsed() };
+        let heard = MemberRequest { member: conn, task, now: cx.elapsed() - self.skipped };
         cx.detail(&GroupReport::Heard(heard));
         topics.expire_members(now);
         let GroupRequest::Poll(finished) = request else {
@@ -170,14 +173,14 @@ impl HostedMembers {
         ClientId { task, generation, .. }: ClientId,
         cx: &mut Cx,
     ) -> bool {
-        let (spout, now) = (self.cluster.topology.component_of(task), now_ms(cx));
+        let (spout, now) = (self.cluster.topology.component_of(task), self.now_ms(cx));
         let member = self.topics.as_mut().zip(self.consumers.get(&conn));
         let is_accepted = member.is_some_and(|(topics, consumer)| {
             topics.expire_members(now);
             commit(consumer, topics, spout, positions, now)
         });
         if is_accepted {
-            let request = MemberRequest { member: conn, task, now: cx.elapsed() };
+            let request = MemberRequest { member: conn, task, now: cx.elapsed() - self.skipped };
             cx.detail(&GroupReport::Committed(request, positions.to_vec()));
         } else {
             cx.probe(Probe::OffsetCommitRefused);
@@ -189,9 +192,10 @@ impl HostedMembers {
     /// Handles the end of a connection. A task that has closed it leaves the group. Any other
     /// keeps its partitions until its session ends.
     pub(crate) fn on_closed(&mut self, conn: ConnId, reason: CloseReason, cx: &mut Cx) {
+        let now = self.now_ms(cx);
         if let Some((consumer, topics)) = self.consumers.remove(&conn).zip(self.topics.as_mut()) {
             cx.detail(&GroupReport::Disconnected(conn));
-            consumer.close(topics, reason == CloseReason::Closed, now_ms(cx));
+            consumer.close(topics, reason == CloseReason::Closed, now);
         }
     }
 

@@ -20,6 +20,7 @@ use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::{ClientId, MessageBody};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -302,6 +303,10 @@ impl GroupReader {
 }
 
 impl SourceReader for GroupReader {
+    fn timer_role(&self) -> TimerRole {
+        TimerRole::Heartbeat
+    }
+
     fn kind(&self) -> SourceKind {
         SourceKind::SharedQueue
     }

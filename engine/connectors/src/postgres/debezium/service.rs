@@ -27,6 +27,7 @@ use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::quiet::{IdleTimer, TimerRole};
 use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
@@ -297,6 +298,10 @@ impl CaptureProcess {
 }
 
 impl ServiceProcess for CaptureProcess {
+    fn timer_role(&self, timer: IdleTimer) -> TimerRole {
+        TimerRole::Poll.only_if(timer.token != COMMIT_TIMER)
+    }
+
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {

@@ -1,0 +1,48 @@
+//! Quiet time: a healthy cluster has no work, and only repeats its heartbeats, polls and empty
+//! checkpoints. A run can skip it.
+//!
+//! All clocks advance during a skip, so everything expires on time. Only the timers that a process
+//! declares as routine are postponed. Any other timer ends the skip.
+
+use stormglass_sim::node::TimerId;
+use stormglass_sim::time::{Instant, Span};
+
+/// A pending timer of a process to which no message is in flight.
+#[derive(Clone, Copy, Debug)]
+pub struct IdleTimer {
+    pub id: TimerId,
+    pub token: u64,
+    /// Current value of [`Context::elapsed`](stormglass_sim::node::Context::elapsed).
+    pub elapsed: Instant,
+}
+
+/// The effect of a skip on a timer. Times are on the clock of the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimerRole {
+    /// The timer fires on time, so the skip ends before it.
+    Deadline,
+    /// The timer would find nothing to do until a record arrives. It fires when the skip ends.
+    Poll,
+    /// The timer stands still. Its receivers must not count the skipped time as silence.
+    Heartbeat,
+    /// The timer repeats without effect. It misses whole periods, and so keeps its phase.
+    Periodic(Span),
+    /// The timer triggers checkpoints. It misses whole periods if these would save nothing new.
+    Checkpoint { due: Instant, period: Span },
+}
+
+impl TimerRole {
+    /// Returns this role if the timer has no work, and otherwise [`TimerRole::Deadline`].
+    #[must_use]
+    pub const fn only_if(self, is_idle: bool) -> TimerRole {
+        if is_idle { self } else { TimerRole::Deadline }
+    }
+}
+
+/// A skip of quiet time that begins now.
+#[derive(Clone, Copy, Debug)]
+pub struct QuietSkip {
+    pub length: Span,
+    /// Total of the periods of the checkpoints that are left out.
+    pub checkpoint_delay: Span,
+}

@@ -1,0 +1,54 @@
+//! Tracks whether a job does more than its routine. A rehearsal sees the same as a judged run.
+
+use stormglass_api::ids::CheckpointId;
+use stormglass_cluster::observation::Observation;
+use stormglass_sim::time::Instant;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Activity {
+    /// Time of the last execution or output.
+    pub(crate) worked_at: Instant,
+    /// Time of the last commit of outputs.
+    pub(crate) published_at: Option<Instant>,
+    /// Time of the last failure or operation.
+    pub(crate) disturbed_at: Instant,
+    /// Number of checkpoints that have begun and completed since the last work.
+    pub(crate) idle_checkpoints: u64,
+    /// First checkpoint that has begun since then.
+    first_idle: Option<CheckpointId>,
+}
+
+impl Activity {
+    /// Notes work that later checkpoints must cover.
+    #[inline]
+    pub(crate) const fn on_work(&mut self, now: Instant) {
+        (self.worked_at, self.idle_checkpoints, self.first_idle) = (now, 0, None);
+    }
+
+    pub(super) fn on_observation(&mut self, now: Instant, observation: &Observation) {
+        match *observation {
+            Observation::CheckpointTriggered { checkpoint, .. } => {
+                self.first_idle.get_or_insert(checkpoint);
+            }
+            Observation::CheckpointCompleted { checkpoint, kind, .. } if !kind.is_savepoint() => {
+                self.idle_checkpoints +=
+                    u64::from(self.first_idle.is_some_and(|first| first <= checkpoint));
+            }
+            Observation::CheckpointAborted { .. } | Observation::Leads { .. } => self.on_work(now),
+            Observation::Published { records: 1.., .. } => {
+                (self.worked_at, self.published_at) = (now, Some(now));
+            }
+            Observation::Appended { .. } | Observation::Upserted { .. } => self.worked_at = now,
+            Observation::Suspected { .. }
+            | Observation::Granted { .. }
+            | Observation::FailureCounted { .. }
+            | Observation::Activated { .. }
+            | Observation::Stopped { .. }
+            | Observation::Killed { .. } => {
+                self.on_work(now);
+                self.disturbed_at = now;
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! Finds and skips the [quiet time](stormglass_cluster::quiet) of a job.
+//!
+//! A skip begins at a sample at which the cluster has been healthy for a while, has finished its
+//! work, and has only timers pending. It ends shortly before the next record, fault or deadline.
+//! The decision must not depend on the observers of a run, nor on the input that a rehearsal lacks.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use stormglass_api::log::PartitionEnd;
+use stormglass_cluster::cluster::LoadSettings;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
+use stormglass_engine::node::Node;
+use stormglass_format::plan::{PlannedFault, Trigger};
+use stormglass_format::scenario::{EventKind, Medium, Phase, ProtocolKind, Scenario, TriggerEvent};
+use stormglass_sim::node::MachineId;
+use stormglass_sim::sorted::{SortedMap, ascending};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::world::timers::PendingTimer;
+use stormglass_sql::TableConnector;
+use stormglass_sql::create_table::file_policy::FilePolicy;
+
+use crate::metrics::series::SAMPLE_INTERVAL;
+use crate::outcome::QuietFacts;
+use crate::run::cluster::SimulatedCluster;
+use crate::run::faults::FaultInjector;
+use crate::run::setup::Setup;
+use crate::run::termination::Progress;
+
+/// Start of each run that is simulated in full. Settings that fail an idle cluster show in it.
+const WARM_UP: Span = Span::mins(5);
+/// Minimum time that is simulated after a fault, a failure or an operation.
+const MIN_CALM: Span = Span::mins(1);
+/// Minimum time until the next record or fault.
+const MIN_GAP: Span = Span::secs(10);
+const MIN_SKIP: Span = Span::millis(500);
+/// Time for a record to be readable after its arrival, and for a fetch to be repeated.
+const FETCH_TIME: Span = Span::millis(50);
+/// Time for a source to read all that it can: two held fetches, and a round of alignment.
+const SLOW_FETCH_TIME: Span = Span::secs(5);
+
+/// The time for which the driver has nothing to do for one or all jobs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QuietPeriod {
+    /// The next record, fault or deployment. Without one the run is ending, and skips nothing.
+    awaited: Instant,
+    /// Latest end of a skip.
+    limit: Instant,
+}
+
+impl QuietPeriod {
+    pub(crate) fn before(awaited: Option<Instant>) -> Self {
+        let awaited = awaited.unwrap_or(Instant::FAR);
+        QuietPeriod { awaited, limit: awaited }
+    }
+
+    pub(crate) fn shared_with(self, other: Self) -> Self {
+        QuietPeriod { awaited: self.awaited.min(other.awaited), limit: self.limit.min(other.limit) }
+    }
+
+    pub(crate) fn end(self, now: Instant) -> Option<Instant> {
+        (now + MIN_GAP..Instant::FAR).contains(&self.awaited).then_some(self.limit)
+    }
+}
+
+/// Returns the time until the last sample before `limit`, if that is worth a skip.
+pub(crate) fn skip_length(now: Instant, limit: Instant) -> Option<Span> {
+    let samples = limit.since(now).as_nanos().saturating_sub(1) / SAMPLE_INTERVAL.as_nanos();
+    Some(SAMPLE_INTERVAL * samples).filter(|length| *length >= MIN_SKIP)
+}
+
+/// A time after which a `filesystem` table closes a file or commits a partition, at a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct FileTimeout {
+    after: Span,
+    /// The timeout is checked at the multiples of this interval.
+    check_interval: Span,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct QuietTime {
+    pub is_on: bool,
+    pub facts: QuietFacts,
+    /// Time that is simulated after a disturbance, so that all of its timeouts pass.
+    calm_time: Span,
+    /// Time that is simulated before and after each record.
+    poll_time: Span,
+    /// Number of checkpoints after the last work from which on further ones change nothing.
+    needed_checkpoints: u64,
+    file_timeouts: Vec<FileTimeout>,
+    file_deadlines: BinaryHeap<Reverse<Instant>>,
+    /// The world's count of process starts and ends at the last sample.
+    turnover: u64,
+    /// True time of the next arrival, as last computed.
+    next_arrival: Instant,
+}
+
+impl QuietTime {
+    pub(crate) fn new(setup: &Setup) -> Self {
+        let Setup { scenario, topology, plan, .. } = setup;
+        let Scenario { cluster, network, .. } = &**scenario;
+        let latency = network.latency.max + network.between_zones;
+        // Such a network can fail an idle cluster at any time.
+        let is_unreliable = network.loss.0 > 0
+            || cluster.heartbeat_interval + latency >= cluster.heartbeat_timeout
+            || latency * 4 >= scenario.raft.election_timeout.min;
+        // A scaled record stands for many, and a spout's program can emit at any poll.
+        let is_never_idle =
+            scenario.effective_scale() > 1 || topology.spouts().any(|spout| spout.is_external);
+        let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
+            || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
+        let older = if uses_older_checkpoints { scenario.checkpoint.retained } else { 1 };
+        let timeouts = [
+            cluster.heartbeat_timeout * 2,
+            network.keepalive + network.patience,
+            scenario.store.lost_after * 3,
+        ];
+        QuietTime {
+            is_on: scenario.phases.skip_quiet && !is_unreliable && !is_never_idle,
+            facts: QuietFacts::default(),
+            calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
+            poll_time: FETCH_TIME + scenario.simulated_flow().poll + latency * 4,
+            needed_checkpoints: scenario.checkpoints_per_record() + u64::from(older),
+            file_timeouts: file_timeouts(scenario),
+            file_deadlines: BinaryHeap::new(),
+            turnover: 0,
+            next_arrival: Instant::ZERO,
+        }
+    }
+
+    pub(crate) fn for_next_deployment(&self, setup: &Setup) -> Self {
+        QuietTime { facts: self.facts, ..QuietTime::new(setup) }
+    }
+
+    /// Returns the time that may be skipped if no process objects; `None` if the job is not quiet.
+    pub(crate) fn sample(
+        &mut self,
+        cluster: &mut SimulatedCluster,
+        faults: &FaultInjector,
+        progress: &Progress,
+    ) -> Option<QuietPeriod> {
+        let (now, turnover) = (cluster.world.now(), cluster.world.lifecycle_changes());
+        self.track_files(cluster);
+        let activity = &mut cluster.world.watcher_mut().activity;
+        if std::mem::replace(&mut self.turnover, turnover) != turnover {
+            (activity.disturbed_at, self.next_arrival) = (now, now);
+        }
+        if now < faults.healed_at + SAMPLE_INTERVAL {
+            // Armed faults wait for the next checkpoints, and a clock may have changed its rate.
+            activity.on_work(now);
+            self.next_arrival = now;
+        }
+        let calm_at = activity.disturbed_at.max(faults.healed_at) + self.calm_time;
+        let mut active_at = activity.worked_at;
+        if !self.is_on || now < calm_at.max(Instant::ZERO + WARM_UP).max(active_at + self.poll_time)
+        {
+            return None;
+        }
+        if self.next_arrival <= now {
+            // A micro-batch reads the record only with a later checkpoint.
+            activity.on_work(now);
+            active_at = now;
+            self.next_arrival = next_arrival(cluster);
+        }
+        let phases = cluster.world.watcher().protocols.phases(now, None);
+        if now < active_at + settling_time(cluster) || !phases.contains(Phase::Serving) {
+            return None;
+        }
+        let awaited = [faults.next_due(), next_deployment(cluster, progress)];
+        let awaited = awaited.into_iter().flatten().fold(self.next_arrival, Ord::min);
+        let file_deadline = self.file_deadlines.peek().map_or(Instant::FAR, |first| first.0);
+        let own = cluster.setup.plan.faults.iter().zip(&faults.states).take(cluster.own_faults);
+        let waiting = own.filter(|(_, state)| state.resolved.is_none());
+        let triggers = waiting.filter_map(|(fault, _)| may_fire_at(fault, active_at, cluster));
+        let limit = triggers.fold(awaited.min(file_deadline), Ord::min);
+        Some(QuietPeriod { awaited, limit: limit.max(now + self.poll_time) - self.poll_time })
+    }
+
+    /// Makes checkpoints happen when a file or partition that has received rows can time out.
+    fn track_files(&mut self, cluster: &mut SimulatedCluster) {
+        let now = cluster.world.now();
+        let activity = &mut cluster.world.watcher_mut().activity;
+        if let Some(written_at) = activity.published_at.take() {
+            for FileTimeout { after, check_interval } in &self.file_timeouts {
+                let due = (written_at + *after)
+                    .nanos()
+                    .checked_next_multiple_of(check_interval.as_nanos());
+                self.file_deadlines.extend(due.map(|due| Reverse(Instant(due))));
+            }
+        }
+        while self.file_deadlines.peek().is_some_and(|first| first.0 <= now) {
+            self.file_deadlines.pop();
+            activity.on_work(now);
+        }
+    }
+
+    /// Returns the first true time at which a process of the job has more than its routine to do.
+    pub(crate) fn next_deadline(
+        &self,
+        timers: &[PendingTimer],
+        cluster: &SimulatedCluster,
+    ) -> Instant {
+        let (world, now) = (&cluster.world, cluster.world.now());
+        let own = world.nodes().filter(|node| cluster.layout.contains(*node));
+        let work = own.filter_map(|node| {
+            let (at, clock) = (world.process(node)?.next_work()?, world.clock(node.machine));
+            Some(clock.after(now, at.since(clock.uptime(now))))
+        });
+        let deadline = self.roles(timers, cluster).find(|(_, role)| *role == TimerRole::Deadline);
+        work.fold(deadline.map_or(Instant::FAR, |(timer, _)| timer.at), Ord::min)
+    }
+
+    /// Returns the timers of the job, earliest first, each with its role.
+    fn roles(
+        &self,
+        timers: &[PendingTimer],
+        cluster: &SimulatedCluster,
+    ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
+        let (world, observer) = (&cluster.world, cluster.world.watcher());
+        let mut unpublished = observer.protocols.transactions.unpublished();
+        let are_checkpoints_empty = observer.activity.idle_checkpoints >= self.needed_checkpoints
+            && !unpublished.any(|(task, generation, _)| {
+                observer.protocols.generations.is_current(task, generation)
+            });
+        timers.iter().filter(|timer| cluster.layout.contains(timer.node)).map(move |timer| {
+            let elapsed = world.clock(timer.node.machine).elapsed(world.now());
+            let process = world.process(timer.node).expect("its process is alive");
+            let role = process.timer_role(IdleTimer { id: timer.id, token: timer.token, elapsed });
+            let is_checkpoint = matches!(role, TimerRole::Checkpoint { .. });
+            (*timer, role.only_if(!is_checkpoint || are_checkpoints_empty))
+        })
+    }
+
+    /// Postpones the timers of the job, and informs its processes, checkers and metrics. Returns
+    /// the skip in true time.
+    pub(crate) fn skip_until(
+        &mut self,
+        end: Instant,
+        timers: &[PendingTimer],
+        cluster: &mut SimulatedCluster,
+    ) -> QuietSkip {
+        let roles = Vec::from_iter(self.roles(timers, cluster));
+        let (now, SimulatedCluster { world, layout, .. }) = (cluster.world.now(), cluster);
+        let mut skip = QuietSkip { length: end.since(now), checkpoint_delay: Span::ZERO };
+        let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
+        let periods_in =
+            |span: Span, period: Span| span.as_nanos().div_ceil(period.as_nanos().max(1));
+        for (timer, role) in roles {
+            let clock = world.clock(timer.node.machine);
+            let delay = match role {
+                TimerRole::Deadline => {
+                    assert!(timer.at > end, "no deadline is skipped");
+                    continue;
+                }
+                TimerRole::Poll => Span::ZERO,
+                TimerRole::Heartbeat => clock.measure(now, end),
+                TimerRole::Periodic(period) => {
+                    period * periods_in(clock.measure(timer.at, end), period)
+                }
+                TimerRole::Checkpoint { due, period } => {
+                    checkpoints = periods_in(clock.uptime(end).since(due), period);
+                    leader_delay = period * checkpoints;
+                    skip.checkpoint_delay = clock.after(now, leader_delay).since(now);
+                    leader_delay
+                }
+            };
+            let until = clock.after(timer.at, delay).max(end);
+            world.postpone_timer(&timer, until);
+        }
+        for node in Vec::from_iter(world.nodes().filter(|node| layout.contains(*node))) {
+            let length = world.clock(node.machine).measure(now, end);
+            if let Some(process) = world.process_mut(node) {
+                process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });
+            }
+        }
+        let observer = world.watcher_mut();
+        observer.checkers.on_skip(skip);
+        observer.metrics.on_skip(now, skip, checkpoints);
+        self.facts.skipped += skip.length;
+        self.facts.checkpoints += checkpoints;
+        skip
+    }
+}
+
+fn file_timeouts(scenario: &Scenario) -> Vec<FileTimeout> {
+    let outputs = scenario.origin.script().map(|parsed| parsed.script().outputs());
+    let tables = outputs.iter().flatten().filter_map(|output| output.target);
+    let files = tables.filter(|table| table.connector == TableConnector::Filesystem);
+    let mut timeouts = Vec::new();
+    let mut add = |after: i64, check_interval: i64| {
+        let [after, check_interval] =
+            [after, check_interval].map(|millis| Span::millis(1) * millis.unsigned_abs());
+        timeouts.push(FileTimeout { after, check_interval });
+    };
+    for policy in files.filter_map(|table| FilePolicy::of(table).ok()) {
+        add(policy.rollover_interval, policy.check_interval);
+        add(policy.inactivity_interval, policy.check_interval);
+        add(policy.delay, 1);
+    }
+    ascending(timeouts)
+}
+
+/// Returns one machine for each reading of the clocks by which records arrive: those of services,
+/// and those of workers if these read or generate records themselves.
+fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), MachineId> {
+    let SimulatedCluster { world, layout, setup, .. } = cluster;
+    let mut media = setup.scenario.topic_places().map(|place| place.medium);
+    let is_brokerless = media.any(|medium| !medium.is_none_or(Medium::is_on_broker));
+    let hosts = world.nodes().filter(|node| match world.process(*node) {
+        Some(Node::Service(_)) => layout.contains(*node),
+        Some(Node::Worker(_)) => is_brokerless,
+        _ => false,
+    });
+    let reading = |machine| {
+        Some((
+            (world.clock(machine).elapsed(world.now()), world.machine(machine)?.clock_ppm),
+            machine,
+        ))
+    };
+    hosts.filter_map(|node| reading(node.machine)).collect()
+}
+
+/// Returns the first true time at which any clock reaches the arrival of a record.
+fn next_arrival(cluster: &SimulatedCluster) -> Instant {
+    let (world, setup) = (&cluster.world, &cluster.setup);
+    // The topic of another running job gets records only when that job works.
+    let logs = setup
+        .log
+        .partitions
+        .iter()
+        .filter(|log| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
+    let mut first = Instant::FAR;
+    for (&(elapsed, _), machine) in input_clocks(cluster).iter() {
+        for arrival in logs.clone().filter_map(|log| log.arrival(log.end_at(elapsed))) {
+            first = first.min(world.clock(*machine).after(world.now(), arrival.since(elapsed)));
+        }
+    }
+    first
+}
+
+/// Returns the time after work or an arrival within which polls and heartbeats can still lead to
+/// more work.
+fn settling_time(cluster: &SimulatedCluster) -> Span {
+    let Setup { scenario, topology, upstream, .. } = &*cluster.setup;
+    let (world, now) = (&cluster.world, cluster.world.now());
+    let fastest = cluster
+        .layout
+        .used_machines()
+        .map(|machine| world.clock(machine).elapsed(now))
+        .fold(now, Ord::max);
+    let mut sources = topology.spouts().flat_map(|spout| spout.tasks());
+    let may_lag = upstream.is_some()
+        || sources.any(|task| world.watcher().metrics.lag_of(task, fastest, 1) > 0);
+    let reading = SLOW_FETCH_TIME + scenario.simulated_flow().poll * 2;
+    let balancing = LoadSettings::DEFAULT.window
+        + scenario.cluster.heartbeat_interval
+        + scenario.cluster.monitor_interval;
+    reading * u64::from(may_lag)
+        + balancing * u64::from(scenario.cluster.scheduler == Scheduler::Load)
+}
+
+/// Returns the time at which the job is stopped for an upgrade, or its successor starts.
+fn next_deployment(cluster: &SimulatedCluster, progress: &Progress) -> Option<Instant> {
+    let downtime = cluster.setup.next_hand_over()?.downtime;
+    let stop = cluster.setup.plan.operations.last().map(|upgrade| upgrade.at);
+    progress.stopped_at.map(|at| at + downtime).or(stop)
+}
+
+/// Returns the next time at which routine events can fire the trigger of a fault. They get as many
+/// rounds as the trigger counts, after each work and after each of its start times.
+fn may_fire_at(
+    fault: &PlannedFault,
+    active_at: Instant,
+    cluster: &SimulatedCluster,
+) -> Option<Instant> {
+    use EventKind::{Executed, Granted, Restored, Running, Suspected, WorkerStarted};
+    let Trigger::On(trigger) = &fault.trigger else { return None };
+    let routine = trigger.chain().filter(|stage| match stage.event {
+        TriggerEvent::Observed(
+            Executed | Granted | Restored | Running | Suspected | WorkerStarted,
+        ) => false,
+        TriggerEvent::Observed(_) => true,
+        TriggerEvent::Entered(phase) => phase.protocol() != ProtocolKind::Recovery,
+    });
+    let (now, Scenario { checkpoint, cluster: settings, .. }) =
+        (cluster.world.now(), &*cluster.setup.scenario);
+    let interval = checkpoint.adaptive.map_or(checkpoint.interval, |adaptive| adaptive.max);
+    // Supervisors have the rarest heartbeats.
+    let round = (interval + checkpoint.min_pause).max(settings.heartbeat_interval * 5);
+    let counts = trigger
+        .chain()
+        .map(|stage| u64::from(stage.nth) + u64::from(stage.checkpoint.unwrap_or(0)));
+    let patience = round * (2 * counts.sum::<u64>());
+    let starts =
+        routine.map(|stage| active_at.max(Instant::ZERO + stage.since.unwrap_or_default()));
+    starts.filter(|start| now < *start + patience).min()
+}

@@ -1,0 +1,78 @@
+//! The timers and clocks of an idle world, for a driver that skips time in which nothing happens.
+
+use alloc::vec::Vec;
+
+use crate::machine::clock::Clock;
+use crate::node::{MachineId, NodeId, Process, TimerId};
+use crate::time::{Instant, Span};
+use crate::world::World;
+use crate::world::kernel::Envelope;
+use crate::world::queue::Handle;
+
+#[derive(Clone, Copy, Debug)]
+pub struct PendingTimer {
+    pub id: TimerId,
+    pub node: NodeId,
+    pub token: u64,
+    /// True time at which it fires.
+    pub at: Instant,
+}
+
+/// The monotonic clock of a machine. It converts no true time that lies in the past.
+#[derive(Clone, Copy, Debug)]
+pub struct MachineClock<'w>(&'w Clock);
+
+impl MachineClock<'_> {
+    /// Returns [`Context::now`](crate::node::Context::now) at a true time.
+    pub fn uptime(self, at: Instant) -> Instant {
+        Instant::ZERO + self.elapsed(at).since(self.0.booted)
+    }
+    /// Returns [`Context::elapsed`](crate::node::Context::elapsed) at a true time.
+    pub fn elapsed(self, at: Instant) -> Instant {
+        self.0.monotonic(at)
+    }
+    /// Returns the span that the clock measures between two true times.
+    pub fn measure(self, from: Instant, until: Instant) -> Span {
+        self.elapsed(until).since(self.elapsed(from))
+    }
+    /// Returns the first true time at which the clock has advanced by `span`.
+    pub fn after(self, from: Instant, span: Span) -> Instant {
+        self.0.deadline(from, span)
+    }
+}
+
+impl<P: Process, W> World<P, W> {
+    /// Returns the timers of all live processes, or `None` if any other event is pending: a
+    /// message, a disk operation, a start or the end of a fault.
+    pub fn idle_timers(&self) -> Option<Vec<PendingTimer>> {
+        let kernel = &self.kernel;
+        if !kernel.queue.items().all(|envelope| matches!(envelope, Envelope::Timer { .. })) {
+            return None;
+        }
+        let timer = |(at, handle): (Instant, Handle)| match *kernel.queue.get(handle)? {
+            Envelope::Timer { owner, token, .. } if kernel.is_alive(owner) => {
+                let node = kernel.nodes[owner.slot as usize].id;
+                Some(PendingTimer { id: TimerId(handle.0), node, token, at })
+            }
+            _ => None,
+        };
+        Some(kernel.queue.find(|_| true).into_iter().filter_map(timer).collect())
+    }
+
+    /// Makes a timer fire at a later true time.
+    ///
+    /// # Panics
+    /// If the timer is no longer pending.
+    pub fn postpone_timer(&mut self, timer: &PendingTimer, until: Instant) {
+        if until > timer.at {
+            let is_pending = self.kernel.queue.reschedule(Handle(timer.id.0), until);
+            assert!(is_pending, "only a pending timer is postponed");
+        }
+    }
+
+    /// # Panics
+    /// If there is no such machine.
+    pub fn clock(&self, machine: MachineId) -> MachineClock<'_> {
+        MachineClock(&self.kernel.machines[usize::from(machine.0)].clock)
+    }
+}
