@@ -195,6 +195,24 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
 }
 
 #[test]
+fn a_calm_job_outlasts_a_backlog_of_conditional_updates() {
+    let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
+        "job" => name == "shipped",
+        "shipped topology" => name == "known-words",
+        "table of look-ups" => name == "with updates",
+        "run" => name == "long and calm",
+        "recovery" => name == "acking",
+        "medium" => name == "expiring segments",
+        "group" | "declared keys" => name == "none",
+        _ => true,
+    });
+    let text = job.text();
+    for line in ["acking.message-timeout = '5m'", "input.retention = '5m'"] {
+        assert!(text.contains(line), "{text}");
+    }
+}
+
+#[test]
 fn a_start_from_offsets_emits_literal_rows_again() {
     assert_eq!(run_saved("values-from-offsets", 1, None).published["t"], 4);
 }

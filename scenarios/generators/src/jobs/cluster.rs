@@ -166,12 +166,27 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if is_calm(draft) && has_burst && draft.sets("acking.message-timeout") {
         draft.set("acking.message-timeout", "'30s'");
     }
-    // A task makes only some 20 conditional updates a second, so a file takes minutes.
-    let is_slow = has_burst && draft.sets("topology.settings.updates");
-    if is_calm(draft) && is_slow && draft.accepted().recovery.takes_checkpoints() {
-        draft.set("checkpoint.timeout", "'5m'");
+    if is_calm(draft) && draft.sets("topology.settings.updates") {
+        outlast_backlog(draft);
     }
     draft.validate(draft.overrides)
+}
+
+/// Lets records wait for minutes. Conditional updates of a frequent word contend for one row, so
+/// that a task makes at most some 20 a second, and can fall behind at any rate that is drawn.
+fn outlast_backlog(draft: &mut Draft<'_>) {
+    const PATIENCE: &str = "'5m'";
+    if draft.accepted().recovery.takes_checkpoints() {
+        draft.set("checkpoint.timeout", PATIENCE);
+    }
+    if draft.sets("services.events.group") {
+        draft.set("services.events.group.max-poll-interval", PATIENCE);
+    }
+    for key in ["acking.message-timeout", "input.retention"] {
+        if draft.sets(key) {
+            draft.set(key, PATIENCE);
+        }
+    }
 }
 
 /// Draws all dimensions of a group. Returns `None` if the job is refused with them.
