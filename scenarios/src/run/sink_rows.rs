@@ -40,6 +40,9 @@ pub(super) fn compare_with_whole_input(
         observer.rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows_with(&lost))
     });
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
+    let recorder = cluster.world.watcher().rows.as_ref().filter(|_| visible.is_some());
+    let messages = recorder.map_or(Vec::new(), |recorder| recorder.distinct_messages());
+    let distinct_messages = |sink: &Component| visible_outputs(topology, sink, &messages);
     let restarted = cluster.restarts().last().map(RestartFacts::decided);
     let restarted = restarted.or(cluster.setup.old_run().map(|old| old.facts.at));
     let rows_since_restart = |sink: &Component| {
@@ -69,6 +72,7 @@ pub(super) fn compare_with_whole_input(
         suspends_expiry: cluster.setup.lasting_job.is_some(),
         is_plan_checked_later: cluster.setup.next_hand_over().is_some_and(|how| !how.changes_job),
         outputs: &outputs,
+        distinct_messages: &distinct_messages,
         rows_since_restart: &rows_since_restart,
         without_expiry,
     });

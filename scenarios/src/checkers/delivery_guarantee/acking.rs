@@ -146,6 +146,8 @@ struct ComponentEffects {
     applied: Vec<TupleSet>,
     /// Updates in the current state, for a keyed component whose state is rebuilt from the input.
     rebuilt: Vec<TupleSet>,
+    /// A sink's published outputs of timers, which `applied` does not keep.
+    timer_outputs: BTreeSet<(Root, Child)>,
     /// Records that need not take effect here.
     exempt: RecordSet,
     total: u64,
@@ -359,7 +361,9 @@ impl AckingChecker {
         let component = usize::from(self.component_of(task));
         let effects = &mut self.effects[component];
         effects.total += 1;
-        if let Some(applied) = effects.applied.first_mut() {
+        if root.is_timer() {
+            effects.duplicates += u64::from(!effects.timer_outputs.insert((root, child)));
+        } else if let Some(applied) = effects.applied.first_mut() {
             effects.duplicates += u64::from(!applied.insert(root, child));
         }
     }

@@ -40,8 +40,10 @@ pub(super) fn judge(
         return Err(Skipped::EventTimeLost);
     }
     let (lasting, visible) = (run.oracle_table(sink), run.visible_table(reference, sink));
-    let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
-    let processing = run.processing(sink, table);
+    let deduplicated = run.deduplicated_table(reference, sink);
+    let exact = lasting.or(deduplicated.as_ref());
+    let table = exact.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+    let processing = exact.map_or(run.processing(sink, table), |_| Processing::ExactlyOnce);
     if processing == Processing::Inexact {
         let RunEnd { restarts, replayed, .. } = *run.end;
         return Err(Skipped::EffectsRepeated { restarts, replayed });

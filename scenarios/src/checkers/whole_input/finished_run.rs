@@ -48,6 +48,8 @@ pub(crate) struct RunEnd<'a> {
     /// Returns the visible outputs of a sink, and those of its lost transactions, which `no-loss`
     /// judges. `None` if they were not kept because the oracle has them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
+    /// Returns the first copy of each of those outputs, if the sink publishes to a queue.
+    pub(crate) distinct_messages: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
     /// Returns the rows that a sink has shown since the last restart, or since the start.
     pub(crate) rows_since_restart: &'a dyn Fn(&Component) -> BTreeSet<Vec<Value>>,
     /// Runs the seed again with state that does not expire. Returns no results if it cannot.
@@ -83,9 +85,23 @@ impl FinishedRun<'_> {
         if !is_direct && self.oracle_table(sink).is_some() || self.recovery.has_mixed_results() {
             return None;
         }
-        let mut table = SinkResults::default();
-        (self.end.outputs)(sink)?.iter().for_each(|output| table.apply_output(reference, output));
-        Some(table)
+        Some(table_of(reference, &(self.end.outputs)(sink)?))
+    }
+
+    /// Returns the table of a queue without repeated messages, if nothing but outputs was repeated.
+    /// Each record has then taken effect once in that table.
+    pub(super) fn deduplicated_table(
+        &self,
+        reference: &dyn WholeInput,
+        sink: &Component,
+    ) -> Option<SinkResults> {
+        let DuplicateFacts { updates, outputs, lost } = self.recovery.duplicates();
+        let repeats_only_outputs =
+            outputs > 0 && [self.end.restarts, self.end.replayed, updates, lost] == [0; 4];
+        if !repeats_only_outputs || self.recovery.has_mixed_results() {
+            return None;
+        }
+        Some(table_of(reference, &(self.end.distinct_messages)(sink)?))
     }
 
     /// Returns the reason if no job has processed the whole input of a sink.
@@ -356,6 +372,12 @@ impl FinishedRun<'_> {
         }
         watermarks
     }
+}
+
+fn table_of(reference: &dyn WholeInput, outputs: &[Vec<Value>]) -> SinkResults {
+    let mut table = SinkResults::default();
+    outputs.iter().for_each(|output| table.apply_output(reference, output));
+    table
 }
 
 pub(super) fn has_event_time(component: &Component) -> bool {

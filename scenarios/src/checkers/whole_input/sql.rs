@@ -144,7 +144,9 @@ impl<'a> SqlCheck<'a> {
         let lasting = self.run.oracle_table(sink);
         let lasting =
             lasting.filter(|_| visible.is_none() || lacks_records || self.run.is_disturbed());
-        let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+        let deduplicated = self.run.deduplicated_table(oracle, sink);
+        let exact = lasting.or(deduplicated.as_ref());
+        let table = exact.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
         let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
         let rules = self.rules_before(sink);
         // A large run that has kept only a checksum is repeated if its rows are needed.
@@ -165,7 +167,7 @@ impl<'a> SqlCheck<'a> {
         let lacks_last_timers = self.run.recovery.has_stopped_before_timers(sink)
             || lasting.is_some() && self.run.has_uncommitted_timers(sink);
         let mut run = SinkRun {
-            processing: self.run.processing(sink, table),
+            processing: exact.map_or(self.run.processing(sink, table), |_| Processing::ExactlyOnce),
             table: FinalTable {
                 rows: table.counts(),
                 deleted_keys: table.deleted_keys(),

@@ -123,6 +123,8 @@ struct SinkRecorder {
     /// By key: index of its latest change.
     latest: BTreeMap<u64, usize>,
     stored: BTreeMap<StoredId, StoredCopies>,
+    /// For a queue: indices of the changes whose message it already had.
+    repeated_messages: BTreeSet<usize>,
     /// For a distributed table: fingerprint of the values, by fingerprint of their encoding.
     encodings: BTreeMap<u64, u64>,
     /// For a distributed table: encoding fingerprint of each pending write, by key and timestamp.
@@ -222,6 +224,18 @@ impl RowRecorder {
             rows
         });
         rows.collect()
+    }
+
+    /// Returns the changes of the sinks that publish to a queue, with each message once.
+    pub(crate) fn distinct_messages(&self) -> Vec<SinkRows> {
+        let queues = self.sinks.iter().flatten().filter(|sink| sink.target == SinkTarget::Queue);
+        Vec::from_iter(queues.map(|SinkRecorder { rows, repeated_messages, .. }| {
+            let mut rows = rows.clone();
+            let changes = rows.changes.into_iter().enumerate();
+            let first = changes.filter(|(at, _)| !repeated_messages.contains(at));
+            rows.changes = first.map(|(_, change)| change).collect();
+            rows
+        }))
     }
 
     pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
@@ -390,6 +404,7 @@ impl SinkRecorder {
             earlier_sums: BTreeMap::new(),
             latest: BTreeMap::new(),
             stored: BTreeMap::new(),
+            repeated_messages: BTreeSet::new(),
             encodings: BTreeMap::new(),
             pending_writes: BTreeMap::new(),
             timestamps: BTreeMap::new(),
@@ -469,8 +484,16 @@ impl SinkRecorder {
             SinkTarget::Queue => StoredId::Message(root, child),
             _ => StoredId::Row(print),
         };
+        self.write_copy(at, stored, id);
+    }
+
+    /// Makes one more copy of a stored output visible.
+    fn write_copy(&mut self, at: Instant, stored: StoredId, id: OutputId) {
         if let Some(copies) = self.stored.get_mut(&stored) {
             copies.visible += 1;
+            if copies.visible > 1 && self.target == SinkTarget::Queue {
+                self.repeated_messages.insert(self.rows.changes.len());
+            }
         }
         self.write(at, id);
     }
@@ -560,9 +583,8 @@ impl SinkRecorder {
         let Some(copies) = self.stored.get_mut(&stored) else { return };
         copies.found += 1;
         if copies.found > copies.visible {
-            copies.visible += 1;
             let print = copies.fingerprint;
-            self.find_output(print).into_iter().for_each(|id| self.write(at, id));
+            self.find_output(print).into_iter().for_each(|id| self.write_copy(at, stored, id));
         }
     }
 }

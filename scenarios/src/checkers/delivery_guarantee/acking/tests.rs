@@ -229,6 +229,16 @@ fn what_comes_again_is_counted_and_allowed() {
 }
 
 #[test]
+fn a_repeated_output_of_a_timer_is_counted() {
+    let mut history = History::new();
+    for round in [1, 2, 1] {
+        let (task, root, child) = (PUBLISH, Root::timer(G, round), COUNTED);
+        history.observe(Observation::Appended { task, generation: G, root, child, print: 0 });
+    }
+    assert_eq!(history.checker.duplicates(), DuplicateFacts { updates: 0, outputs: 1, lost: 0 });
+}
+
+#[test]
 fn what_was_undone_is_no_duplicate() {
     let mut history = History::new();
     history.execute(COUNT, WORDS, 0, WORD);
