@@ -12,7 +12,7 @@ use stormglass_audit::hard_input::HardInputCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
-use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Threshold};
+use stormglass_format::scenario::{PaceSource, ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
@@ -435,7 +435,7 @@ impl Unjudged {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InputFacts {
     /// Number of real records that one simulated record stands for, if the run is scaled down.
     /// All counts and rates of an outcome are those of simulated records.
@@ -448,6 +448,12 @@ pub struct InputFacts {
     /// Time until the last record arrives.
     #[serde(rename = "duration_ns", serialize_with = "span")]
     pub duration: Span,
+    /// By table: the origin of its arrival times, if the input keeps a recorded pace.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pace: BTreeMap<String, PaceSource>,
+    /// Time that such an input has taken in reality.
+    #[serde(skip)]
+    pub recorded: Span,
     pub partitions: u16,
     /// Time at which a job that has finished had caught up with `input.backlog`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -320,12 +320,9 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn check_record(&self, _record: &Record) -> Outcome {
         Ok(())
     }
-    /// Returns each column that none of the records has, with a field whose name differs from it
-    /// only in case. The report warns about these.
-    fn miscased_columns(
-        &self,
-        _records: &mut dyn Iterator<Item = Record>,
-    ) -> Vec<(String, String)> {
+    /// Returns each column that is needed and has no value in any of the records, with the likely
+    /// cause. The report warns about these.
+    fn empty_columns(&self, _records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         Vec::new()
     }
     /// Called when the tuple tree of a record is complete (at-least-once mode).

@@ -95,8 +95,8 @@ fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Fil
         // Only the times of a seed tell its place among the others.
         let mut setup =
             Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
-        let duration = setup.input_duration();
-        setup.plan.add_rescale(tasks, duration);
+        let middle = setup.scenario.pace.busy.middle(setup.input_duration());
+        setup.plan.add_rescale(tasks, middle);
         setup.plan.operation_specs()
     };
     let operations = operations.iter().map(SettingsValue::write);

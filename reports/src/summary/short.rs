@@ -1,7 +1,7 @@
 //! The short report of a run: the verdict, its remedy, all warnings, the faults, a few rows, and
 //! the command that repeats the run.
 
-use stormglass_format::scenario::{InputSource, ScenarioScript};
+use stormglass_format::scenario::{InputSource, PaceSource, ScenarioScript};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
 use stormglass_sim::time::Span;
@@ -150,6 +150,7 @@ impl Report<'_> {
         self.entries("risk", risks)
             + &self.note_lines(&notes)
             + &self.entries("input", self.generated_input())
+            + &self.entries("pace", self.pace())
             + &self.entries("late", self.late_records())
             + &self.terminal.line("faults", &(self.fault_summary() + "; --verbose shows more"))
     }
@@ -166,6 +167,25 @@ impl Report<'_> {
             _ => join_with_and(&tables),
         };
         Some(format!("generated rows for {tables}; --input TABLE=FILE reads yours"))
+    }
+
+    fn pace(&self) -> Option<String> {
+        let input = &self.outcome.input;
+        let describe = |source: &PaceSource| {
+            let tables = input.pace.iter().filter(|(_, other)| *other == source);
+            let tables = join_with_and(&Vec::from_iter(tables.map(|(table, _)| table.clone())));
+            match source {
+                PaceSource::Timestamps => format!("{tables} by the times of records"),
+                PaceSource::Column(column) => format!("{tables} by `{column}`"),
+                PaceSource::Start => format!("{tables} at the start"),
+                PaceSource::Spread => format!("{tables} spread evenly"),
+            }
+        };
+        let sources = distinct(input.pace.values().map(describe)).join("; ");
+        let [recorded, simulated] = [input.recorded, input.duration].map(words::span);
+        let slower = (input.duration > input.recorded * 2).then(|| format!(", in {simulated}"));
+        (!sources.is_empty())
+            .then(|| format!("{recorded} of samples{}: {sources}", slower.unwrap_or_default()))
     }
 
     fn late_records(&self) -> Option<String> {

@@ -795,11 +795,16 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             idles: true,
         },
         Warning::NothingToLookUp { bolt: name("known"), service: name("words") },
-        Warning::MiscasedColumn {
+        Warning::EmptyColumn {
             table: name("orders"),
             column: name("amount"),
-            field: name("Amount"),
             place: name("orders.jsonl"),
+            cause: UserText("there is no field `amount`".into()),
+        },
+        Warning::MisreadTime {
+            table: name("orders"),
+            column: name("ms"),
+            mistake: UserText("1,000 times too large".into()),
         },
         Warning::ParseErrorsIgnored {
             table: name("orders"),

@@ -22,7 +22,7 @@ pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
     UpgradeFindings,
 };
-pub use self::input::UpgradeInput;
+pub use self::input::{GivenRecords, UpgradeInput};
 pub use self::on_flink::HostedUpgrade;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
@@ -196,14 +196,14 @@ pub fn upgrade(
         findings.chains = [&old, &new].map(chains);
     }
 
-    let mut stopped = RunningJob::new(&old);
+    let mut stopped = RunningJob::new(&old, input.epoch);
     let old_outcome = stopped.read(input, input.stop);
     let old_outcome =
         old_outcome.and_then(|()| if options.drains { stopped.drain() } else { Ok(()) });
     findings.before = stopped.take_changes();
 
     // The reference is the new job, run from the first record.
-    let mut reference = RunningJob::new(&new);
+    let mut reference = RunningJob::new(&new, input.epoch);
     let mut reference_before = SinkChanges::new();
     let mut new_outcome = reference.read(input, input.stop);
     let audit = reference.saved_audit();

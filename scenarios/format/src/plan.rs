@@ -133,18 +133,18 @@ pub struct Resolved {
 }
 
 impl Plan {
-    /// Adds an upgrade to these numbers of tasks, halfway through an input of this duration. If the
-    /// job ends before that, the upgrade comes halfway to its end.
-    pub fn add_rescale(&mut self, tasks: BTreeMap<String, u16>, duration: Span) {
-        let half = |time: Span| Instant::ZERO + time.scale(1, 2);
+    /// Adds an upgrade to these numbers of tasks in the `middle` of the input. If the job
+    /// ends before that, the upgrade comes halfway to its end.
+    pub fn add_rescale(&mut self, tasks: BTreeMap<String, u16>, middle: Span) {
+        let middle = Instant::ZERO + middle;
         let end = self.operations.last().filter(|last| {
-            last.at <= half(duration)
+            last.at <= middle
                 && matches!(
                     last.operation,
                     Operation::StopWithSavepoint { .. } | Operation::Kill {}
                 )
         });
-        let at = half(end.map_or(duration, |end| end.at.since(Instant::ZERO)));
+        let at = end.map_or(middle, |end| Instant(end.at.nanos() / 2));
         let index = self.operations.partition_point(|other| other.at < at);
         let operation = Operation::rescale(tasks);
         self.operations.insert(index, PlannedOperation { at, operation, patience: None });

@@ -63,7 +63,7 @@ use stormglass_sim::settings::{
     settings,
 };
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Names, Rate, Share};
+use stormglass_sim::units::{Between, Names, Rate, Share};
 
 use crate::problem::Diagnostic;
 
@@ -111,6 +111,7 @@ pub use fault::trigger::{
     EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
 };
 pub use fault::{FaultSpec, TriggerSpec};
+pub use input::pace::{BusyTime, Pace, PaceSource, RecordedPace};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
@@ -286,6 +287,9 @@ pub struct Scenario {
     /// Label of the alternative that the seed drew, by name of the choice.
     #[setting(skip)]
     pub drew: BTreeMap<String, String>,
+    /// The times that follow from the records of a run, once they are loaded.
+    #[setting(skip)]
+    pub pace: RecordedPace,
     /// Source text of the scenario; ignored in comparisons.
     #[setting(skip)]
     pub origin: SourceText,
@@ -392,7 +396,14 @@ impl Scenario {
 
     /// Returns the reading of a correct wall clock at the start of a run, as time since 1970.
     pub fn clock_epoch(&self) -> Span {
-        self.origin.script().map_or(Span::ZERO, |_| stormglass_sql::SCRIPT_EPOCH)
+        self.origin
+            .script()
+            .map_or(Span::ZERO, |_| self.pace.epoch.unwrap_or(stormglass_sql::SCRIPT_EPOCH))
+    }
+
+    /// Returns the times of `phases.storm` since the start of the run, for an input of this length.
+    pub fn storm(&self, duration: Span) -> Between<Span> {
+        self.pace.busy.place_range(self.phases.fault_window(duration), duration)
     }
 
     /// Returns the time that the job has to finish after the last fault and the end of the input

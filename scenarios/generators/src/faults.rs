@@ -106,7 +106,7 @@ fn check_time(
     duration: Span,
 ) -> Result<(), Diagnostic> {
     let TriggerSpec::At(Time::At(time)) = spec.when else { return Ok(()) };
-    let storm = scenario.phases.fault_window(duration);
+    let storm = scenario.storm(duration);
     // The time that a job needs for a backlog is not known in advance.
     if storm.min <= time.min && time.max <= storm.max + scenario.input.backlog.unwrap_or_default() {
         return Ok(());
@@ -129,7 +129,7 @@ fn repetitions(
     if !rng.random_bool("chance", spec.chance.0) {
         return Vec::new();
     }
-    let window = scenario.phases.fault_window(duration);
+    let window = scenario.storm(duration);
     let mut faults: Vec<PlannedFault> = Vec::new();
     for number in 0..u64::from(rng.sample("times", &spec.times)) {
         // The first repetition uses the fault's own random stream.

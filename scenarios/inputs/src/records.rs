@@ -9,7 +9,7 @@ use stormglass_api::component::{Record, Spout};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InitialBacklog, InputLog, PartitionWriter, SegmentStore};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSettings, InputSource, MAX_RECORDS, Scenario};
+use stormglass_format::scenario::{InputSettings, InputSource, MAX_RECORDS, Pace, Scenario};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::settings::suggest;
@@ -23,6 +23,7 @@ use crate::file::jsonl::JsonlParser;
 use crate::file::{InputFile, Loader, whole_record};
 
 mod irregularities;
+mod pace;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ mod zipf;
 use crate::file::{FileRecords, RecordParser};
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
+pub use pace::keep_pace;
 use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
 
@@ -74,7 +76,12 @@ pub fn for_topic(
     let readers = if is_captured { &[] } else { readers };
     let script = scenario.origin.script();
     let table = script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
-    let log = build(&scenario.simulated_input(input), readers, table, registry, seed, loader);
+    let mut simulated = scenario.simulated_input(input);
+    if input.pace == Pace::Recorded {
+        // `keep_pace` applies these to the final times.
+        (simulated.lasting, simulated.backlog, simulated.repeats) = (None, None, None);
+    }
+    let log = build(&simulated, readers, table, registry, seed, loader);
     log.map_err(|problem| {
         if problem.location.is_some() {
             return problem;
@@ -102,8 +109,8 @@ fn build(
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
     let stamped = |nanos: u64, record: Option<Record>| match table {
-        Some(_) => Some(tables::stamped(record?, Instant(nanos))),
-        None => record,
+        Some(_) if input.pace == Pace::Rate => Some(tables::stamped(record?, Instant(nanos))),
+        _ => record,
     };
     let line_reader = table.map(|table| table.line_reader(input.source.file()));
     let whole_records =

@@ -235,7 +235,7 @@ fn new_observer(
     own_faults: usize,
 ) -> RunObserver {
     let duration = setup.input_duration();
-    let Between { min, max } = setup.scenario.phases.fault_window(duration);
+    let Between { min, max } = setup.scenario.storm(duration);
     let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
     let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = setup;
     let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));

@@ -113,6 +113,8 @@ pub(super) fn outcome(
                 .map(|catch_up| catch_up.behind_until.nanos()),
             partitions: log.partitions.len() as u16,
             digest: cluster.setup.file_digest(),
+            pace: scenario.pace.sources.iter().cloned().collect(),
+            recorded: scenario.pace.recorded,
         },
         topic: cluster.setup.topic.clone(),
         submitted: Vec::new(),

@@ -392,7 +392,8 @@ fn lasting_subject(warning: &Warning) -> Option<&str> {
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
-        | Warning::MiscasedColumn { table: name, .. } => Some(&name.0),
+        | Warning::EmptyColumn { table: name, .. }
+        | Warning::MisreadTime { table: name, .. } => Some(&name.0),
         Warning::SettingAssumed { condition } => Some(&condition.0),
         _ => None,
     }

@@ -49,7 +49,7 @@ impl Setup {
         Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, readers)?;
             let input = input.joined_or_copied(scenario, topology, seed, &[]);
-            let plan = faults::plan(scenario, seed, input.duration())?;
+            let plan = input.plan(scenario, seed)?;
             Ok((input, plan))
         })?
         .with_expected_rows(loader)
@@ -101,12 +101,13 @@ impl Setup {
         let mut scenario = scenario.try_drawn(seed)?.with_programs(registry.programs(), seed)?;
         let rescale = take_rescale(&mut scenario, registry)?;
         let topology = scenario.initial_topology(registry, None)?;
-        let (Input { mut log, published, topic, upstream, notes }, mut plan) =
+        let (Input { mut log, published, topic, upstream, notes, pace }, mut plan) =
             input(&scenario, &topology)?;
+        scenario.pace = pace;
         if let Some(tasks) = rescale {
             // A saved plan has the upgrade already.
             if !plan.operations.iter().any(|planned| planned.operation.is_upgrade()) {
-                plan.add_rescale(tasks, records::duration(&log));
+                plan.add_rescale(tasks, scenario.pace.busy.middle(records::duration(&log)));
             }
             scenario.operations = plan.operation_specs();
         }
@@ -117,7 +118,7 @@ impl Setup {
             })?;
         }
         let loaded = scenario.origin.script().and_then(|parsed| {
-            parsed.script().with_initial_rows(|table| {
+            parsed.script().with_initial_rows(scenario.clock_epoch(), |table| {
                 let (source, records) = table_input(&scenario, &topology, &log, table)?;
                 // Another job publishes its rows during the run.
                 (!matches!(source, InputSource::Topic { .. })).then(|| records.collect())
@@ -125,6 +126,10 @@ impl Setup {
         });
         let mut topology = match &loaded {
             Some(script) => scenario.initial_topology(registry, Some(script))?,
+            // Hosted operators get the start of the clock with their topology.
+            None if scenario.has_jar() && scenario.pace.epoch.is_some() => {
+                scenario.initial_topology(registry, None)?
+            }
             None => topology,
         };
         let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref())?;
@@ -188,14 +193,15 @@ impl Setup {
             let setup = Setup::build(&other, registry, seed, |other, topology| {
                 let input =
                     upstream::build_input(other, topology, registry, seed, &loader, &[&host])?;
-                let Input { log, published, topic, notes, .. } = input.copied();
-                let mut plan = faults::plan(other, seed, records::duration(&log))?;
+                let input = input.copied();
+                let mut plan = input.plan(other, seed)?;
+                let Input { log, published, topic, notes, .. } = input;
                 for operation in &mut plan.operations {
                     operation.at += delay;
                 }
                 let (log, published) =
                     (delayed(&log, delay), published.map(|log| delayed(&log, delay)));
-                Ok((Input { log, published, topic, upstream: None, notes }, plan))
+                Ok((Input { published, topic, notes, ..Input::from(log) }, plan))
             })?;
             self.submitted.push(Submission { at, setup: setup.with_expected_rows(&loader)? });
         }

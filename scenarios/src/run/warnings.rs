@@ -1,8 +1,7 @@
 //! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
-//! effect, columns in the wrong case, defects of Flink, and planted bugs that break no invariant.
+//! effect, columns without values, defects of Flink, and planted bugs that break no invariant.
 
 use stormglass_api::ids::{Partition, ServiceId};
-use stormglass_api::log::InputLog;
 use stormglass_api::operators::pattern::TIMED_OUT;
 use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::TableAccess;
@@ -20,7 +19,7 @@ use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
-use stormglass_sql::{SCRIPT_EPOCH, timestamp_text};
+use stormglass_sql::{is_plausible_time, timestamp_text};
 use stormglass_sql_reference::flink_defects::defects_on;
 use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 use stormglass_verdict::checks::Warning;
@@ -69,8 +68,7 @@ pub(super) fn of_run(
     warnings.extend(inapplicable_settings(&setup.scenario));
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
-    warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
-    warnings.extend(ignored_input(setup));
+    warnings.extend(setup.sample_warnings());
     if setup.scenario.interval_during_backlog().is_some() {
         let setting = Name("checkpoint.interval-during-backlog".into());
         warnings.push(Warning::BacklogReported { setting });
@@ -122,7 +120,7 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
     let mut defects = if is_known { Vec::new() } else { flink_defects(script) };
     let has_files = is_known || !records.is_empty();
     for records in reading_orders(records).into_iter().filter(|_| has_files) {
-        let empty = InputStep { clock: SCRIPT_EPOCH.as_millis(), ..InputStep::default() };
+        let empty = InputStep { clock: scenario.clock_epoch().as_millis(), ..InputStep::default() };
         let step = |record| InputStep { records: vec![record], ..empty.clone() };
         let last = InputStep { ended: tables.clone(), ..empty.clone() };
         let steps = Vec::from_iter(records.into_iter().map(step).chain([last]));
@@ -180,28 +178,55 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
     warnings
 }
 
-/// Warns about columns that are null because their fields have names in another case.
-fn miscased_columns(scenario: &Scenario, topology: &Topology, log: &InputLog) -> Vec<Warning> {
+impl Setup {
+    /// Returns the warnings about input records that do not fit their tables.
+    pub fn sample_warnings(&self) -> Vec<Warning> {
+        [empty_columns(self), misread_times(self), ignored_input(self)].concat()
+    }
+}
+
+fn empty_columns(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    for component in topology.components() {
+    for component in topology.spouts().filter(|spout| !spout.partitions.is_empty()) {
         let ComponentKind::Spout(spout) = &component.kind else { continue };
-        let partitions = component.partitions.clone();
-        let partitions = partitions.filter_map(|at| log.partitions.get(usize::from(at)));
-        for (column, field) in
-            spout.miscased_columns(&mut partitions.flat_map(|partition| partition.records()))
-        {
-            let first = Partition(component.partitions.start);
-            let place = match &scenario.place_of(first).settings.source {
-                InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => file.clone(),
-                _ => format!("topic {}", topology.topic_of(first).0),
-            };
-            warnings.push(Warning::MiscasedColumn {
+        let input = table_input(scenario, topology, log, &component.name);
+        let Some((source, records)) = input else { continue };
+        let place = match source.file() {
+            Some(file) => file.to_string(),
+            None if matches!(source, InputSource::Rows { .. }) => continue,
+            None => format!("topic {}", topology.topic_of(Partition(component.partitions.start)).0),
+        };
+        for (column, cause) in spout.empty_columns(&mut records.map(|(record, _)| record)) {
+            warnings.push(Warning::EmptyColumn {
                 table: component_name(component),
                 column: Name(column),
-                field: Name(field),
-                place: Name(place),
+                place: Name(place.clone()),
+                cause: UserText(cause),
             });
         }
+    }
+    warnings
+}
+
+fn misread_times(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
+    let Some(parsed) = scenario.origin.script() else { return Vec::new() };
+    let (job, mut warnings) = (&parsed.script().job, Vec::new());
+    for name in parsed.script().sources().into_iter().map(|table| &table.name) {
+        let input = table_input(scenario, topology, log, name);
+        let input = input.filter(|(source, _)| source.file().is_some());
+        let Some(((_, records), codec)) = input.zip(parsed.script().codec(name)) else { continue };
+        let mut records = records.map(|(record, _)| record).peekable();
+        let first = records.peek().map_or(0, |record| record.timestamp());
+        let mut found = codec.0.misread_times(&job.expressions_over(name), &mut records);
+        if found.is_empty() && is_plausible_time(first.saturating_mul(1_000)) {
+            let mistake = "1,000 times too small: that of a record is in milliseconds";
+            found.insert(("timestamp", mistake.into()));
+        }
+        warnings.extend(found.into_iter().map(|(column, mistake)| Warning::MisreadTime {
+            table: Name(name.clone()),
+            column: Name(column.into()),
+            mistake: UserText(mistake),
+        }));
     }
     warnings
 }

@@ -179,10 +179,12 @@ named! {
     NothingToLookUp { bolt: Name, service: Name } = "nothing-to-look-up":
         "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
         idempotent sink in `topology.services`, with a `recovery` whose sinks write to services",
-    /// No record has the field of a column, but one has its name in another case.
-    MiscasedColumn { table: Name, column: Name, field: Name, place: Name } = "miscased-column":
-        "column `{column}` of table {table} is always null, because {place} has `{field}` and \
-        names in JSON are case-sensitive; rename the column or the field",
+    /// No record has a value for a column that the job needs.
+    EmptyColumn { table: Name, column: Name, place: Name, cause: UserText } = "empty-column":
+        "column `{column}` of table {table} is null in all records of {place}: {cause}",
+    /// The numbers of a column or field become times in the wrong unit.
+    MisreadTime { table: Name, column: Name, mistake: UserText } = "misread-time":
+        "as a time, `{column}` of table {table} is {mistake}",
     /// `ignore-parse-errors` hides mistakes in the file of a table.
     ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
         = "parse-errors-ignored":
@@ -276,7 +278,8 @@ impl Warning {
         | Warning::MetadataIgnored { table: name, .. }
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }
-        | Warning::MiscasedColumn { table: name, .. }
+        | Warning::EmptyColumn { table: name, .. }
+        | Warning::MisreadTime { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self
         {

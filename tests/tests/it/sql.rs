@@ -212,12 +212,14 @@ fn over_json(sql: &str, lines: &str, more: &str) -> Result<Setup, String> {
 #[test]
 fn a_column_that_records_have_only_in_another_case_is_reported_once() {
     let warnings = |lines: &[&str]| {
-        let sql = "CREATE TABLE t (k INT, v INT, w INT); SELECT * FROM t";
+        let sql = "CREATE TABLE t (k INT, v INT, w INT); SELECT k, v FROM t";
         over_json(sql, &lines.join("\n"), "").unwrap().run().warnings
     };
-    let [table, column, field, place] = ["t", "v", "V", "in.jsonl"].map(|name| Name(name.into()));
+    let [table, column, place] = ["t", "v", "in.jsonl"].map(|name| Name(name.into()));
     let lines = [r#"{"k":1}"#, r#"{"k":2,"V":1}"#, r#"{"K":3,"V":1}"#, r#"{"v":1}"#];
-    assert_eq!(warnings(&lines[..3]), [Warning::MiscasedColumn { table, column, field, place }]);
+    let cause = "there is no field `v`, and names are case-sensitive; did you mean `V`?";
+    let cause = stormglass_verdict::finding::UserText(cause.into());
+    assert_eq!(warnings(&lines[..3]), [Warning::EmptyColumn { table, column, place, cause }]);
     assert!(warnings(&lines).is_empty());
 }
 

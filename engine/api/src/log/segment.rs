@@ -106,6 +106,14 @@ impl PartitionWriter {
         PartitionWriter { store, segments: Vec::new(), open: Vec::new(), bytes: 0 }
     }
 
+    /// Creates a writer that keeps its records where `log` does.
+    pub fn beside(log: &PartitionLog) -> Self {
+        Self::new(log.segments.iter().find_map(|segment| match &segment.records {
+            SegmentRecords::Stored(store, _) => Some(Arc::clone(store)),
+            SegmentRecords::Resident(_) => None,
+        }))
+    }
+
     /// Appends a record.
     ///
     /// # Panics

@@ -3,6 +3,7 @@
 //! [`description`] is its public view. `record_parts` and `metadata` place its columns in a record,
 //! and `records` decodes and encodes them. `scan_range` limits what a scan reads, and
 //! `initial_rows` fills a look-up table before the job starts. [`files`] have partitions.
+//! `sample` finds the times in a user's records, and the columns that do not fit them.
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use stormglass_sql_functions::expression::Expression;
 
 use self::description::{ChangelogMode, TableDescription};
 pub use self::records::TableCodec;
+pub use self::sample::is_plausible_time;
 use crate::options::exported_csv;
 use crate::{FormatColumn, RowFormat};
 
@@ -24,6 +26,7 @@ mod metadata;
 mod plain_rows;
 mod record_parts;
 mod records;
+mod sample;
 mod scan_range;
 
 #[derive(Clone, Debug)]

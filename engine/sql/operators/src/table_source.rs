@@ -86,24 +86,8 @@ impl Spout for TableSpout {
     fn check_record(&self, record: &Record) -> Outcome {
         self.table.decode(record, Root(0), &FixedEnvironment, &mut Vec::new())
     }
-    fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
-        // The columns that no record so far has, each with the first field of another case.
-        let read = self.table.stored.iter().filter(|column| column.is_read);
-        let mut absent: Vec<(&String, Option<String>)> =
-            read.map(|column| (&column.name, None)).collect();
-        for record in records {
-            let Some(value) = record.value() else { continue };
-            let Some(fields) = self.table.format.field_names(value) else { break };
-            absent.retain(|(column, _)| !fields.contains(*column));
-            if absent.is_empty() {
-                break;
-            }
-            for (column, similar) in absent.iter_mut().filter(|(_, similar)| similar.is_none()) {
-                let column = column.to_lowercase();
-                *similar = fields.iter().find(|field| field.to_lowercase() == column).cloned();
-            }
-        }
-        absent.into_iter().filter_map(|(column, field)| Some((column.clone(), field?))).collect()
+    fn empty_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
+        self.table.empty_columns(records)
     }
     fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
         let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };

@@ -8,6 +8,7 @@ use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_functions::expression::{Expression, MAX_EXPRESSION_SIZE};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::stateless::constraints::SinkConstraints;
@@ -88,7 +89,53 @@ pub struct Job {
     pub suspends_expiry: bool,
 }
 
+/// Returns the columns of a relation as expressions over the rows of a table, if it only filters
+/// and projects them. Adds all such expressions in its tree to `found`.
+fn over_table(
+    node: &Relation,
+    table: usize,
+    found: &mut Vec<Expression>,
+) -> Option<Vec<Expression>> {
+    let mut inputs =
+        Vec::from_iter(node.inputs.iter().map(|input| over_table(input, table, found)));
+    let Operator::Step(step) = &node.operator else {
+        return (node.operator == Operator::Table(table))
+            .then(|| Expression::columns(&node.columns));
+    };
+    let row = inputs.pop()??;
+    let own = expressions_of(step);
+    if own.iter().any(|it| it.size_with(&|at| row[at].size()) > MAX_EXPRESSION_SIZE) {
+        return None;
+    }
+    let own = Vec::from_iter(own.iter().map(|expression| expression.substitute(&row)));
+    found.extend_from_slice(&own);
+    match step {
+        Step::Filter(_) => Some(row),
+        Step::Project(_) => Some(own),
+        Step::Extend(_) => Some([row, own].concat()),
+        _ => None,
+    }
+}
+
+fn expressions_of(step: &Step) -> &[Expression] {
+    match step {
+        Step::Filter(condition) => std::slice::from_ref(condition),
+        Step::Project(columns) | Step::Extend(columns) => columns,
+        _ => &[],
+    }
+}
+
 impl Insert {
+    /// Whether a setting or a hint gives state a time to live.
+    pub fn has_ttl(&self) -> bool {
+        self.settings.state_ttl.is_some()
+            || self.relation.any(&|node| match &node.operator {
+                Operator::Join { ttl, .. } => ttl.iter().flatten().any(|ttl| !ttl.is_zero()),
+                Operator::Group { ttl, .. } => ttl.is_some_and(|ttl| !ttl.is_zero()),
+                _ => false,
+            })
+    }
+
     /// Whether `ON CONFLICT` keeps the first row of a key, for which it waits for the watermark.
     pub(crate) fn keeps_first_row(&self) -> bool {
         matches!(self.on_conflict, Some(OnConflict::Nothing | OnConflict::Error))
@@ -140,6 +187,35 @@ impl Job {
     /// Returns the inserts whose queries read a table.
     pub(crate) fn readers(&self, table: usize) -> impl Iterator<Item = &Insert> {
         self.inserts.iter().filter(move |insert| insert.relation.scanned_tables().contains(&table))
+    }
+
+    /// Returns the expressions that queries evaluate on single rows of the table with this name.
+    pub fn expressions_over(&self, name: &str) -> Vec<Expression> {
+        let mut found = Vec::new();
+        if let Some(table) = self.tables.iter().position(|table| table.name == name) {
+            for insert in &self.inserts {
+                over_table(&insert.relation, table, &mut found);
+            }
+        }
+        found
+    }
+
+    /// Whether a result can depend on the time that passes between records.
+    pub fn depends_on_pace(&self) -> bool {
+        let reads_clock = |node: &Relation| match &node.operator {
+            Operator::Table(at) => {
+                let table = &self.tables[*at];
+                table.idle_timeout.is_some()
+                    || !table.computed.iter().flatten().all(Expression::is_deterministic)
+            }
+            Operator::Step(step) => !expressions_of(step).iter().all(Expression::is_deterministic),
+            _ => false,
+        };
+        self.inserts.iter().any(|insert| {
+            insert.has_ttl()
+                || insert.settings.idle_timeout.is_some()
+                || insert.relation.any(&reads_clock)
+        })
     }
 
     /// Whether a query reads a table as a stream, and not only by look-ups.

@@ -25,12 +25,12 @@
 //! * [`built_in`] has the names of Flink's functions.
 //! * [`physical`] turns the trees into spouts and bolts.
 
-pub use stormglass_sql_formats::table::TableCodec;
 pub use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnDescription, ColumnOrigin, TableConnector, TableDescription, TableFormat,
     TableOption,
 };
 pub use stormglass_sql_formats::table::files::is_hidden;
+pub use stormglass_sql_formats::table::{TableCodec, is_plausible_time};
 pub use stormglass_sql_functions::datetime::{fine_times, timestamp_millis, timestamp_text};
 pub use stormglass_sql_functions::types::SqlType;
 pub use stormglass_sql_functions::user_function::UserFunction;

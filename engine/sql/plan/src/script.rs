@@ -23,7 +23,7 @@ use crate::physical::facts::{Caveat, Origin, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::is_streamed;
 use crate::settings::{
-    FlinkVersion, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
+    FlinkVersion, NoteTopic, OptionReader, ScriptNote, ScriptNoteKind, ScriptSettings,
 };
 
 mod namespace;
@@ -256,8 +256,10 @@ impl Script {
 
     /// Returns the script whose look-up tables have their initial rows before the job starts, or
     /// `None` if it has no such table. `records` returns the whole input of a table, if known.
+    /// `start` is the time since 1970 at which the job starts.
     pub fn with_initial_rows(
         &self,
+        start: Span,
         records: impl Fn(&str) -> Option<Vec<(Record, Root)>>,
     ) -> Option<Script> {
         let mut loaded = None;
@@ -266,8 +268,7 @@ impl Script {
                 && let Some(records) = records(&table.name)
             {
                 let script = loaded.get_or_insert_with(|| self.clone());
-                script.job.tables[at].initial =
-                    Some(table.initial_rows(&records, SCRIPT_EPOCH).into());
+                script.job.tables[at].initial = Some(table.initial_rows(&records, start).into());
             }
         }
         loaded

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_api::component::Record;
-use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeInput, UpgradeOptions};
+use stormglass_flink::upgrade::{GivenRecords, UpgradeAllowance, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
 use stormglass_harness::help::heading;
@@ -113,7 +112,7 @@ fn read_inputs(
     args: &UpgradeArgs,
     scripts: [&ScenarioScript; 2],
     registry: &Registry,
-) -> Result<BTreeMap<String, Vec<Record>>, Diagnostic> {
+) -> Result<BTreeMap<String, GivenRecords>, Diagnostic> {
     let mut given = BTreeMap::new();
     let tables = scripts.map(|origin| origin.script().sources());
     for input @ (name, _) in &args.inputs {
@@ -134,6 +133,7 @@ fn read_inputs(
                 .flat_map(|place| place.partitions)
                 .map(|partition| &setup.log.partitions[usize::from(partition)]);
             let records = logs.flat_map(|log| log.records()).collect();
+            let records = GivenRecords { records, epoch: setup.scenario.pace.epoch };
             if given.insert(table.place.clone(), records).is_some() {
                 let problem = Diagnostic::new("--input", format!("`{name}` has two files"));
                 return Err(problem.help("put its records into one file"));

@@ -6,17 +6,27 @@ use stormglass_api::component::Record;
 use stormglass_generated_rows::generate_topic;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::Script;
 use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql::{SCRIPT_EPOCH, Script};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 /// The records of all tables, in order of arrival.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct UpgradeInput {
     /// Each record with its place, such as `kafka:orders`. Its arrival sets the wall clock.
     pub records: Vec<(String, Record)>,
     /// Number of records that arrive before the stop.
     pub stop: usize,
+    /// Time since 1970 from which arrivals count.
+    pub epoch: Span,
+}
+
+/// The records of a table's sample, in order of arrival.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GivenRecords {
+    pub records: Vec<Record>,
+    /// Time since 1970 from which their arrivals count; `None` if they have no recorded pace.
+    pub epoch: Option<Span>,
 }
 
 pub(super) fn is_kafka(table: &TableDescription) -> bool {
@@ -67,22 +77,38 @@ fn combine(old: &Script, new: &Script) -> Script {
 }
 
 impl UpgradeInput {
-    /// Spreads the records of all tables over the same time. A table whose `place` is not `given`
-    /// gets about `count` generated records. The stop comes a little after the middle, inside a
-    /// window of generated rows.
+    /// Keeps the pace of samples, and spreads all other records over the same time. A table whose
+    /// `place` is not `given` gets about `count` generated records. The stop comes a little after
+    /// the middle, inside a window of generated rows.
     ///
     /// # Errors
     /// As `stormglass_generated_rows::generate`.
     pub fn generate(
         [old, new]: [&Script; 2],
-        given: &BTreeMap<String, Vec<Record>>,
+        given: &BTreeMap<String, GivenRecords>,
         seed: u64,
         count: usize,
     ) -> Result<UpgradeInput, SettingsError> {
         let combined = combine(old, new);
         // The input lasts eight windows. The limit of about a year prevents an overflow.
         let window = combined.processing_window().unwrap_or(Span::secs(1)).min(Span::secs(1 << 25));
-        let total_nanos = window.0 * 8;
+        let epoch = given.values().filter_map(|given| given.epoch).min().unwrap_or(SCRIPT_EPOCH);
+        let paced =
+            |given: &GivenRecords, record: &Record| Some(record.arrival + (given.epoch? - epoch));
+        // The rows of a database arrive first, and must not move the stop there.
+        let sources = combined.sources();
+        let is_stream = |place: &String| {
+            sources
+                .iter()
+                .any(|table| table.place == *place && table.connector != TableConnector::Jdbc)
+        };
+        let streams = given.iter().filter(|(place, _)| is_stream(place)).map(|(_, given)| given);
+        let mut arrivals =
+            Vec::from_iter(streams.flat_map(|given| {
+                given.records.iter().filter_map(move |record| paced(given, record))
+            }));
+        arrivals.sort();
+        let total_nanos = arrivals.last().map_or(window.0 * 8, |last| last.nanos());
         let mut records: Vec<(String, Record)> = Vec::new();
         for table in combined.sources() {
             let mut places = places(table);
@@ -90,26 +116,34 @@ impl UpgradeInput {
             let mut table_records = Vec::new();
             if let Some(given) = given.get(&table.place) {
                 let is_initial = combined.is_looked_up(&table.name);
-                table_records.extend(given.iter().map(|record| (record.clone(), is_initial)));
+                table_records.extend(given.records.iter().map(|record| {
+                    (record.clone(), is_initial.then_some(Instant::ZERO).or(paced(given, record)))
+                }));
             } else {
                 for row in generate_topic(&combined, table, seed, count)? {
                     let record = Record::from_value(Instant::ZERO, row.value.as_deref());
                     let record = row.key.iter().fold(record, |record, key| record.with_key(key));
-                    table_records.push((record.with_timestamp(row.timestamp), row.is_initial));
+                    table_records.push((
+                        record.with_timestamp(row.timestamp),
+                        row.is_initial.then_some(Instant::ZERO),
+                    ));
                 }
             }
             let gap = total_nanos / table_records.len().max(1) as u64;
-            for ((at, (record, is_initial)), place) in
+            for ((at, (record, arrival)), place) in
                 (0..).zip(table_records).zip(places.iter().cycle())
             {
-                let time = Span::nanos(if is_initial { 0 } else { gap * at + gap / 2 });
-                records.push((place.clone(), record.arriving_at(Instant::ZERO + time)));
+                let arrival = arrival.unwrap_or(Instant(gap * at + gap / 2));
+                records.push((place.clone(), record.arriving_at(arrival)));
             }
         }
         records.sort_by_key(|(_, record)| record.arrival);
-        let stop_time = Instant::ZERO + Span::nanos(total_nanos / 100 * 55);
+        let stop_time = arrivals
+            .get(arrivals.len() * 55 / 100)
+            .copied()
+            .unwrap_or(Instant(total_nanos / 100 * 55));
         let stop = records.partition_point(|(_, record)| record.arrival < stop_time);
-        Ok(UpgradeInput { records, stop })
+        Ok(UpgradeInput { records, stop, epoch })
     }
 
     /// Returns the number of records of a place before the stop.

@@ -136,9 +136,9 @@ pub(super) fn restore(
     options: UpgradeOptions,
     runs: bool,
 ) -> Result<RestoreAttempt, UpgradeObstacle> {
-    let mut new = RunningJob::new(version);
+    let mut new = RunningJob::new(version, stopped.now + options.pause);
     new.driver.auditor.get().inherit(uninterrupted);
-    (new.now, new.lag) = (stopped.now + options.pause, options.pause);
+    new.lag = options.pause;
     let UpgradeOptions { ignores_unclaimed, .. } = options;
     let attempt = RestoreAttempt { ignores_unclaimed, ..RestoreAttempt::default() };
     let mut restore = Restore {

@@ -117,7 +117,7 @@ fn with_moved_tables(scripts: [&Script; 2], input: &UpgradeInput) -> UpgradeInpu
             records.extend((place != *to).then_some((place, record)));
         }
     }
-    UpgradeInput { stop: records.len(), records }
+    UpgradeInput { stop: records.len(), records, epoch: input.epoch }
 }
 
 /// Runs both scripts on the input, and compares the tables of the `sinks`.
@@ -134,7 +134,7 @@ pub fn compare_rows(
     let run = |side: usize| {
         let loaded = hosted.map(|hosted| &hosted.jobs[side]);
         let version = JobVersion::new(scripts[side], [scripts[side]; 2], loaded)?;
-        let mut job = RunningJob::new(&version);
+        let mut job = RunningJob::new(&version, input.epoch);
         job.needs_own_state = false;
         let changes = job.finish(&input).map_err(|error| error.0);
         let defect = job.violation().map(|why| format!("a defect of Stormglass in {why}"));

@@ -10,7 +10,6 @@ use stormglass_audit::auditor::Auditor;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::SCRIPT_EPOCH;
 use stormglass_sql::Script;
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
@@ -152,7 +151,7 @@ pub(super) struct RunningJob<'a> {
 }
 
 impl<'a> RunningJob<'a> {
-    pub(super) fn new(version: &'a JobVersion) -> Self {
+    pub(super) fn new(version: &'a JobVersion, now: Span) -> Self {
         let (job, mut offsets) = (&version.job, BTreeMap::new());
         for at in job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()) {
             if version.topology.find(&job.tables[at].name).is_some() {
@@ -171,7 +170,7 @@ impl<'a> RunningJob<'a> {
             needs_own_state: version.is_modelled,
             host_failure: None,
             offsets,
-            now: SCRIPT_EPOCH,
+            now,
             lag,
             steps,
             changes,
@@ -236,7 +235,7 @@ impl<'a> RunningJob<'a> {
             if at + 1 != input.stop && records.get(at + 1).is_some_and(|(next, _)| next == place) {
                 step.end = StepEnd::Nothing;
             }
-            self.now = self.now.max(SCRIPT_EPOCH + record.arrival.since(Instant::ZERO) + self.lag);
+            self.now = self.now.max(input.epoch + record.arrival.since(Instant::ZERO) + self.lag);
             self.step(step)?;
         }
         Ok(())

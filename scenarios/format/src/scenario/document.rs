@@ -177,6 +177,10 @@ fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
     Some(entries.remove(entries.iter().position(|entry| entry.key == key)?))
 }
 
+fn has_file(topic: &TreeNode) -> bool {
+    ["csv", "jsonl"].iter().any(|kind| topic.get(kind).is_some())
+}
+
 /// Applies the keys of a scenario to those that its script implies. The topic of the first table
 /// becomes `input`.
 fn with_implied_keys(
@@ -190,6 +194,9 @@ fn with_implied_keys(
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
     let mut tables_with_file = BTreeMap::new();
+    let sets_rate =
+        |topic: &TreeNode| ["rate", "burst", "pace"].iter().any(|key| topic.get(key).is_some());
+    let mut with_rate = Vec::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
         let Some(table) = script.topic_of(&entry.key) else {
             let message = format!("`{}` reads no table `{}`", script.file, entry.key);
@@ -197,7 +204,7 @@ fn with_implied_keys(
             let help = suggest(&entry.key, tables, "tables");
             return Err(SettingsError::new(entry.key_span.clone(), message, help));
         };
-        if ["csv", "jsonl"].iter().any(|kind| entry.value.get(kind).is_some())
+        if has_file(&entry.value)
             && let Some(other) = tables_with_file.insert(&table.name, &entry.key)
         {
             let message = format!("`{other}` and `{}` read the same records", entry.key);
@@ -205,6 +212,9 @@ fn with_implied_keys(
             return Err(SettingsError::new(entry.key_span.clone(), message, help));
         }
         let entry = TreeEntry { key: table.name.clone(), ..entry.clone() };
+        if sets_rate(&entry.value) {
+            with_rate.push(&table.name);
+        }
         merge(&mut topics, &TreeNode::table(vec![entry]), "topics.")?;
     }
     let first = script.topics().first().and_then(|table| take_entry(&mut topics, &table.name));
@@ -212,6 +222,15 @@ fn with_implied_keys(
     let others = (!topics.entries().is_empty()).then(|| TreeEntry::new("topics", topics));
     merge(&mut tree, &TreeNode::table(input.into_iter().chain(others).collect()), "")?;
     merge(&mut tree, &written, "")?;
+    for (at, table) in script.topics().into_iter().enumerate() {
+        let topic =
+            if at == 0 { tree.child("input") } else { tree.child("topics").child(&table.name) };
+        let has_rate = with_rate.contains(&&table.name)
+            || at == 0 && written.find("input").is_some_and(sets_rate);
+        if has_file(topic) && !has_rate {
+            topic.set("pace", "recorded");
+        }
+    }
     Ok(tree)
 }
 

@@ -9,9 +9,11 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
 
+use self::pace::Pace;
 use super::script::GENERATED_ROWS;
 use super::{ActionKind, Harm, Role};
 
+pub(super) mod pace;
 pub(super) mod scale;
 pub(super) mod topic;
 
@@ -29,6 +31,11 @@ pub struct InputSettings {
     pub partitions: u16,
     /// Rate at which records arrive in virtual time.
     pub rate: Rate,
+    /// Whether records arrive at the "rate", or at their "recorded" times: their timestamps, or
+    /// else the event time of their table. All such topics share one clock. The file of a script's
+    /// table is "recorded" unless it has a `rate` or a `burst`.
+    #[setting(default = Pace::Rate, structural)]
+    pub pace: Pace,
     /// Origin of the records. Its key is that of its variant.
     #[setting(skip, default = InputSource::words(1, 1, 0.0))]
     pub source: InputSource,
@@ -264,6 +271,7 @@ impl InputSettings {
         InputSettings {
             partitions: DEFAULT_PARTITIONS,
             rate,
+            pace: Pace::Rate,
             source,
             burst: None,
             poison: None,
@@ -280,7 +288,8 @@ impl InputSettings {
 }
 
 /// Keys that only apply to records that are generated or read from a file.
-const ARRIVAL_KEYS: [&str; 7] = ["backlog", "rate", "burst", "poison", "repeats", "shares", "for"];
+const ARRIVAL_KEYS: [&str; 8] =
+    ["backlog", "rate", "pace", "burst", "poison", "repeats", "shares", "for"];
 
 #[derive(Serialize, Deserialize)]
 struct DeclaredKeys(#[serde(with = "InputSettings")] InputSettings);

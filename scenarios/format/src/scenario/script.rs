@@ -174,13 +174,19 @@ impl ScenarioScript {
         Some(self.options.min_pause()?.min(MAX_SCRIPT_INTERVAL))
     }
 
-    /// Returns the default rate of a topic with this number of records, as it is written in a
-    /// scenario. The input then spans several checkpoints, and two windows in processing time.
-    pub fn rate_for(&self, records: u64) -> String {
+    /// Returns the default duration of the input: several checkpoints, and two windows in
+    /// processing time.
+    pub fn input_duration(&self) -> Span {
         let interval = self.checkpoint_interval().max(self.min_pause().unwrap_or_default());
         let duration = (interval * 4).max(MIN_DURATION);
         let window = self.script.processing_window().filter(|window| *window <= MAX_WINDOW);
-        let duration = window.map_or(duration, |window| duration.max(window * 2));
+        window.map_or(duration, |window| duration.max(window * 2))
+    }
+
+    /// Returns the default rate of a topic with this number of records, as it is written in a
+    /// scenario.
+    pub fn rate_for(&self, records: u64) -> String {
+        let duration = self.input_duration();
         match records * 3_600 / (duration.as_nanos() / 1_000_000_000) {
             per_hour if per_hour % 3_600 == 0 || per_hour > MAX_RATE * 3_600 => {
                 format!("{}/s", (per_hour / 3_600).clamp(1, MAX_RATE))

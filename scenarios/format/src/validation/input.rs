@@ -5,7 +5,7 @@ use stormglass_sim::units::Between;
 
 use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::MAX_RECORDS;
-use crate::scenario::{InputSettings, InputSource, Medium};
+use crate::scenario::{InputSettings, InputSource, Medium, Pace};
 
 /// Maximum size of the vocabulary. Its table has 8 bytes per word.
 const MAX_VOCABULARY: u32 = 1_000_000;
@@ -25,6 +25,10 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
         return invalid("rate", "a rate of 0: no record would ever arrive", "");
     }
     check_source(input)?;
+    if input.pace == Pace::Recorded && input.burst.is_some() {
+        let message = "`burst` changes the rate, but records arrive at their recorded times";
+        return invalid("burst", message, "remove it, or `pace`");
+    }
     let shift = match input.source {
         InputSource::Words { shift, .. } => shift,
         _ => None,

@@ -11,8 +11,8 @@
 //! swizzled cuts, rolling restarts), `handover`, `swarm` and `aimed`.
 
 use stormglass_format::budget;
-use stormglass_format::plan::Plan;
-use stormglass_format::scenario::{ChaosSpec, Generator, Scenario};
+use stormglass_format::plan::{Plan, Trigger};
+use stormglass_format::scenario::{ChaosSpec, Generator, RecordedPace, Scenario};
 use stormglass_sim::time::{Instant, Span};
 
 use super::keyed_rng::KeyedRng;
@@ -45,7 +45,10 @@ pub(super) fn add(
     if !rng.random_bool("chance", spec.chance.0) {
         return;
     }
-    let storm = &FaultWindow::new(scenario, duration);
+    // Generators draw as if the input had no pauses. Their faults are then moved to its records.
+    let (busy, length) = (&scenario.pace.busy, scenario.pace.busy.length(duration));
+    let without_pauses = Scenario { pace: RecordedPace::default(), ..scenario.clone() };
+    let storm = &FaultWindow::new(&without_pauses, length);
     let mut faults = match &spec.generator {
         Generator::Steady(mean) => steady::faults(storm, rng, mean),
         Generator::Attrition { who, kill, leave, down, live, backoff } => {
@@ -62,7 +65,13 @@ pub(super) fn add(
         Generator::Rolling { who, down, every } => {
             correlated::rolling(storm, rng, *who, down, every)
         }
-        Generator::Handover { times } => handover::faults(storm, rng, times, &plan.operations),
+        Generator::Handover { times } => {
+            let mut operations = plan.operations.clone();
+            for operation in &mut operations {
+                operation.at = Instant::ZERO + busy.part_at(operation.at, length);
+            }
+            handover::faults(storm, rng, times, &operations)
+        }
         Generator::Swarm { kinds, each, triggered } => {
             swarm::faults(storm, rng, kinds, each, *triggered)
         }
@@ -70,7 +79,18 @@ pub(super) fn add(
     };
     // Sort by time for readability. Event-triggered faults come last.
     faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
-    for fault in faults {
+    for mut fault in faults {
+        let place = |part| busy.place(part, length);
+        match &mut fault.trigger {
+            Trigger::At(at) => *at = Instant::ZERO + place(at.since(Instant::ZERO)),
+            Trigger::On(on) => {
+                let mut stage = Some(on);
+                while let Some(on) = stage {
+                    on.since = on.since.map(place);
+                    stage = on.after.as_deref_mut();
+                }
+            }
+        }
         if budget::check_budget(scenario, plan, &fault).is_ok() {
             plan.faults.push(fault);
         }

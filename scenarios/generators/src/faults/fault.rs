@@ -43,7 +43,9 @@ pub(super) fn draw_instant(
     duration: Span,
 ) -> Instant {
     let instants = time.resolve(scenario.phases.storm, duration);
-    Instant::ZERO + rng.sample(purpose, &instants)
+    let drawn = rng.sample(purpose, &instants);
+    Instant::ZERO
+        + if time.is_absolute() { drawn } else { scenario.pace.busy.place(drawn, duration) }
 }
 
 /// Draws the numbers of a trigger. `prefix` distinguishes the chained triggers of one fault.

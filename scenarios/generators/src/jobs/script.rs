@@ -98,6 +98,9 @@ impl ScriptWriter<'_, '_> {
         };
         let columns = if fragments.is_empty() {
             records::draw_topic(self.draft, &key, None);
+            if self.draft.weighted("pace", &[("rate", 5, false), ("recorded", 1, true)]) {
+                self.draft.set(&format!("{key}.pace"), "'recorded'");
+            }
             let options = "'connector' = 'kafka', 'format' = 'csv', 'csv.null-literal' = ''";
             format!("v INT, ts TIMESTAMP(3), {time})\n    WITH ({options}")
         } else {

@@ -10,10 +10,10 @@ use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::partitioner::partition_of;
-use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
+use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
-    InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
+    InputSource, Medium, Phase, RecordedPace, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
 };
 use stormglass_generators::faults;
 use stormglass_inputs::file::{InputFile, Loader};
@@ -41,19 +41,36 @@ pub(crate) struct Input {
     pub(crate) topic: Option<TopicFacts>,
     pub(crate) upstream: Option<Upstream>,
     pub(crate) notes: UpstreamNotes,
+    pub(crate) pace: RecordedPace,
 }
 
 impl From<InputLog> for Input {
     fn from(log: InputLog) -> Input {
-        Input { log, published: None, topic: None, upstream: None, notes: UpstreamNotes::default() }
+        Input {
+            log,
+            published: None,
+            topic: None,
+            upstream: None,
+            notes: UpstreamNotes::default(),
+            pace: RecordedPace::default(),
+        }
     }
 }
 
 impl Input {
-    pub(crate) fn duration(&self) -> Span {
+    fn duration(&self) -> Span {
         self.upstream
             .as_ref()
             .map_or_else(|| records::duration(&self.log), |upstream| upstream.duration)
+    }
+
+    /// Generates the fault plan of a seed for this input.
+    pub(crate) fn plan(&self, scenario: &Scenario, seed: u64) -> Result<Plan, Diagnostic> {
+        faults::plan(
+            &Scenario { pace: self.pace.clone(), ..scenario.clone() },
+            seed,
+            self.duration(),
+        )
     }
 
     /// Decides whether the upstream job runs in the world of its reader, or alone before it.
@@ -85,7 +102,7 @@ impl Input {
         let Some(copy) = self.upstream.as_ref().map(Upstream::copy) else { return self };
         let fill = |records| with_topic(&self.log, records, PartitionEnd::Known);
         let (log, published) = (fill(copy.records), copy.uncompacted.map(fill));
-        Input { log, published, topic: Some(copy.facts), upstream: None, notes: self.notes }
+        Input { log, published, topic: Some(copy.facts), upstream: None, ..self }
     }
 }
 
@@ -163,6 +180,7 @@ pub(crate) fn build_input(
             records::for_topic(scenario, &path, topic, &spouts, registry, seed, loader)
         })?);
     }
+    let (log, pace) = records::keep_pace(scenario, &log, seed)?;
     if let Some(Upstream { duration, .. }) = &mut upstream {
         *duration = records::duration(&log).max(*duration);
     }
@@ -171,7 +189,7 @@ pub(crate) fn build_input(
         file_digest: upstream.setup.file_digest(),
         warnings: warnings::of_upstream(upstream),
     });
-    Ok(Input { upstream, notes: notes.unwrap_or_default(), ..Input::from(log) })
+    Ok(Input { upstream, pace, notes: notes.unwrap_or_default(), ..Input::from(log) })
 }
 
 /// Generates the records of the topic at `path`. A panic in user code is reported as a scenario

@@ -93,7 +93,11 @@ pub(crate) fn run(case: &Json) -> Outcome {
     }
     let (old, new) = (parse(before), parse(after));
     let (first, second) = (records(before, [&old, &new]), records(after, [&new, &old]));
-    let input = UpgradeInput { stop: first.len(), records: [first, second].concat() };
+    let input = UpgradeInput {
+        stop: first.len(),
+        records: [first, second].concat(),
+        epoch: stormglass_sql::SCRIPT_EPOCH,
+    };
     let options = UpgradeOptions {
         pause: Span::millis(after["pause_ms"].as_u64().unwrap_or(0)),
         drains: case["stop"]["drain"] == true,

@@ -102,7 +102,7 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
 }
 
 /// Returns the field of a change event at a path, as it is written.
-fn event_field<'a>(event: &'a str, path: &str) -> Option<&'a str> {
+pub(super) fn event_field<'a>(event: &'a str, path: &str) -> Option<&'a str> {
     let field = |json, name| find_fields(json, [name]).ok()?[0];
     let payload = field(event, "payload").filter(|_| path != "schema");
     path.split('.').try_fold(payload.unwrap_or(event), field)

@@ -50,7 +50,7 @@ impl Table {
                 for column in self.parts.metadata.iter().filter(|metadata| self.used[metadata.at]) {
                     row[column.at] = column.read(record, position)?;
                 }
-                self.complete(*kind, row, environment)
+                self.complete(record, *kind, row, environment)
             })
         });
         decoded.map_err(|why| {
@@ -79,7 +79,7 @@ impl Table {
         let (start, text) = (values.len(), Some(&*record.text).filter(|text| !text.is_empty())?);
         self.format.scan(&self.stored, text, values)?;
         self.parts.elsewhere.iter().for_each(|at| values.insert(start + at, Value::Null));
-        self.complete(RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
+        self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
     /// Returns the first error in a record's value that `ignore-parse-errors` hides.
@@ -111,7 +111,7 @@ impl Table {
 
     /// Appends the rows of a record. Only their physical columns have values.
     #[inline]
-    fn decode_stored(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
+    pub(super) fn decode_stored(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
         if let Some(path) = self.partitioned_path(record) {
             return self.decode_line(path, record, rows);
         }
@@ -163,7 +163,13 @@ impl Table {
 
     /// Evaluates the computed columns of a row, and checks those that need a value.
     #[inline]
-    fn complete(&self, kind: RowKind, row: &mut [Value], environment: &dyn Environment) -> Outcome {
+    fn complete(
+        &self,
+        record: &Record,
+        kind: RowKind,
+        row: &mut [Value],
+        environment: &dyn Environment,
+    ) -> Outcome {
         for at in self.parts.elsewhere.iter().copied().filter(|at| self.used[*at]) {
             if let Some(computed) = &self.computed[at] {
                 row[at] = computed.eval_in(row, environment)?;
@@ -173,8 +179,7 @@ impl Table {
         let is_tombstone = self.mode == ChangelogMode::Upsert && !kind.adds();
         if let Some(at) = self.required_time().filter(|at| row[*at] == Value::Null) {
             if !is_tombstone {
-                let name = &self.columns[at].name;
-                return error(format!("`{name}` is its event time, but has no value"));
+                return self.refuse_null(at, "its event time", record, row);
             }
             // A time before all others moves no watermark, and ends no version of the row.
             row[at] = Value::Int(0);
@@ -189,8 +194,7 @@ impl Table {
         let key = self.key.iter().filter(|_| self.parts.key.is_none());
         let mut required = key.map(|at| (at, "in the PRIMARY KEY")).chain(declared);
         if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
-            let name = &self.columns[*at].name;
-            return error(format!("`{name}` is {rule}, but has no value"));
+            return self.refuse_null(*at, rule, record, row);
         }
         Ok(())
     }

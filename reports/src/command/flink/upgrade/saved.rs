@@ -7,6 +7,7 @@ use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, U
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sql::SCRIPT_EPOCH;
 use stormglass_sql_reference::schedule::StepRecord;
 use stormglass_topologies::Registry;
 
@@ -16,6 +17,8 @@ use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
 use crate::page::Terminal;
 
 pub(super) const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
+/// Latest start of the clock in a case: the year 2100.
+const MAX_CLOCK: Span = Span::secs(4_102_444_800);
 
 /// An upgrade with everything that decides its verdict.
 pub(super) struct UpgradeCase {
@@ -33,6 +36,8 @@ pub(in crate::command::flink) struct SavedUpgrade {
     new: SavedJob,
     before_stop: Vec<Arrival>,
     after_stop: Vec<Arrival>,
+    /// Time since 1970 from which arrivals count. Older cases lack it.
+    epoch_ns: Option<u64>,
     pause_ns: u64,
     drains: bool,
     is_native: bool,
@@ -78,6 +83,7 @@ impl UpgradeCase {
             new: SavedJob::new(&self.jobs[1]),
             before_stop: arrivals.by_ref().take(self.input.stop).collect(),
             after_stop: arrivals.collect(),
+            epoch_ns: Some(self.input.epoch.0),
             pause_ns: self.options.pause.0,
             drains: self.options.drains,
             is_native: self.options.is_native,
@@ -101,7 +107,11 @@ impl SavedUpgrade {
         let allowed = self.allowed.iter().filter_map(|name| UpgradeAllowance::parse(name).ok());
         Ok(UpgradeCase {
             jobs: [self.old.load()?, self.new.load()?],
-            input: UpgradeInput { records: records.collect(), stop: self.before_stop.len() },
+            input: UpgradeInput {
+                records: records.collect(),
+                stop: self.before_stop.len(),
+                epoch: self.epoch_ns.map_or(SCRIPT_EPOCH, Span::nanos).min(MAX_CLOCK),
+            },
             options: UpgradeOptions {
                 pause: span(self.pause_ns),
                 drains,

@@ -5,7 +5,7 @@
 
 use stormglass_sim::time::Span;
 use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql::relation::Operator;
 use stormglass_sql::{ChangelogMode, parse_duration};
 use stormglass_sql_operators::stateless::Step;
 
@@ -238,16 +238,8 @@ impl OptionValues {
     }
 }
 
-fn has_hinted_ttl(node: &Relation) -> bool {
-    match &node.operator {
-        Operator::Join { ttl, .. } => ttl.iter().flatten().any(|ttl| !ttl.is_zero()),
-        Operator::Group { ttl, .. } => ttl.is_some_and(|ttl| !ttl.is_zero()),
-        _ => false,
-    }
-}
-
 impl JobFeature {
-    pub(super) fn is_in(self, Insert { relation, settings, .. }: &Insert) -> bool {
+    pub(super) fn is_in(self, insert @ Insert { relation, settings, .. }: &Insert) -> bool {
         match self {
             Any | Sql => true,
             Streaming => !settings.is_batch,
@@ -261,7 +253,7 @@ impl JobFeature {
             }),
             Join => relation.any(&|node| matches!(node.operator, Operator::Join { .. })),
             Lookup => relation.any(&|node| matches!(node.operator, Operator::LookupJoin { .. })),
-            ExpiringState => settings.state_ttl.is_some() || relation.any(&has_hinted_ttl),
+            ExpiringState => insert.has_ttl(),
         }
     }
 }

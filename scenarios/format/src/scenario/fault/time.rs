@@ -27,7 +27,7 @@ impl Time {
     }
 
     /// Whether the time is independent of the input's duration.
-    pub(crate) const fn is_absolute(&self) -> bool {
+    pub const fn is_absolute(&self) -> bool {
         matches!(self, Time::At(_))
     }
 

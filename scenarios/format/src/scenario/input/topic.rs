@@ -23,6 +23,10 @@ pub struct TopicPlace<'a> {
 }
 
 impl TopicPlace<'_> {
+    pub fn name(&self) -> &str {
+        self.name.unwrap_or("input")
+    }
+
     /// Returns the path of one of the topic's keys, such as `topics.prices.medium`.
     pub fn path(&self, key: &str) -> String {
         self.name.map_or(format!("input.{key}"), |name| format!("topics.{name}.{key}"))
@@ -89,7 +93,7 @@ impl Scenario {
 
     /// Returns SQL's name for the format of a topic's records, if the settings imply one.
     pub fn format_of(&self, topic: &str) -> Option<&'static str> {
-        let place = self.topic_places().find(|place| place.name.unwrap_or("input") == topic)?;
+        let place = self.topic_places().find(|place| place.name() == topic)?;
         match place.settings.source {
             _ if self.is_captured(&place) => Some("debezium-json"),
             InputSource::Jsonl { .. } => Some("json"),

@@ -39,8 +39,8 @@ impl Spout for TableReader {
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
         self.0.record_key(text)
     }
-    fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
-        self.0.miscased_columns(records)
+    fn empty_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
+        self.0.empty_columns(records)
     }
 }
 

@@ -1,0 +1,198 @@
+//! Reads a user's records before a run: their times, and the columns that do not fit them.
+
+use std::collections::BTreeSet;
+
+use stormglass_api::component::{Outcome, Record};
+use stormglass_api::ids::Root;
+use stormglass_api::value::Value;
+use stormglass_sim::settings::nearest;
+use stormglass_sim::time::Instant;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
+
+use super::Table;
+use super::description::ColumnOrigin;
+use super::metadata::event_field;
+use crate::error;
+
+/// Maximum number of records whose names of fields or units of time are examined.
+const EXAMINED_RECORDS: usize = 200;
+const MAX_LISTED_FIELDS: usize = 5;
+
+/// Multiplier and divisor that correct a number, and its mistake.
+const WRONG_UNITS: [(i64, i64, &str); 3] = [
+    (1, 1_000, "1,000 times too large, as if milliseconds were read as seconds"),
+    (1_000, 1, "1,000 times too small, as if seconds were read as milliseconds"),
+    (1, 1_000_000, "1,000,000 times too large, as if nanoseconds were read as milliseconds"),
+];
+
+/// Whether milliseconds since 1970 lie in the years 2000 to 2099.
+pub fn is_plausible_time(millis: i64) -> bool {
+    (946_684_800_000..4_102_444_800_000).contains(&millis)
+}
+
+impl Table {
+    /// Returns the row that a record adds. A column that cannot be computed from it alone is null.
+    pub fn added_row(&self, record: &Record) -> Option<Vec<Value>> {
+        let mut rows = Vec::new();
+        self.decode_stored(record, &mut rows).ok()?;
+        let (_, mut row) = rows.pop().filter(|(kind, _)| kind.adds())?;
+        for column in &self.parts.metadata {
+            let value = column.read(&record.arriving_at(Instant::ZERO), Root(0));
+            row[column.at] = value.unwrap_or(Value::Null);
+        }
+        for (at, computed) in self.computed.iter().enumerate() {
+            if let Some(computed) = computed.as_ref().filter(|computed| is_pure(computed)) {
+                row[at] = computed.eval(&row).unwrap_or(Value::Null);
+            }
+        }
+        Some(row)
+    }
+
+    /// Returns the time at which Debezium has written a change event, in milliseconds since 1970.
+    pub fn change_time(&self, record: &Record) -> Option<i64> {
+        self.format.has_changes().then(|| event_field(&record.text, "ts_ms"))??.parse().ok()
+    }
+
+    /// Returns each column that the job needs and that is null in all rows, with the likely cause.
+    pub fn empty_columns(
+        &self,
+        records: &mut dyn Iterator<Item = Record>,
+    ) -> Vec<(String, String)> {
+        let mut empty = Vec::from_iter((0..self.columns.len()).filter(|at| {
+            self.description.columns[*at].origin == ColumnOrigin::Physical
+                && self.used[*at]
+                && !self.irrelevant.contains(at)
+        }));
+        let mut examined = Vec::new();
+        for record in records {
+            let Some(row) = self.added_row(&record) else { continue };
+            empty.retain(|at| row[*at] == Value::Null);
+            if empty.is_empty() {
+                break;
+            }
+            if examined.len() < EXAMINED_RECORDS {
+                examined.push(record);
+            }
+        }
+        let explain = |at: &usize| {
+            let cause = self.missing_field(*at, &examined);
+            let cause = cause.unwrap_or("its field is null, or has another name or type".into());
+            (self.columns[*at].name.clone(), cause)
+        };
+        empty.iter().filter(|_| !examined.is_empty()).map(explain).collect()
+    }
+
+    /// Describes the fields that records have in place of a column; `None` if one has its field.
+    fn missing_field(&self, at: usize, records: &[Record]) -> Option<String> {
+        let (name, mut fields) = (&self.columns[at].name, BTreeSet::new());
+        for value in records.iter().filter_map(Record::value) {
+            fields.extend(self.format.field_names(value)?);
+        }
+        if fields.contains(name) || !self.parts.in_value.contains(&at) {
+            return None;
+        }
+        fields.retain(|field| self.columns.iter().all(|column| column.name != *field));
+        let listed = fields.iter().take(MAX_LISTED_FIELDS).map(|field| format!("`{field}`"));
+        let listed = Vec::from_iter(listed).join(", ");
+        let hint = match nearest(name, fields.iter().map(String::as_str)) {
+            Some(field) if field.eq_ignore_ascii_case(name) => {
+                format!(", and names are case-sensitive; did you mean `{field}`?")
+            }
+            Some(field) => format!("; did you mean `{field}`?"),
+            None if fields.is_empty() => String::new(),
+            None => format!("; no column reads {listed}"),
+        };
+        Some(format!("there is no field `{name}`{hint}"))
+    }
+
+    /// Returns each column whose numbers become times in the wrong unit, with the mistake. Besides
+    /// the computed columns, it examines `expressions` over the rows of the table.
+    pub fn misread_times(
+        &self,
+        expressions: &[Expression],
+        records: &mut dyn Iterator<Item = Record>,
+    ) -> BTreeSet<(&str, String)> {
+        let records = records.take(EXAMINED_RECORDS);
+        let rows = Vec::from_iter(records.filter_map(|record| self.added_row(&record)));
+        let computed = self.computed.iter().zip(&self.used).filter(|(_, is_used)| **is_used);
+        let all = computed.filter_map(|(computed, _)| computed.as_ref()).chain(expressions);
+        all.filter_map(|expression| self.misread_time(expression, &rows)).collect()
+    }
+
+    fn misread_time(&self, expression: &Expression, rows: &[Vec<Value>]) -> Option<(&str, String)> {
+        let Node::Call(_, args) = &expression.node else { return None };
+        let Some(mistake) = wrong_unit(expression, rows) else {
+            return args.iter().find_map(|arg| self.misread_time(arg, rows));
+        };
+        let remedy = "TO_TIMESTAMP_LTZ(n, 3) takes milliseconds, TO_TIMESTAMP_LTZ(n, 0) and \
+            FROM_UNIXTIME(n) seconds";
+        let column = &self.columns[self.first_operand(expression)?];
+        Some((column.name.as_str(), format!("{mistake}; {remedy}")))
+    }
+
+    fn first_operand(&self, expression: &Expression) -> Option<usize> {
+        (0..self.columns.len()).find(|at| expression.reads_column(&|other| other == *at))
+    }
+
+    /// Returns the error for a null in a column that has a `rule`, with the likely cause.
+    #[cold]
+    pub(super) fn refuse_null(
+        &self,
+        at: usize,
+        rule: &str,
+        record: &Record,
+        row: &[Value],
+    ) -> Outcome {
+        let cause = self.cause_of_null(at, record, row);
+        let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
+        error(format!("`{}` is {rule}, but has no value{cause}", self.columns[at].name))
+    }
+
+    fn cause_of_null(&self, at: usize, record: &Record, row: &[Value]) -> Option<String> {
+        let Some(computed) = &self.computed[at] else {
+            return self.missing_field(at, std::slice::from_ref(record));
+        };
+        if let Some((column, mistake)) = self.misread_time(computed, &[row.to_vec()]) {
+            return Some(format!("`{column}` is {mistake}"));
+        }
+        let operand = self.first_operand(computed)?;
+        match row[operand] {
+            Value::Null => self.cause_of_null(operand, record, row),
+            _ => Some(format!(
+                "its expression cannot read this `{}`; compare their formats",
+                self.columns[operand].name
+            )),
+        }
+    }
+}
+
+/// Whether an expression needs no clock, no random number and no function of the user.
+fn is_pure(expression: &Expression) -> bool {
+    expression.is_deterministic()
+        && !expression.any_part(&|part| matches!(part.node, Node::Call(Operation::StandIn(_), _)))
+}
+
+/// Returns the mistake of a call that turns a number into a time, if another unit makes most of the
+/// times plausible.
+fn wrong_unit(call: &Expression, rows: &[Vec<Value>]) -> Option<&'static str> {
+    let Node::Call(operation @ Operation::Function(_), args) = &call.node else { return None };
+    if !(call.ty.is_timestamp() && args.first()?.ty.is_number() && is_pure(call)) {
+        return None;
+    }
+    let number = args[0].clone().cast(SqlType::BigInt);
+    let numbers = rows.iter().filter_map(|row| Some((number.eval(row).ok()?.as_int()?, row)));
+    let numbers = Vec::from_iter(numbers);
+    let is_plausible = |number: i64, row: &[Value]| {
+        let mut args = args.clone();
+        args[0] = Expression::literal(number, SqlType::BigInt);
+        let time = Expression::call(operation.clone(), args, call.ty).eval(row);
+        time.is_ok_and(|time| time.as_int().is_some_and(is_plausible_time))
+    };
+    WRONG_UNITS.into_iter().find_map(|(multiplier, divisor, mistake)| {
+        let corrected = numbers
+            .iter()
+            .filter(|(number, row)| is_plausible(number.saturating_mul(multiplier) / divisor, row));
+        (corrected.count() * 2 > numbers.len()).then_some(mistake)
+    })
+}

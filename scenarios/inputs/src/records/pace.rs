@@ -1,0 +1,317 @@
+//! Lets the records of samples arrive at their own times, on one clock for all topics.
+//!
+//! A partition keeps its order. A record whose time is not the newest so far follows the record
+//! before it, as a late record has done in reality.
+
+use stormglass_api::component::Record;
+use stormglass_api::log::{InitialBacklog, InputLog, PartitionLog, PartitionWriter};
+use stormglass_flink_rules::is_bounded;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{
+    BusyTime, Pace, PaceSource, RecordedPace, Scenario, ScenarioScript, TopicPlace,
+};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Rate, Text};
+use stormglass_sql::{TableConnector, TableDescription, is_plausible_time};
+
+use super::irregularities;
+
+const HOUR_MS: i64 = 3_600_000;
+/// Distance from the median beyond which a time is a placeholder or a mistake: five years.
+const MAX_DISTANCE_MS: u64 = 5 * 365 * 24 * HOUR_MS as u64;
+/// Longest time in which a tool copies a file into a topic.
+const BULK_LOAD_MS: u64 = 20_000;
+/// Arrival of the earliest recorded time. The job has started by then.
+const FIRST_ARRIVAL: Span = Span::secs(1);
+/// Gap between records that arrive at once.
+const MIN_GAP: Span = Span::micros(1);
+/// Longest gap before a record that does not advance the time.
+const MAX_GAP: Span = Span::millis(250);
+/// Number of records in which a column of rising times is searched.
+const SEARCHED_RECORDS: usize = 1_000;
+
+/// Milliseconds since 1970, by partition and offset.
+#[derive(Default)]
+struct Times(Vec<Vec<Option<i64>>>);
+
+impl Times {
+    fn read(logs: &[PartitionLog], time: &dyn Fn(&Record) -> Option<i64>) -> Times {
+        Times(logs.iter().map(|log| log.records().map(|record| time(&record)).collect()).collect())
+    }
+
+    fn known(&self) -> impl Iterator<Item = i64> {
+        self.0.iter().flatten().flatten().copied()
+    }
+
+    fn span_ms(&self) -> Option<u64> {
+        Some(self.known().max()?.abs_diff(self.known().min()?))
+    }
+
+    /// Keeps only the times that advance the clock of their partition.
+    fn keep_advances(&mut self, median: i64) {
+        for times in &mut self.0 {
+            let mut newest = i64::MIN;
+            for at in 0..times.len() {
+                // One time far ahead comes from a wrong clock, if the next ones are as before.
+                let is_spike = |time: i64| {
+                    let usual = newest.saturating_sub(HOUR_MS)..time.saturating_sub(HOUR_MS);
+                    let is_usual = |next: &Option<i64>| next.is_some_and(|it| usual.contains(&it));
+                    times.get(at + 1..at + 4).is_some_and(|next| next.iter().all(is_usual))
+                };
+                let advance = times[at].filter(|time| {
+                    *time > newest && time.abs_diff(median) <= MAX_DISTANCE_MS && !is_spike(*time)
+                });
+                (times[at], newest) = (advance, advance.unwrap_or(newest));
+            }
+        }
+    }
+}
+
+/// A topic with [`Pace::Recorded`].
+struct Sample<'a> {
+    place: TopicPlace<'a>,
+    table: Option<(&'a ScenarioScript, &'a TableDescription)>,
+    /// The records, which arrive at `rate`.
+    logs: &'a [PartitionLog],
+    source: PaceSource,
+    times: Times,
+    /// The new arrivals, by partition and offset.
+    arrivals: Vec<Vec<Instant>>,
+}
+
+impl<'a> Sample<'a> {
+    fn new(scenario: &'a Scenario, place: TopicPlace<'a>, log: &'a InputLog) -> Self {
+        let mut topics = scenario.script_topics().into_iter();
+        let table = topics.find(|(_, topic)| std::ptr::eq(*topic, place.settings));
+        let table = scenario.origin.script().zip(table.map(|(table, _)| table));
+        let logs =
+            &log.partitions[usize::from(place.partitions.start)..usize::from(place.partitions.end)];
+        let (source, times) = (PaceSource::Timestamps, Times::default());
+        let mut sample = Sample { place, table, logs, source, times, arrivals: Vec::new() };
+        if !sample.is_scanned() {
+            let codec = table.and_then(|(parsed, table)| parsed.script().codec(&table.name));
+            sample.times = Times::read(logs, &|record| {
+                record.producer_timestamp().or_else(|| codec?.0.change_time(record))
+            });
+        }
+        sample
+    }
+
+    fn len(&self) -> u64 {
+        self.logs.iter().map(PartitionLog::len).sum()
+    }
+
+    fn has_times(&self) -> bool {
+        self.times.known().next().is_some()
+    }
+
+    /// Returns the script, if the topic is the file of one of its tables.
+    fn script_of_file(&self) -> Option<&'a ScenarioScript> {
+        self.place.settings.source.file().and(self.table).map(|(parsed, _)| parsed)
+    }
+
+    /// Whether the job reads the table as a stream, and the table passes the test.
+    fn is_streamed(&self, test: fn(&TableDescription) -> bool) -> bool {
+        self.table.is_some_and(|(parsed, table)| {
+            !parsed.script().is_looked_up(&table.name) && test(table)
+        })
+    }
+
+    fn is_database_scan(&self) -> bool {
+        self.is_streamed(|table| table.connector == TableConnector::Jdbc)
+    }
+
+    /// Whether all rows exist before the job starts, regardless of their times.
+    fn is_scanned(&self) -> bool {
+        self.is_database_scan()
+            || self.table.is_some_and(|(parsed, _)| parsed.script().settings().is_batch)
+    }
+
+    /// Returns the name and the values of the event-time column. In an endless table without one,
+    /// the first column of timestamps that mostly rise takes its place.
+    fn column_times(&self) -> Option<(String, Times)> {
+        let (parsed, description) = self.table.filter(|_| !self.is_scanned())?;
+        let mut table = parsed.script().codec(&description.name)?.0.clone();
+        table.set_used_columns(vec![true; table.columns.len()]);
+        let time = |at: usize, record: &Record| table.added_row(record)?[at].as_int();
+        let rises = |at: &usize| {
+            let records = self.logs.iter().flat_map(PartitionLog::records).take(SEARCHED_RECORDS);
+            let times = Vec::from_iter(records.filter_map(|record| time(*at, &record)));
+            let falls = times.windows(2).filter(|pair| pair[1] < pair[0]).count();
+            times.first() < times.last() && falls * 4 <= times.len()
+        };
+        // The rows of a snapshot arrive at once, whenever they were created.
+        let is_captured = table.format.has_changes() && self.has_times();
+        let is_endless = self.is_streamed(|table| !is_bounded(table)) && !is_captured;
+        let mut candidates = (0..table.columns.len())
+            .filter(|at| is_endless && table.columns[*at].ty.is_timestamp());
+        let at = description.watermark.map(|(at, _)| at).or_else(|| candidates.find(rises))?;
+        let times = Times::read(self.logs, &|record| time(at, record));
+        // The metadata of records without timestamps is a constant.
+        let is_real = times.span_ms()? > 0 || times.known().any(is_plausible_time);
+        is_real.then(|| (table.columns[at].name.clone(), times))
+    }
+
+    /// Returns the rate that the records have without any recorded time.
+    fn even_rate(&self) -> Rate {
+        self.script_of_file().map_or(self.place.settings.rate, |parsed| {
+            Rate::parse(&parsed.rate_for(self.len().max(1))).expect("it is a rate")
+        })
+    }
+
+    /// Sets the arrivals from the recorded times.
+    fn follow(&mut self, arrival_of: &dyn Fn(i64) -> Instant) {
+        let max_gap = match self.source {
+            PaceSource::Timestamps => MIN_GAP,
+            _ => self.even_rate().time_for(1).min(MAX_GAP),
+        };
+        for times in &self.times.0 {
+            let mut arrivals = Vec::with_capacity(times.len());
+            for series in times.chunk_by(|_, next| next.is_none()) {
+                let next = times.get(arrivals.len() + series.len()).copied().flatten();
+                let start = series[0].or(next).map_or(Instant::ZERO + FIRST_ARRIVAL, arrival_of);
+                let count = series.len() as u64;
+                let room = next.map(|next| arrival_of(next).since(start).scale(1, count));
+                let gap = room.map_or(max_gap, |room| room.min(max_gap));
+                arrivals.extend((0..count).map(|number| start + gap * number));
+            }
+            self.arrivals.push(arrivals);
+        }
+    }
+
+    /// Sets the arrivals of records without times. `others` are all recorded ones, sorted.
+    fn spread(&mut self, others: &[Instant]) {
+        let is_at_start =
+            self.is_database_scan() || !others.is_empty() && self.is_streamed(is_bounded);
+        self.source = if is_at_start { PaceSource::Start } else { PaceSource::Spread };
+        let order = sorted(&mut self.logs.iter().flat_map(PartitionLog::arrivals));
+        let rate = self.even_rate();
+        let arrival = |old: Instant| match order.partition_point(|other| *other < old) {
+            number if is_at_start => Instant::ZERO + MIN_GAP * (number as u64 + 1),
+            number if others.is_empty() => super::arrival(rate, number as u64),
+            number => others[number * others.len() / order.len()],
+        };
+        self.arrivals = self.logs.iter().map(|log| log.arrivals().map(arrival).collect()).collect();
+    }
+
+    /// Returns the partitions with the new arrivals. `epoch` is the time since 1970 at their zero.
+    fn rewritten(&self, epoch: Span, backlog: Option<Span>) -> Vec<PartitionLog> {
+        let rewrite = |(log, arrivals): (&PartitionLog, &Vec<Instant>)| {
+            let mut writer = PartitionWriter::beside(log);
+            for (mut record, arrival) in log.records().zip(arrivals) {
+                let written = arrival.since(Instant::ZERO);
+                if self.place.settings.lasting.is_some_and(|lasting| written > lasting) {
+                    break;
+                }
+                if self.table.is_some() && record.producer_timestamp().is_none() {
+                    record = record.with_timestamp((epoch + written).as_millis());
+                }
+                record.arrival = backlog.map_or(*arrival, |it| InitialBacklog(it).arrival(written));
+                writer.push(record);
+            }
+            writer.finish()
+        };
+        self.logs.iter().zip(&self.arrivals).map(rewrite).collect()
+    }
+}
+
+fn sorted(arrivals: &mut dyn Iterator<Item = Instant>) -> Vec<Instant> {
+    let mut all = Vec::from_iter(arrivals);
+    all.sort_unstable();
+    all
+}
+
+/// Chooses the times of each sample. Returns the first and the last of all, if they differ.
+fn choose_times(samples: &mut [Sample<'_>]) -> Option<(i64, i64)> {
+    let is_brief = |sample: &Sample<'_>| sample.times.span_ms() < Some(BULK_LOAD_MS);
+    let columns = samples.iter().map(|sample| is_brief(sample).then(|| sample.column_times())?);
+    let columns = Vec::from_iter(columns);
+    // The timestamps of a file that was copied into a topic tell only when that happened.
+    let is_bulk_load = samples.iter().zip(&columns).any(|(sample, column)| {
+        let rows = column.as_ref().and_then(|(_, times)| times.span_ms());
+        sample.times.span_ms().zip(rows).is_some_and(|(records, rows)| records < rows / 100)
+    });
+    for (sample, column) in samples.iter_mut().zip(columns) {
+        if !sample.has_times() || is_bulk_load && is_brief(sample) {
+            let (name, times) = column.unwrap_or_default();
+            (sample.source, sample.times) = (PaceSource::Column(name), times);
+        }
+    }
+    let mut all = Vec::from_iter(samples.iter().flat_map(|sample| sample.times.known()));
+    let middle = all.len().checked_sub(1)?.div_ceil(2);
+    let median = *all.select_nth_unstable(middle).1;
+    samples.iter_mut().for_each(|sample| sample.times.keep_advances(median));
+    let known = || samples.iter().flat_map(|sample| sample.times.known());
+    known().min().zip(known().max()).filter(|(first, last)| first < last)
+}
+
+/// Moves the records of all topics with [`Pace::Recorded`] to their times of arrival. `log` has the
+/// results of [`for_topic`](super::for_topic) for all topics.
+///
+/// # Errors
+/// If the job is no script, and no such topic has timestamps.
+pub fn keep_pace(
+    scenario: &Scenario,
+    log: &InputLog,
+    seed: u64,
+) -> Result<(InputLog, RecordedPace), Diagnostic> {
+    let places = scenario.topic_places().filter(|place| place.settings.pace == Pace::Recorded);
+    let mut samples = Vec::from_iter(places.map(|place| Sample::new(scenario, place, log)));
+    let mut pace = RecordedPace::default();
+    let lengths = samples.iter().map(|sample| match sample.script_of_file() {
+        Some(parsed) => parsed.input_duration(),
+        None => sample.even_rate().time_for(sample.len()),
+    });
+    let Some(min_length) = lengths.max() else { return Ok((log.clone(), pace)) };
+    if let Some((first, last)) = choose_times(&mut samples) {
+        let script = samples.iter().find_map(Sample::script_of_file).map(ScenarioScript::script);
+        // Faults and checkpoints need room between the records of a short input.
+        let may_slow_down = match script {
+            Some(script) => !script.job.depends_on_pace() && script.processing_window().is_none(),
+            None => samples.iter().all(|sample| sample.place.settings.source.file().is_none()),
+        };
+        pace.recorded = Span::millis(last.abs_diff(first));
+        let length = if may_slow_down { pace.recorded.max(min_length) } else { pace.recorded };
+        let arrival_of = |time: i64| {
+            Instant::ZERO + FIRST_ARRIVAL + length.scale(time.abs_diff(first), last.abs_diff(first))
+        };
+        samples.iter_mut().filter(|it| it.has_times()).for_each(|it| it.follow(&arrival_of));
+        pace.epoch = Some(match is_plausible_time(first) {
+            true => Span::millis(first.unsigned_abs()) - FIRST_ARRIVAL,
+            false => scenario.clock_epoch(),
+        });
+    } else if scenario.origin.script().is_none() {
+        let message = "the records have no rising timestamps, so they have no recorded pace";
+        let problem = scenario.origin.error_at_value(&samples[0].place.path("pace"), message);
+        return Err(problem.help("name their field in `jsonl.timestamp` or `csv.timestamp`"));
+    }
+    let timed = sorted(&mut samples.iter().flat_map(|it| it.arrivals.iter().flatten().copied()));
+    let (mut partitions, mut repeats) = (log.partitions.to_vec(), log.repeats.to_vec());
+    let mut arrivals = Vec::new();
+    for sample in &mut samples {
+        let is_timed = !sample.arrivals.is_empty();
+        if !is_timed {
+            sample.spread(&timed);
+        }
+        let logs =
+            sample.rewritten(pace.epoch.unwrap_or(scenario.clock_epoch()), scenario.input.backlog);
+        arrivals.extend(logs.iter().filter(|_| is_timed).flat_map(PartitionLog::arrivals));
+        let first = usize::from(sample.place.partitions.start);
+        if let Some(share) = sample.place.settings.repeats {
+            repeats.resize(partitions.len(), Vec::new());
+            let own = irregularities::repeats(&logs, share, seed.wrapping_add(first as u64));
+            repeats.splice(first..first + logs.len(), own);
+        }
+        partitions.splice(first..first + logs.len(), logs);
+        if !timed.is_empty() {
+            let name = sample.table.map_or(sample.place.name(), |(_, table)| &table.name);
+            pace.sources.push((name.to_string(), sample.source.clone()));
+        }
+    }
+    // A job with a backlog is busy without new records.
+    if scenario.input.backlog.is_none() {
+        pace.busy = BusyTime::new(&sorted(&mut arrivals.into_iter()), min_length);
+    }
+    let (partitions, repeats) = (partitions.into(), repeats.into());
+    Ok((InputLog { partitions, repeats, is_unbounded: log.is_unbounded }, pace))
+}
