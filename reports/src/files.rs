@@ -10,6 +10,8 @@ use stormglass_harness::campaign::manifest::SavedScenario;
 use stormglass_harness::case_file::{self, RUNS_FOLDER};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_inputs::file::InputFile;
+use stormglass_inputs::records::measure;
+use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::case::Case;
@@ -73,6 +75,19 @@ impl Files {
         Files::Folder(folder_of(scenario).to_path_buf())
     }
 
+    /// Completes a scenario by the keys that its input files imply.
+    fn with_samples(self, scenario: Scenario) -> Result<(Scenario, Files), Diagnostic> {
+        let folder = match &self {
+            Files::Shipped => Path::new(""),
+            Files::Folder(folder) | Files::Confined(folder) => folder,
+        };
+        let scenario = scenario.with_samples(&|name, table| {
+            let path = folder.join(name);
+            (path.is_file() || path.is_dir()).then(|| measure(name, table, &|name| self.load(name)))
+        })?;
+        Ok((scenario, self))
+    }
+
     /// Opens an input file.
     ///
     /// # Errors
@@ -104,7 +119,12 @@ fn open_input(path: &Path) -> std::io::Result<InputFile> {
         let mut entries = names.collect::<std::io::Result<Vec<String>>>()?;
         entries.sort();
         let fail = |_, _: &mut _| Err(describe_io_error(&ErrorKind::IsADirectory.into()));
-        return Ok(InputFile { reader: Box::new(fail), store: None, entries: Some(entries) });
+        return Ok(InputFile {
+            reader: Box::new(fail),
+            store: None,
+            entries: Some(entries),
+            decoders: DECODERS,
+        });
     }
     let file = std::fs::File::open(path)?;
     let metadata = file.metadata()?;
@@ -113,7 +133,7 @@ fn open_input(path: &Path) -> std::io::Result<InputFile> {
         (&file).take(wanted as u64).read_to_end(bytes).map_err(|error| error.to_string())
     };
     let store = is_large.then(spill::create).flatten();
-    Ok(InputFile { reader: Box::new(read), store, entries: None })
+    Ok(InputFile { reader: Box::new(read), store, entries: None, decoders: DECODERS })
 }
 
 /// Resolves `name` to a regular file or a folder inside `folder`. A case is untrusted: it could
@@ -182,11 +202,11 @@ pub fn load_job(
     if jar::is_jar(name) {
         let scenario = jar::implied_scenario(name, &settings, &read_file, registry)?;
         jar::complete_commands(&scenario, registry);
-        return Ok((scenario, Files::next_to(name)));
+        return Files::next_to(name).with_samples(scenario);
     }
     if script::is_script(name) {
         let scenario = script::implied_scenario(name, &settings, &read_file, registry)?;
-        return Ok((scenario, Files::next_to(name)));
+        return Files::next_to(name).with_samples(scenario);
     }
     if !name.contains(std::path::is_separator) && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
@@ -195,7 +215,7 @@ pub fn load_job(
     let scenario = Scenario::parse_job(&text, name, &settings, &read_file, registry)?;
     jar::print_notes(&scenario, registry)?;
     jar::complete_commands(&scenario, registry);
-    Ok((jobs::validate(scenario)?, Files::next_to(name)))
+    Files::next_to(name).with_samples(jobs::validate(scenario)?)
 }
 
 /// Whether `name` is a script, or a scenario that has one.

@@ -22,10 +22,11 @@ use crate::files;
 /// Arguments of all commands that take a script.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ScriptArgs {
-    /// Read a table from a .jsonl or .csv file; may be repeated
+    /// Read a table from a sample; may be repeated
     ///
-    /// A .csv file needs a header. Tables without a file get generated rows. In a Flux file, TABLE
-    /// is a Kafka spout. For a jar it is a topic, and each line of any file is a value.
+    /// FILE has JSON lines, CSV with a header, Avro, Parquet, Protobuf, or the output of kcat -J or
+    /// of Kafka's console consumer. Tables without a file get generated rows. In a Flux file, TABLE
+    /// is a Kafka spout. For a jar it is a topic, and each line of any other file is a value.
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,

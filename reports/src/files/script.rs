@@ -26,7 +26,7 @@ pub(super) fn implied_scenario(
         Some(_) => &registry.clone().with_programs(Programs::Allowed),
         None => registry,
     };
-    let scenario = Scenario::job_from_tree(keys, file, settings, read, registry)?;
+    let scenario = Scenario::job_from_tree(keys, file, settings, registry)?;
     super::jar::print_notes(&scenario, registry)?;
     super::jar::complete_commands(&scenario, registry);
     Ok(scenario)

@@ -13,6 +13,7 @@ use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
+use crate::sample::{self, SampleMeter};
 use crate::scenario::{
     FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, RecoveryMechanism,
     Scenario, SourceText, StateBackend,
@@ -112,7 +113,7 @@ impl Scenario {
         registry: &Registry,
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::read_with_script(text, source_name, settings, read)?;
-        Scenario::checked(crate::jar::implied::add_keys(source, registry, read)?)
+        Scenario::checked(crate::jar::implied::add_keys(source, registry)?)
     }
 
     /// As [`Scenario::parse_with`], for keys that a program has built.
@@ -135,11 +136,19 @@ impl Scenario {
         tree: TreeNode,
         source_name: &str,
         settings: &[Override],
-        read: &FileReader<'_>,
         registry: &Registry,
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::from_tree(tree, source_name, settings)?;
-        Scenario::checked(crate::jar::implied::add_keys(source, registry, read)?)
+        Scenario::checked(crate::jar::implied::add_keys(source, registry)?)
+    }
+
+    /// Adds the keys that the input files imply. A case keeps them in its text.
+    ///
+    /// # Errors
+    /// If they contradict other keys.
+    pub fn with_samples(self, measure: &SampleMeter<'_>) -> Result<Scenario, Diagnostic> {
+        let keys = sample::implied_keys(&self, measure);
+        self.origin.with_keys_of_samples(keys)?.map_or(Ok(self), Scenario::checked)
     }
 
     /// Reads a text that a test has validated. This saves the validation of each combination of

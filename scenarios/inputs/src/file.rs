@@ -10,6 +10,8 @@ use stormglass_api::log::SegmentStore;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_sim::settings::suggest;
 
+use crate::decoding::{Decoders, MAX_SAMPLE_BYTES, too_large};
+
 pub mod csv;
 pub(crate) mod fields;
 pub(crate) mod jsonl;
@@ -17,6 +19,7 @@ pub(crate) mod whole_record;
 
 /// Number of bytes that are read at once, unless a row is longer.
 const CHUNK_BYTES: usize = 1 << 16;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Appends the given number of bytes from a file, or fewer at its end. Returns their number, or the
 /// cause of a failure.
@@ -32,19 +35,40 @@ pub struct InputFile {
     pub store: Option<Arc<dyn SegmentStore>>,
     /// For a folder, whose reader fails: the sorted names in it.
     pub entries: Option<Vec<String>>,
+    pub decoders: Decoders,
 }
 
 impl InputFile {
     pub fn from_text(text: impl Into<Cow<'static, str>>) -> InputFile {
-        let (text, mut start) = (text.into(), 0);
-        let reader: ReadBytes = Box::new(move |wanted, bytes| {
-            let rest = &text.as_bytes()[start..];
-            let count = wanted.min(rest.len());
-            bytes.extend_from_slice(&rest[..count]);
-            start += count;
-            Ok(count)
-        });
-        InputFile { reader, store: None, entries: None }
+        match text.into() {
+            Cow::Borrowed(text) => InputFile::from_bytes(text.as_bytes()),
+            Cow::Owned(text) => InputFile::from_bytes(text.into_bytes()),
+        }
+    }
+
+    pub fn from_bytes(bytes: impl Into<Cow<'static, [u8]>>) -> InputFile {
+        let reader = chain(bytes.into(), Box::new(|_, _| Ok(0)));
+        InputFile { reader, store: None, entries: None, decoders: Decoders::default() }
+    }
+
+    /// Returns the first lines, without a byte order mark. They can still be read.
+    pub(crate) fn peek(&mut self) -> Result<Vec<u8>, String> {
+        let mut head = Vec::new();
+        while (self.reader)(CHUNK_BYTES, &mut head)? == CHUNK_BYTES
+            && !head[head.len() - CHUNK_BYTES..].contains(&b'\n')
+            && head.len() < MAX_SAMPLE_BYTES / 16
+        {}
+        let lines = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head).to_vec();
+        let rest = std::mem::replace(&mut self.reader, Box::new(|_, _| Ok(0)));
+        self.reader = chain(head.into(), rest);
+        Ok(lines)
+    }
+
+    /// Reads the whole file, unless it exceeds [`MAX_SAMPLE_BYTES`].
+    pub(crate) fn into_bytes(mut self) -> Result<Vec<u8>, String> {
+        let mut bytes = Vec::new();
+        let count = (self.reader)(MAX_SAMPLE_BYTES + 1, &mut bytes)?;
+        if count > MAX_SAMPLE_BYTES { Err(too_large("the file")) } else { Ok(bytes) }
     }
 
     /// Reads the whole file. `name` appears in the error.
@@ -56,6 +80,51 @@ impl InputFile {
         (self.reader)(usize::MAX, &mut bytes)
             .and_then(|_| String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".into()))
             .map_err(|error| format!("cannot read `{name}`: {error}"))
+    }
+}
+
+fn chain(head: Cow<'static, [u8]>, mut rest: ReadBytes) -> ReadBytes {
+    let mut start = 0;
+    Box::new(move |wanted, bytes| {
+        let count = wanted.min(head.len() - start);
+        bytes.extend_from_slice(&head[start..start + count]);
+        start += count;
+        Ok(count + rest(wanted - count, bytes)?)
+    })
+}
+
+/// The lines of a file that need not be UTF-8.
+pub(crate) struct ByteLines {
+    reader: ReadBytes,
+    buffer: Vec<u8>,
+    /// Position of the next line in the buffer.
+    start: usize,
+}
+
+impl ByteLines {
+    pub(crate) fn new(reader: ReadBytes) -> ByteLines {
+        ByteLines { reader, buffer: Vec::new(), start: 0 }
+    }
+
+    pub(crate) fn next_line(&mut self) -> Result<Option<&[u8]>, String> {
+        let end = loop {
+            if let Some(at) = memchr::memchr(b'\n', &self.buffer[self.start..]) {
+                break self.start + at;
+            }
+            self.buffer.drain(..std::mem::take(&mut self.start));
+            let length = self.buffer.len();
+            if length >= MAX_SAMPLE_BYTES {
+                return Err(too_large("the line"));
+            }
+            match (self.reader)(CHUNK_BYTES.max(length), &mut self.buffer)? {
+                0 if length == 0 => return Ok(None),
+                0 => self.buffer.push(b'\n'),
+                _ => {}
+            }
+        };
+        let line = &self.buffer[std::mem::replace(&mut self.start, end + 1)..end];
+        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+        Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)))
     }
 }
 
@@ -126,9 +195,8 @@ impl<'a> FileRecords<'a> {
             |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
         let (wanted, bytes) = (CHUNK_BYTES.max(self.unparsed.len()), &mut self.unparsed);
         let is_last = reader(wanted, bytes).map_err(unreadable)? < wanted;
-        let byte_order_mark = "\u{feff}".as_bytes();
-        if self.line == 1 && bytes.starts_with(byte_order_mark) {
-            bytes.drain(..byte_order_mark.len());
+        if self.line == 1 && bytes.starts_with(BYTE_ORDER_MARK) {
+            bytes.drain(..BYTE_ORDER_MARK.len());
         }
         let line_at = |at: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..at]).count();
         let end = if is_last { bytes.len() } else { end_of_last_row(bytes) };

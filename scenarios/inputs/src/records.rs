@@ -1,7 +1,7 @@
 //! Inputs: the generated or loaded records of a run, each with its arrival time.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use smol_str::SmolStr;
@@ -20,10 +20,11 @@ use stormglass_topologies::Registry;
 use crate::file::csv::CsvParser;
 use crate::file::fields::RecordFields;
 use crate::file::jsonl::JsonlParser;
-use crate::file::{InputFile, Loader, whole_record};
+use crate::file::{InputFile, Loader};
 
 mod irregularities;
 mod pace;
+mod sample;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,8 @@ use crate::file::{FileRecords, RecordParser};
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 pub use pace::keep_pace;
+pub use sample::measure;
+use sample::{Sample, SampleReader};
 use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
 
@@ -83,7 +86,7 @@ pub fn for_topic(
     }
     let log = build(&simulated, readers, table, registry, seed, loader);
     log.map_err(|problem| {
-        if problem.location.is_some() {
+        if problem.location.is_some() || !problem.source.is_empty() {
             return problem;
         }
         let path = match &input.source {
@@ -113,39 +116,57 @@ fn build(
         _ => record,
     };
     let line_reader = table.map(|table| table.line_reader(input.source.file()));
-    let whole_records =
-        input.source.file().filter(|file| file.ends_with(InputSource::RECORDS_ENDING));
-    let named_partitions = whole_records.map(|_| NamedPartitions::default());
-    let read_line = |line: Record| match (&named_partitions, &line_reader) {
-        (Some(partitions), _) => {
-            let (record, partition) = whole_record::parse(line.text.as_str(), input.partitions)?;
-            partitions.borrow_mut().push_back(partition);
-            Ok(record)
-        }
-        (None, Some(read)) => read(line),
-        (None, None) => Ok(line),
+    let read_line = |line: Record| match &line_reader {
+        Some(read) => read(line),
+        None => Ok(line),
     };
+    // A file is opened once, because it can be a pipe.
+    let (mut opened, mut named) = (None, RecordFields::default());
+    if let InputSource::Csv { file: name, limit, key, timestamp, headers }
+    | InputSource::Jsonl { file: name, limit, key, timestamp, headers } = &input.source
+    {
+        named = RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
+        let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
+        let sample = Sample { name, table: table.map(|topic| topic.table), loader };
+        if let Some(format) = sample.format(&mut file)? {
+            let codec = table.and_then(|topic| topic.script.script().codec(&topic.table.name));
+            let (partitions, read_line, store) = (input.partitions, &read_line, file.store.take());
+            let reader = SampleReader { sample, codec, readers, named, read_line, partitions };
+            let (mut error, partition) = (None, NamedPartition::default());
+            let mut records = reader
+                .records(format, file, max_rows(limit))?
+                .map_while(|next| next.map_err(|problem| error = Some(problem)).ok())
+                .fuse();
+            let log = distribute(input, readers, seed, store, Some(&partition), |at, _| {
+                let (record, number) = records.next()?;
+                partition.set(number);
+                stamped(at, Some(record))
+            });
+            records.for_each(drop);
+            let empty = (log.is_empty() && table.is_none())
+                .then(|| Diagnostic::new(name, "it has no records").help("it needs at least one"));
+            return error.or(empty).map_or(Ok(log), Err);
+        }
+        opened = Some(file);
+    }
     let read_file = |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
-        let InputFile { reader, store, entries } =
-            loader(name).map_err(|why| Diagnostic::new("", why))?;
+        let InputFile { reader, store, entries, .. } = opened.expect("the source is a file");
         if let Some(table) = table.filter(|table| entries.is_some() && table.has_files()) {
-            let records = table.read_files(name, "", readers, loader);
-            let mut records =
-                records.map_err(|why| Diagnostic::new("", why))?.into_iter().take(max_rows(limit));
+            let records = table.read_files(name, "", readers, loader)?;
+            let mut records = records.into_iter().take(max_rows(limit));
             return Ok(distribute(input, readers, seed, None, None, |at, _| {
                 stamped(at, records.next())
             }));
         }
         let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
-        let log = distribute(input, readers, seed, store, named_partitions.as_ref(), |at, _| {
-            stamped(at, records.next())
-        });
+        let log =
+            distribute(input, readers, seed, store, None, |at, _| stamped(at, records.next()));
         // A mistake counts also in the rows that `input.for` leaves out.
         records.by_ref().for_each(drop);
         records.error.map_or(Ok(log), Err)
     };
     match &input.source {
-        InputSource::Csv { file, limit, key, timestamp, headers } => {
+        InputSource::Csv { file, limit, .. } => {
             let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
             let layout = layouts.next();
             if layouts.any(|other| Some(other) != layout) {
@@ -153,8 +174,6 @@ fn build(
                 let help = "give them the same `record_layout`, or a topic each";
                 return Err(Diagnostic::new("", message).help(help));
             }
-            let named =
-                RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
             let csv = CsvParser { name: file, layout, named, columns: None };
             let log =
                 read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
@@ -164,9 +183,7 @@ fn build(
             }
             Ok(log)
         }
-        InputSource::Jsonl { file, limit, key, timestamp, headers } => {
-            let named =
-                RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
+        InputSource::Jsonl { file, limit, .. } => {
             let seen = BTreeSet::new();
             let mut parser = JsonlParser { name: file, readers, named, convert: &read_line, seen };
             let log = read_file(file, limit, &mut parser)?;
@@ -263,8 +280,8 @@ pub fn arrival(rate: Rate, i: u64) -> Instant {
     Instant::ZERO + rate.time_for(i + 1)
 }
 
-/// The partition, if any, that a file names for each record that is parsed and not yet distributed.
-type NamedPartitions = RefCell<VecDeque<Option<u16>>>;
+/// The partition, if any, that a file names for the latest record.
+type NamedPartition = Cell<Option<u16>>;
 
 /// Distributes records over the partitions.
 ///
@@ -278,7 +295,7 @@ fn distribute(
     readers: &[&dyn Spout],
     seed: u64,
     store: Option<Arc<dyn SegmentStore>>,
-    named_partitions: Option<&NamedPartitions>,
+    named_partition: Option<&NamedPartition>,
     mut next: impl FnMut(u64, Root) -> Option<Record>,
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
@@ -296,8 +313,7 @@ fn distribute(
         let position = Root::new(Partition(partition as u16), generated[partition]);
         // The record is changed in place, because each move of it would stall the processor.
         let mut drawn = next(nanos, position);
-        let named =
-            named_partitions.and_then(|queue| queue.borrow_mut().pop_front()?).map(usize::from);
+        let named = named_partition.and_then(Cell::take).map(usize::from);
         let arrival = |record: &Record| {
             if record.arrival == Instant::ZERO { nanos } else { record.arrival.0 }
         };

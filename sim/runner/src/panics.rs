@@ -35,10 +35,10 @@ pub fn capture_panics<T>(simulate: impl FnOnce() -> T) -> (T, Option<Panic>) {
             KEPT.set(Some(Panic { location, message: info.to_string() }));
         }));
     });
-    QUIET.set(true);
+    let (was_quiet, earlier) = (QUIET.replace(true), KEPT.take());
     let result = catch_unwind(AssertUnwindSafe(simulate));
-    QUIET.set(false);
-    let panic = KEPT.take();
+    QUIET.set(was_quiet);
+    let panic = KEPT.replace(earlier);
     let result = result.unwrap_or_else(|payload| {
         // The simulation did not catch this panic, so the test itself has failed.
         eprintln!("{}", panic.as_ref().map_or("", |panic| &panic.message));
@@ -55,7 +55,7 @@ pub(crate) fn drop_quietly<T>(value: T) {
 }
 
 /// Calls user code. Returns the message and the location of its panic, if it panics.
-pub(crate) fn catch<T>(call: impl FnOnce() -> T) -> Result<T, (String, String)> {
+pub fn catch<T>(call: impl FnOnce() -> T) -> Result<T, (String, String)> {
     let (result, panic) = capture_panics(|| catch_unwind(AssertUnwindSafe(call)));
     result.map_err(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);

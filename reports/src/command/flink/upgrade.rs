@@ -54,7 +54,7 @@ pub struct UpgradeArgs {
     /// Take the savepoint in the native format of the state backend
     #[arg(long, help_heading = "Savepoint", hide_short_help = true)]
     pub native: bool,
-    /// Read a table from a .jsonl or .csv file; may be repeated
+    /// Read a table from a sample; may be repeated
     ///
     /// A .csv file needs a header. Tables without a file get generated rows.
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = script::input)]

@@ -15,8 +15,8 @@ use stormglass_topologies::Registry;
 use super::{JobTopic, stand_in, topics_of};
 use crate::problem::Diagnostic;
 use crate::scenario::{
-    FileReader, InputSource, JarSettings, OperationSpec, SourceText, first_topic, flink_version,
-    is_jar, parse_shipped, release_of,
+    InputSource, JarSettings, OperationSpec, SourceText, first_topic, flink_version, is_jar,
+    parse_shipped, release_of,
 };
 
 /// The cluster recovers quickly, so that a short input has room for several failures.
@@ -44,11 +44,7 @@ const USUAL_RECORDS: u64 = 1_000;
 const KAFKA_PARTITIONS: u64 = 2;
 
 /// Loads the jar that a text names, if any, and adds the keys that it implies.
-pub(crate) fn add_keys(
-    origin: SourceText,
-    registry: &Registry,
-    read: &FileReader<'_>,
-) -> Result<SourceText, Diagnostic> {
+pub(crate) fn add_keys(origin: SourceText, registry: &Registry) -> Result<SourceText, Diagnostic> {
     let find = |path: &str| origin.document().and_then(|tree| tree.find(path));
     let Some(jar) = find("topology.jar").filter(|_| !origin.has_keys_of_jar()) else {
         return Ok(origin);
@@ -58,7 +54,7 @@ pub(crate) fn add_keys(
     let operations = find("operation").map(Vec::<OperationSpec>::read).transpose();
     let jobs = jar.load_all(&operations.map_err(locate)?.unwrap_or_default(), &origin, registry)?;
     let graphs = Vec::from_iter(jobs.iter().map(|job| &job.graph));
-    let implied = ImpliedKeys { origin: &origin, jar: &jar, graphs, read };
+    let implied = ImpliedKeys { origin: &origin, jar: &jar, graphs };
     let release = release_of(&jobs[0].flink);
     let Some(text) = origin.hosted_script() else {
         return origin.with_keys_of_jar(implied.all(flink_version(release).unwrap_or_default())?);
@@ -79,7 +75,6 @@ pub(super) struct ImpliedKeys<'a> {
     pub(super) jar: &'a JarSettings,
     /// The job, and the one to which it is upgraded.
     pub(super) graphs: Vec<&'a JobGraph>,
-    pub(super) read: &'a FileReader<'a>,
 }
 
 impl ImpliedKeys<'_> {
@@ -186,12 +181,9 @@ impl ImpliedKeys<'_> {
         for (key, topic) in &topics {
             let input = self.written("input").filter(|_| first_topic(topics.keys()) == Some(key));
             let mut tables = input.into_iter().chain(self.written(&format!("topics.{key}")));
-            match tables.find_map(|table| Some((table, self.count_records(table)?))) {
+            match tables.find_map(Self::count_records) {
                 _ if topic.is_recorded() => *keys.child(key) = recorded_keys(topic),
-                Some((table, records)) => {
-                    let partitions = self.named_partitions(table).unwrap_or(self.partitions(topic));
-                    *keys.child(key) = topic_keys(records, partitions);
-                }
+                Some(records) => *keys.child(key) = topic_keys(records, self.partitions(topic)),
                 None => _ = missing.insert(topic.name),
             }
         }
@@ -199,21 +191,10 @@ impl ImpliedKeys<'_> {
     }
 
     /// Returns the number of records in a topic as it is written; `None` if it has no source.
-    fn count_records(&self, topic: &TreeNode) -> Option<u64> {
+    fn count_records(topic: &TreeNode) -> Option<u64> {
         let source = InputSource::NAMES.iter().find_map(|name| topic.find(name))?;
-        // A file that cannot be read is reported with the input.
-        let text = source.find("file").and_then(|file| (self.read)(file.as_text()?).ok());
-        let lines = text.map(|text| text.lines().count() as u64);
         let limits = ["count", "limit"].map(|key| u64::read(source.find(key)?).ok());
-        Some(limits.into_iter().flatten().chain(lines).min().unwrap_or(USUAL_RECORDS))
-    }
-
-    /// Returns the number of partitions up to the last one that a file of whole records names.
-    fn named_partitions(&self, topic: &TreeNode) -> Option<u64> {
-        let file = topic.find("jsonl.file")?.as_text()?;
-        let text = file.ends_with(InputSource::RECORDS_ENDING).then(|| (self.read)(file))?.ok()?;
-        let records = text.lines().flat_map(serde_json::from_str::<serde_json::Value>);
-        Some(records.filter_map(|record| record["partition"].as_u64()).max()?.saturating_add(1))
+        Some(limits.into_iter().flatten().min().unwrap_or(USUAL_RECORDS))
     }
 
     fn partitions(&self, topic: &JobTopic<'_>) -> u64 {
@@ -267,11 +248,14 @@ impl ImpliedKeys<'_> {
     }
 }
 
+pub(crate) fn rate_for(records: u64) -> String {
+    format!("{}/min", records.clamp(1, MAX_RECORDS_IN_TIME) * 60 / INPUT_SECONDS)
+}
+
 fn topic_keys(records: u64, partitions: u64) -> TreeNode {
-    let per_minute = records.clamp(1, MAX_RECORDS_IN_TIME) * 60 / INPUT_SECONDS;
     let mut keys = TreeNode::default();
     keys.set("partitions", partitions);
-    keys.set("rate", format!("{per_minute}/min"));
+    keys.set("rate", rate_for(records));
     keys
 }
 

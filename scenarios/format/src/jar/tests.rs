@@ -32,10 +32,17 @@ fn scenario(settings: &[&str]) -> Result<Scenario, Diagnostic> {
     let text = "topology.jar.file = 'shop.jar'\n";
     let origin = SourceText::read(text, "shop.jar", settings, &SourceText::default())?;
     let jar = JarSettings::read(origin.document().unwrap().find("topology.jar").unwrap()).unwrap();
-    let (graph, read) = (graph(), |_: &str| Ok("{\"partition\":4}\n".repeat(60)));
-    let keys = ImpliedKeys { origin: &origin, jar: &jar, graphs: vec![&graph], read: &read };
+    let graph = graph();
+    let keys = ImpliedKeys { origin: &origin, jar: &jar, graphs: vec![&graph] };
     let implied = origin.with_keys_of_jar(keys.all(Default::default())?)?;
-    Scenario::parse_with(implied.text_and_settings().unwrap().0, "shop.jar", settings)
+    let reread = |origin: &SourceText| {
+        Scenario::parse_with(origin.text_and_settings().unwrap().0, "shop.jar", settings)
+    };
+    let measured = reread(&implied)?.with_samples(&|file, _| {
+        let partitions = file.contains("records").then_some(5);
+        Some(crate::sample::SampleSize { records: 60, partitions })
+    })?;
+    reread(&measured.origin)
 }
 
 #[test]

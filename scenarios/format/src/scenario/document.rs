@@ -41,6 +41,8 @@ const BEFORE_GENERATION: &str = "topology.name = 'word-count'
 
 /// The table in which a text holds the keys that its jar implies.
 const KEYS_OF_JAR: &str = "implied-by-jar";
+/// The table in which a text holds the keys that the sample of each topic implies.
+const KEYS_OF_SAMPLES: &str = "implied-by-samples";
 
 /// Shipped keys that a scenario can start from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
@@ -104,7 +106,10 @@ impl Document {
             let written = std::mem::replace(&mut tree, parse_shipped(include_str!("swarm.toml")));
             merge(&mut tree, &written, "").map_err(locate)?;
         }
-        if let Some(implied) = take_entry(&mut tree, KEYS_OF_JAR) {
+        let samples =
+            take_entry(&mut tree, KEYS_OF_SAMPLES).map(|entry| entry.value).unwrap_or_default();
+        if let Some(mut implied) = take_entry(&mut tree, KEYS_OF_JAR) {
+            add_samples(&mut implied.value, &samples).map_err(locate)?;
             tree = over_keys_of_jar(tree, implied.value).map_err(locate)?;
         }
         if let Some((_, name, _)) = named_script(&tree).filter(|_| runs_on_flink(&tree)) {
@@ -119,7 +124,7 @@ impl Document {
             None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
         };
         if let Some(script) = &script {
-            tree = with_implied_keys(tree, script).map_err(locate)?;
+            tree = with_implied_keys(tree, script, &samples).map_err(locate)?;
         }
         let drawn = Vec::from_iter(drawn.iter().flat_map(|chosen| chosen.settings.clone()));
         let settings = drawn.iter().chain(&file.settings).map(Override::to_string).collect();
@@ -186,10 +191,12 @@ fn has_file(topic: &TreeNode) -> bool {
 fn with_implied_keys(
     mut written: TreeNode,
     script: &ScenarioScript,
+    samples: &TreeNode,
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
     let mut tree = script.implied_keys(has_barriers);
+    add_samples(&mut tree, samples)?;
     let mut topics =
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
@@ -232,6 +239,16 @@ fn with_implied_keys(
         }
     }
     Ok(tree)
+}
+
+/// Applies the keys of samples to the topics that a job implies.
+fn add_samples(implied: &mut TreeNode, samples: &TreeNode) -> Result<(), SettingsError> {
+    for sample in samples.entries() {
+        if implied.find("topics").is_some_and(|topics| topics.get(&sample.key).is_some()) {
+            merge(implied.child("topics").child(&sample.key), &sample.value, "")?;
+        }
+    }
+    Ok(())
 }
 
 /// Applies the keys of a scenario to those that its jar implies. One topic becomes `input`.
@@ -347,8 +364,26 @@ impl SourceText {
 
     /// Appends the keys that a jar implies to the text.
     pub(crate) fn with_keys_of_jar(&self, keys: TreeNode) -> Result<SourceText, Diagnostic> {
-        let written = &self.0.as_ref().expect("a text names the jar").file;
-        let implied = TreeNode::table(vec![TreeEntry::new(KEYS_OF_JAR, keys)]);
+        self.with_table(KEYS_OF_JAR, keys)
+    }
+
+    /// Appends the keys that samples imply, unless there are none or the text has them.
+    pub(crate) fn with_keys_of_samples(
+        &self,
+        keys: TreeNode,
+    ) -> Result<Option<SourceText>, Diagnostic> {
+        let is_new = !keys.entries().is_empty() && !self.as_written().has_key(KEYS_OF_SAMPLES);
+        is_new.then(|| self.with_table(KEYS_OF_SAMPLES, keys)).transpose()
+    }
+
+    pub(crate) fn topics_of_jar(&self) -> Vec<String> {
+        let topics = self.0.iter().filter_map(|it| it.file.tree.find(KEYS_OF_JAR)?.find("topics"));
+        topics.flat_map(TreeNode::entries).map(|topic| topic.key.clone()).collect()
+    }
+
+    fn with_table(&self, name: &str, keys: TreeNode) -> Result<SourceText, Diagnostic> {
+        let written = &self.0.as_ref().expect("a text names the job").file;
+        let implied = TreeNode::table(vec![TreeEntry::new(name, keys)]);
         let mut file = written.with(Vec::new())?;
         file.text += &to_toml(&implied, "");
         file.tree = implied.concat(file.tree);

@@ -151,7 +151,8 @@ pub enum InputSource {
         #[setting(default)]
         headers: Vec<String>,
     },
-    /// The lines of a file with one JSON object per line.
+    /// The lines of a file with one JSON object per line, or a sample from kcat, Kafka's console
+    /// consumer, Avro, Parquet or Protobuf.
     Jsonl {
         /// The file, relative to the scenario.
         file: String,

@@ -41,7 +41,16 @@ impl<'a> RecordFields<'a> {
         text: impl Into<RecordText>,
         value_of: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Record, String> {
-        let mut record = Record::new(Instant::ZERO, text);
+        self.add_to(Record::new(Instant::ZERO, text), value_of)
+    }
+
+    /// As [`RecordFields::record`], for a record that exists.
+    #[inline]
+    pub(crate) fn add_to(
+        self,
+        mut record: Record,
+        value_of: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Record, String> {
         if let Some(key) = self.key.and_then(value_of) {
             record = record.with_key(key.as_bytes());
         }

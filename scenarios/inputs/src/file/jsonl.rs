@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::value::RawValue;
 use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::InputSource;
 use stormglass_sim::settings::suggest;
 
 use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
-use crate::file::{Chunk, RecordParser, whole_record};
+use crate::file::{Chunk, RecordParser};
 
 /// Returns the contents of a string, `None` for null, and any other value as it is written.
-pub(super) fn text_of(json: &str) -> Option<String> {
+pub(crate) fn text_of(json: &str) -> Option<String> {
     serde_json::from_str::<Option<String>>(json).unwrap_or_else(|_| Some(json.to_string()))
 }
 
@@ -39,10 +38,7 @@ impl RecordParser for JsonlParser<'_> {
     ) -> Result<usize, Diagnostic> {
         let JsonlParser { name, readers, named, convert, ref mut seen } = *self;
         let (text, wanted) = (chunk.text, named.names());
-        let help = match name.ends_with(InputSource::RECORDS_ENDING) {
-            true => whole_record::HELP,
-            false => "write one JSON object per line, whose fields fit the declared columns",
-        };
+        let help = "write one JSON object per line, whose fields fit the declared columns";
         let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
         for (index, line) in lines.take(limit) {
             let error = |message: String, help: &str| {

@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::value::RawValue;
 use stormglass_api::component::Record;
 use stormglass_sim::time::Instant;
+use stormglass_sql::TableDescription;
 
 use super::fields::parse_timestamp;
 use super::jsonl::text_of;
@@ -19,8 +20,49 @@ pub(crate) const HELP: &str = "write a record like {\"key\": \"a\", \"value\": \
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
-/// Returns the record of a line, and its partition if the line names one.
-pub(crate) fn parse(line: &str, partitions: u16) -> Result<(Record, Option<u16>), String> {
+/// Maximum number of partitions that a file can name.
+const MAX_PARTITIONS: u16 = 4_096;
+
+#[derive(Debug, Default)]
+pub(crate) struct WholeRecord {
+    pub(crate) topic: Option<String>,
+    pub(crate) partition: Option<u16>,
+    pub(crate) timestamp: Option<i64>,
+    pub(crate) headers: Vec<(String, Vec<u8>)>,
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
+}
+
+impl WholeRecord {
+    /// Returns the simulated partition. Those of a table's several topics alternate.
+    pub(crate) fn partition_in(
+        &self,
+        table: Option<&TableDescription>,
+    ) -> Result<Option<u16>, String> {
+        let table = table.filter(|table| table.place.contains(';'));
+        let (Some(table), Some(topic), Some(number)) = (table, &self.topic, self.partition) else {
+            return Ok(self.partition);
+        };
+        let topics = Vec::from_iter(TableDescription::topics(&table.place));
+        let at = topics.iter().position(|name| name == topic);
+        let at = at.ok_or_else(|| format!("table `{}` reads no topic `{topic}`", table.name))?;
+        partition(&(usize::from(number) * topics.len() + at).to_string()).map(Some)
+    }
+
+    pub(crate) fn into_record(self) -> Record {
+        let record = Record::from_value(Instant::ZERO, self.value.as_deref());
+        let record = self.key.iter().fold(record, |record, key| record.with_key(key));
+        let record = self.timestamp.into_iter().fold(record, Record::with_timestamp);
+        self.headers.iter().fold(record, |record, (name, value)| record.with_header(name, value))
+    }
+}
+
+pub(crate) fn partition(text: &str) -> Result<u16, String> {
+    let number = text.parse().ok().filter(|number| *number < MAX_PARTITIONS);
+    number.ok_or_else(|| format!("a partition is a number below {MAX_PARTITIONS}, not `{text}`"))
+}
+
+pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
     let fields: Object<'_> = serde_json::from_str(line).map_err(|_| "this is no JSON object")?;
     if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
         return Err(format!("a record has no field `{name}`"));
@@ -29,28 +71,22 @@ pub(crate) fn parse(line: &str, partitions: u16) -> Result<(Record, Option<u16>)
         return Err("the record has no `value`; that of a tombstone is null".into());
     }
     let text = |name: &str| text_of(fields.get(name)?.get());
-    let value = text("value").map(decode).transpose()?;
-    let mut record = Record::from_value(Instant::ZERO, value.as_deref());
-    if let Some(key) = text("key") {
-        record = record.with_key(&decode(key)?);
-    }
-    if let Some(time) = text("timestamp") {
-        record = record.with_timestamp(parse_timestamp("timestamp", &time)?);
-    }
+    let mut record = WholeRecord {
+        value: text("value").map(decode).transpose()?,
+        key: text("key").map(decode).transpose()?,
+        timestamp: text("timestamp").map(|time| parse_timestamp("timestamp", &time)).transpose()?,
+        partition: text("partition").map(|text| partition(&text)).transpose()?,
+        ..WholeRecord::default()
+    };
     if let Some(headers) = text("headers") {
         let headers: Object<'_> = serde_json::from_str(&headers)
             .map_err(|_| format!("`headers` is an object, not `{headers}`"))?;
         for (name, value) in headers {
             let value = text_of(value.get()).ok_or_else(|| format!("header `{name}` is null"))?;
-            record = record.with_header(&name, &decode(value)?);
+            record.headers.push((name, decode(value)?));
         }
     }
-    let partition = text("partition").map(|text| {
-        text.parse::<u16>().ok().filter(|number| *number < partitions).ok_or_else(|| {
-            format!("partition {text} does not exist: the topic has `partitions = {partitions}`")
-        })
-    });
-    Ok((record, partition.transpose()?))
+    Ok(record)
 }
 
 fn decode(text: String) -> Result<Vec<u8>, String> {

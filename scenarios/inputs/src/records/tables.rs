@@ -11,6 +11,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableConnector, TableDescription, is_hidden};
 
 use super::irregularities::Arrivals;
+use super::sample::Sample;
 use crate::file::csv::CsvParser;
 use crate::file::{Chunk, Loader, RecordParser};
 
@@ -61,9 +62,10 @@ impl<'a> TopicTable<'a> {
         path: &str,
         readers: &[&dyn Spout],
         loader: &Loader<'_>,
-    ) -> Result<Vec<Record>, String> {
+    ) -> Result<Vec<Record>, Diagnostic> {
         let (name, mut records) = (format!("{folder}{path}"), Vec::new());
-        let file = loader(&name)?;
+        let error = |why: String| Diagnostic::new("", why);
+        let file = loader(&name).map_err(error)?;
         if let Some(entries) = &file.entries {
             for entry in entries.iter().filter(|entry| !is_hidden(entry)) {
                 records.extend(self.read_files(
@@ -74,10 +76,11 @@ impl<'a> TopicTable<'a> {
                 )?);
             }
         } else if let Some(codec) = self.script.script().codec(&self.table.name) {
-            records = codec.0.file_records(path.trim_start_matches('/'), &file.into_text(&name)?);
+            let text = Sample { name: &name, table: Some(self.table), loader }.text(file)?;
+            records = codec.0.file_records(path.trim_start_matches('/'), &text);
             for (number, record) in (1..).zip(&records) {
                 let checked = readers.iter().try_for_each(|spout| spout.check_record(record));
-                checked.map_err(|why| format!("row {number} of `{name}`: {why}"))?;
+                checked.map_err(|why| error(format!("row {number} of `{name}`: {why}")))?;
             }
         }
         Ok(records)

@@ -1,0 +1,124 @@
+//! Samples as their tools write them. All files have the same three rows.
+
+use super::scripts::assert_shows;
+use crate::program::{Folder, ProgramOutput};
+
+const COLUMNS: &str = "id BIGINT, note STRING, price DECIMAL(10, 2), weight DOUBLE, gift BOOLEAN,
+    placed TIMESTAMP(3), due DATE, code BYTES, tags ARRAY<STRING>, counts MAP<STRING, INT>,
+    address ROW<city STRING, since TIMESTAMP(3)>, status STRING";
+
+fn samples(test: &str) -> Folder {
+    let folder = Folder::new(&format!("sample-formats-{test}"));
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/samples/tests/files"));
+    for file in files.unwrap().flatten() {
+        std::fs::copy(file.path(), folder.path(file.file_name().to_str().unwrap())).unwrap();
+    }
+    folder
+}
+
+fn kafka(columns: &str, format: &str) -> String {
+    format!(
+        "({columns}) WITH ('connector' = 'kafka', 'topic' = 'orders',
+        'properties.bootstrap.servers' = 'kafka:9092', 'format' = '{format}')"
+    )
+}
+
+fn select(folder: &Folder, list: &str, table: &str, file: &str) -> ProgramOutput {
+    folder.write("job.sql", &format!("CREATE TABLE t {table}; SELECT {list} FROM t;"));
+    folder.run(&["run", "job.sql", "--input", &format!("t={file}"), "--rows", "-"])
+}
+
+/// Returns the distinct rows, sorted.
+#[track_caller]
+fn rows(output: ProgramOutput) -> Vec<String> {
+    assert_shows(&output, 0, &[]);
+    let rows = std::collections::BTreeSet::from_iter(output.out.lines().map(String::from));
+    assert_eq!(rows.len(), 3, "{}", output.out);
+    rows.into_iter().collect()
+}
+
+#[test]
+fn each_format_gives_the_same_rows() {
+    let folder = samples("same");
+    let read = |format, file: &str| rows(select(&folder, "*", &kafka(COLUMNS, format), file));
+    let expected = read("json", "orders.jsonl");
+    let parquet = "snappy.parquet gzip.parquet zstd.parquet lz4.parquet duckdb.parquet";
+    for (format, files, is_built) in [
+        ("json", "json.kcat console.txt", true),
+        ("avro", "null.avro deflate.avro snappy.avro zstandard.avro avro.txt", true),
+        ("debezium-json", "null.avro", true),
+        ("json", parquet, cfg!(feature = "parquet")),
+        ("protobuf", "orders.pb orders.kcat", cfg!(feature = "protobuf")),
+    ] {
+        for file in files.split(' ').filter(|_| is_built) {
+            std::fs::copy(folder.path(file), folder.path("orders")).unwrap();
+            assert_eq!(read(format, "orders"), expected, "{file} as {format}");
+        }
+    }
+}
+
+#[test]
+fn dumps_have_key_partition_time_and_headers() {
+    let folder = samples("metadata");
+    let columns = "k STRING, id INT, p INT METADATA FROM 'partition' VIRTUAL,
+        ts TIMESTAMP_LTZ(3) METADATA FROM 'timestamp', headers MAP<STRING, BYTES> METADATA";
+    let format = "json', 'key.format' = 'raw', 'key.fields' = 'k', \
+        'value.fields-include' = 'EXCEPT_KEY";
+    let list = "CONCAT_WS('|', k, CAST(p AS STRING), CAST(ts AS STRING),
+        CAST(headers['via'] AS STRING)) AS parts";
+    for file in ["json.kcat", "console.txt"] {
+        let output = select(&folder, list, &kafka(columns, format), file);
+        assert_shows(&output, 0, &["user:0|0|", "user:1|2|2026-01-31 10:00:02.250|a,b"]);
+    }
+    folder.write("keys.txt", "user:7\t{\"id\":1}\nProcessed a total of 1 messages\n");
+    assert_shows(&select(&folder, list, &kafka(columns, format), "keys.txt"), 0, &["user:7|0|"]);
+    folder.write("times.txt", "CreateTime:5\t{\"id\":1}\n");
+    let output = select(&folder, list, &kafka(columns, format), "times.txt");
+    assert_shows(&output, 64, &["times.txt:1", "print.key=true"]);
+}
+
+#[test]
+fn the_column_decides_how_a_value_is_read() {
+    let folder = samples("types");
+    let read = |columns| select(&folder, "*", &kafka(columns, "avro"), "null.avro");
+    assert_shows(&read("placed BIGINT"), 0, &["1769853602250"]);
+    assert_shows(&read("placed TIMESTAMP_LTZ(3)"), 0, &["10:00:02.25"]);
+    assert_shows(&read("weight INT"), 64, &["null.avro", "row 2: `weight` is INT", "has 0.1"]);
+    assert_shows(&read("address ROW<city BOOLEAN>"), 64, &["`address.city` is BOOLEAN"]);
+}
+
+#[test]
+fn a_table_of_files_reads_its_own_path() {
+    let folder = samples("path");
+    std::fs::create_dir_all(folder.path("data/shop=north")).unwrap();
+    std::fs::rename(folder.path("snappy.avro"), folder.path("data/shop=north/part-0")).unwrap();
+    let table = "(id INT, shop STRING) PARTITIONED BY (shop)
+        WITH ('connector' = 'filesystem', 'path' = 'data', 'format' = 'avro')";
+    let named = rows(select(&folder, "*", table, "data"));
+    assert!(named[0].contains("north"));
+    assert_eq!(rows(folder.run(&["run", "job.sql", "--rows", "-"])), named);
+}
+
+#[test]
+fn a_sample_gives_one_run_wherever_it_is_named_and_its_case_replays() {
+    let folder = samples("named");
+    folder.write(
+        "job.sql",
+        &format!("CREATE TABLE t {}; SELECT id FROM t;", kafka("id INT", "json")),
+    );
+    let digest = |command: &str| {
+        let output = folder.run(&Vec::from_iter(command.split(' ').chain(["--json"])));
+        assert_shows(&output, 0, &[]);
+        let json: serde_json::Value = serde_json::from_str(&output.out).unwrap();
+        json["digest"].as_str().unwrap().to_string()
+    };
+    for file in ["json.kcat", "deflate.avro"] {
+        let keys = format!("topology.script = 'job.sql'\ntopics.t.jsonl.file = '{file}'\n");
+        folder.write("job.toml", &(keys + "cluster.workers = 2\n"));
+        folder.write("stormglass.toml", &format!("scripts = ['job.sql']\nsamples.t = '{file}'"));
+        let by_flag = digest(&format!("run job.sql --input t={file} --set fault=[] --case a.json"));
+        for command in ["run job.toml", "run stormglass.toml --set fault=[]", "replay a.json"] {
+            assert_eq!(digest(command), by_flag, "{command} with {file}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The keys that samples imply, wherever they are named: partitions, and for a jar the rate.
+
+use std::path::{Component, Path};
+
+use stormglass_sim::settings::TreeNode;
+use stormglass_sql::{TableConnector, TableDescription};
+
+use crate::jar::implied::rate_for;
+use crate::scenario::{InputSettings, InputSource, Scenario, first_topic};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SampleSize {
+    /// The table of a script needs no count, so a file without partitions counts as one record.
+    pub records: u64,
+    /// Number of partitions up to the last one that a record names.
+    pub partitions: Option<u16>,
+}
+
+/// Measures a file for a table. Returns `None` if it is missing, or can be read only once.
+pub type SampleMeter<'a> = dyn Fn(&str, Option<&TableDescription>) -> Option<SampleSize> + 'a;
+
+/// Returns the keys of each topic that has a sample, under its name.
+pub(crate) fn implied_keys(scenario: &Scenario, measure: &SampleMeter<'_>) -> TreeNode {
+    let mut keys = TreeNode::default();
+    if let Some(script) = scenario.origin.script() {
+        for (table, topic) in scenario.script_topics() {
+            let Some(file) = topic.source.file().or_else(|| own_path(scenario, table, topic))
+            else {
+                continue;
+            };
+            let is_named = topic.source.file().is_some();
+            if let Some(size) = measure(file, Some(table)).filter(|it| is_named || it.records > 0) {
+                set_partitions(&mut keys, &table.name, size);
+                if !is_named {
+                    keys.child(&table.name).set("jsonl.file", file);
+                }
+            }
+        }
+        return keys;
+    }
+    let names = scenario.origin.topics_of_jar();
+    for name in &names {
+        let is_first = first_topic(names.iter()) == Some(name);
+        let topic = if is_first { Some(&scenario.input) } else { scenario.topics.get(name) };
+        if let Some(InputSource::Csv { file, limit, .. } | InputSource::Jsonl { file, limit, .. }) =
+            topic.map(|topic| &topic.source)
+            && let Some(size) = measure(file, None)
+        {
+            let records = size.records.min(limit.unwrap_or(u64::MAX));
+            keys.child(name).set("rate", rate_for(records));
+            set_partitions(&mut keys, name, size);
+        }
+    }
+    keys
+}
+
+fn set_partitions(keys: &mut TreeNode, topic: &str, size: SampleSize) {
+    if let Some(partitions) = size.partitions {
+        keys.child(topic).set("partitions", u64::from(partitions));
+    }
+}
+
+/// Returns the `path` of a `filesystem` table without given input, if it lies below the scenario's
+/// folder. Any other path is one of the cluster.
+fn own_path<'a>(
+    scenario: &Scenario,
+    table: &'a TableDescription,
+    topic: &InputSettings,
+) -> Option<&'a str> {
+    let path = table.option("path").filter(|_| table.connector == TableConnector::Filesystem)?;
+    let path = path.trim_start_matches("./").trim_end_matches('/');
+    let is_below = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
+    let written = scenario.origin.as_written();
+    let is_given = !matches!(topic.source, InputSource::Rows { .. })
+        || written.has_key(&format!("topics.{}.rows", table.name))
+        || written.has_key("input.rows") && std::ptr::eq(topic, &scenario.input);
+    (is_below && !path.is_empty() && !is_given).then_some(path)
+}

@@ -1,0 +1,235 @@
+//! Samples that are not one value per line, recognised by their content.
+//!
+//! `dump` parses the lines of Kafka's tools, and `reader` turns them and decoded rows into records.
+//! `json` writes a decoded row for the columns of its table.
+
+use stormglass_api::component::Record;
+use stormglass_format::problem::{Diagnostic, SourceLocation};
+use stormglass_format::sample::SampleSize;
+use stormglass_sql::{TableDescription, is_hidden};
+
+use self::dump::DumpFormat;
+pub(super) use self::reader::SampleReader;
+use crate::decoding::{
+    Decoders, MAX_SAMPLE_BYTES, MessageDecoder, MessageType, SampleValue, take_varint, too_large,
+};
+use crate::file::{ByteLines, InputFile, Loader};
+
+mod dump;
+mod json;
+mod reader;
+
+/// A record, and its partition if the sample names one.
+type PlacedRecord = (Record, Option<u16>);
+
+const DAMAGED_HELP: &str = "if the file is cut or damaged, export it again";
+const COLUMNS_HELP: &str = "declare the columns with the names and types that the sample has";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum BinaryFormat {
+    Avro,
+    Parquet,
+    /// Messages, each after its length.
+    Protobuf,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SampleFormat {
+    Dump(DumpFormat),
+    Binary(BinaryFormat),
+}
+
+/// A file, with what is needed to decode it.
+#[derive(Clone, Copy)]
+pub(super) struct Sample<'a> {
+    pub(super) name: &'a str,
+    pub(super) table: Option<&'a TableDescription>,
+    pub(super) loader: &'a Loader<'a>,
+}
+
+/// Whether the format that a table declares for its `key` or `value` has this word in its name.
+fn declares(table: Option<&TableDescription>, side: &str, word: &str) -> bool {
+    option(table, side, "format").is_some_and(|name| name.to_ascii_lowercase().contains(word))
+}
+
+fn option<'a>(table: Option<&'a TableDescription>, side: &str, key: &str) -> Option<&'a str> {
+    table?.option(&format!("{side}.{key}")).or(table?.option(key).filter(|_| side == "value"))
+}
+
+impl Sample<'_> {
+    fn error(self, message: impl Into<String>, help: &str) -> Diagnostic {
+        Diagnostic::new(self.name, message).help(help)
+    }
+
+    fn error_in_line(self, number: usize, line: &[u8], message: String, help: &str) -> Diagnostic {
+        let text = String::from_utf8_lossy(line);
+        let place = SourceLocation::from_range(&text, 0..text.len());
+        self.error(message, help).at(SourceLocation { line: number, ..place })
+    }
+
+    /// Returns `None` for a folder, for CSV, and for a value per line.
+    pub(super) fn format(self, file: &mut InputFile) -> Result<Option<SampleFormat>, Diagnostic> {
+        if file.entries.is_some() {
+            return Ok(None);
+        }
+        let head = file.peek().map_err(|why| Diagnostic::new(self.name, why))?;
+        let is_binary = head.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace());
+        let ends = |ending| self.name.ends_with(ending);
+        let refuse = |kind, help| Err(self.error(format!("this seems to be {kind}"), help));
+        let format = match head[..] {
+            [b'O', b'b', b'j', 1, ..] => BinaryFormat::Avro,
+            [b'P', b'A', b'R', b'1' | b'E', ..] if is_binary => BinaryFormat::Parquet,
+            [0x1f, 0x8b, 8, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'P', b'K', 3, 4, ..] => {
+                return refuse("a compressed file", "unpack it");
+            }
+            [b'O', b'R', b'C', ..] if is_binary => return refuse("ORC", "convert it to Parquet"),
+            _ if let Some(dump) = DumpFormat::recognise(self.name, &head, self.table) => {
+                return Ok(Some(SampleFormat::Dump(dump)));
+            }
+            // A file that is cut within its magic bytes must not pass for an empty table.
+            _ if ends(".avro") && !head.starts_with(b"{") => BinaryFormat::Avro,
+            _ if ends(".parquet") && !head.starts_with(b"{") => BinaryFormat::Parquet,
+            _ if ends(".pb") || ends(".binpb") => BinaryFormat::Protobuf,
+            _ if !is_binary => return Ok(None),
+            _ if declares(self.table, "value", "protobuf") => BinaryFormat::Protobuf,
+            _ if (self.loader)(&self.descriptor_file()).is_ok() => BinaryFormat::Protobuf,
+            _ => return Ok(None),
+        };
+        Ok(Some(SampleFormat::Binary(format)))
+    }
+
+    fn descriptor_file(self) -> String {
+        std::path::Path::new(self.name).with_extension("desc").display().to_string()
+    }
+
+    fn lacks_decoder(self, format: &str) -> Diagnostic {
+        let help = "use a released program, or build it with `--features parquet,protobuf`";
+        self.error(format!("this is {format}, which this build cannot read"), help)
+    }
+
+    /// Returns the decoder for the `key` or the `value` of records.
+    fn message_decoder(self, decoders: Decoders, side: &str) -> Result<MessageDecoder, Diagnostic> {
+        let create = decoders.protobuf.ok_or_else(|| self.lacks_decoder("Protobuf"))?;
+        let file = self.descriptor_file();
+        let help = format!("write it with `protoc --include_imports -o {file} FILE.proto`");
+        let descriptors = (self.loader)(&file)
+            .and_then(InputFile::into_bytes)
+            .map_err(|why| self.error(format!("Protobuf needs a descriptor: {why}"), &help))?;
+        let name = option(self.table, side, "protobuf.message-class-name");
+        let reads_defaults = option(self.table, side, "protobuf.read-default-values")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        create(MessageType { descriptors: &descriptors, name, reads_defaults })
+            .map_err(|why| Diagnostic::new(&file, why).help(help))
+    }
+
+    /// Passes the first rows to `take`, which returns the number of bytes that it keeps.
+    fn decode(
+        self,
+        format: BinaryFormat,
+        file: InputFile,
+        limit: usize,
+        take: &mut dyn FnMut(SampleValue) -> Result<usize, String>,
+    ) -> Result<(), Diagnostic> {
+        const SMALLER: &str = "export fewer rows, or JSON lines, which can have any size";
+        let decoders = file.decoders;
+        let bytes = file.into_bytes().map_err(|why| self.error(why, SMALLER))?;
+        let (mut count, mut size, mut error) = (0, 0, None);
+        let mut consume = |row| {
+            count += 1;
+            match take(row) {
+                Ok(bytes) => size += bytes + size_of::<PlacedRecord>(),
+                Err(why) => error = Some(self.error(format!("row {count}: {why}"), COLUMNS_HELP)),
+            }
+            if size > MAX_SAMPLE_BYTES {
+                let message = too_large(&format!("the sample up to row {count}"));
+                error = Some(self.error(message, SMALLER));
+            }
+            error.is_none() && count < limit
+        };
+        let (decoder, name) = match format {
+            BinaryFormat::Avro => (decoders.avro, "Avro"),
+            BinaryFormat::Parquet => (decoders.parquet, "Parquet"),
+            BinaryFormat::Protobuf => {
+                let (decode, mut rest) = (self.message_decoder(decoders, "value")?, &bytes[..]);
+                let help = "write each message after its length, as `writeDelimitedTo` does";
+                while !rest.is_empty() {
+                    let at = bytes.len() - rest.len();
+                    let row = take_varint(&mut rest)
+                        .and_then(|length| rest.split_off(..usize::try_from(length).ok()?))
+                        .map_or_else(|| Err("the file ends within it".into()), &decode)
+                        .map_err(|why| self.error(format!("message at byte {at}: {why}"), help))?;
+                    if !consume(row) {
+                        break;
+                    }
+                }
+                return error.map_or(Ok(()), Err);
+            }
+        };
+        decoder.ok_or_else(|| self.lacks_decoder(name))?(bytes, &mut consume)
+            .map_err(|why| self.error(format!("{name}, {why}"), DAMAGED_HELP))?;
+        error.map_or(Ok(()), Err)
+    }
+
+    /// Returns a file in the folder of a table as text: a binary one as JSON lines.
+    pub(super) fn text(self, mut file: InputFile) -> Result<String, Diagnostic> {
+        let Some(SampleFormat::Binary(format)) = self.format(&mut file)? else {
+            return file.into_text(self.name).map_err(|why| Diagnostic::new("", why));
+        };
+        let (writer, mut text) = (json::JsonWriter::new(self.table, "value"), String::new());
+        if !writer.fits_format() {
+            let message = "this file is binary, but the format of its table is text";
+            return Err(self.error(message, "set the table's 'format' to that of its files"));
+        }
+        self.decode(format, file, usize::MAX, &mut |row| {
+            let line = writer.record(&row)?;
+            text.extend([&*line, "\n"]);
+            Ok(line.len())
+        })?;
+        Ok(text)
+    }
+
+    /// Adds the records to `size`. Returns `None` at the first error.
+    fn measure(self, size: &mut SampleSize) -> Option<()> {
+        let mut file = (self.loader)(self.name).ok()?;
+        if let Some(entries) = &file.entries {
+            return entries.iter().filter(|entry| !is_hidden(entry)).try_for_each(|entry| {
+                Sample { name: &format!("{}/{entry}", self.name), ..self }.measure(size)
+            });
+        }
+        let dump = match self.format(&mut file).ok()? {
+            Some(SampleFormat::Dump(dump)) => Some(dump),
+            _ if self.table.is_some() => {
+                size.records += 1;
+                return Some(());
+            }
+            Some(SampleFormat::Binary(format)) => {
+                let writer = json::JsonWriter::new(self.table, "value");
+                let mut count = |row| {
+                    size.records += 1;
+                    Ok(writer.record(&row)?.len())
+                };
+                return self.decode(format, file, usize::MAX, &mut count).ok();
+            }
+            None => None,
+        };
+        let mut lines = ByteLines::new(file.reader);
+        while let Some(line) = lines.next_line().ok()? {
+            if let Some(dump) = dump {
+                let Some(parsed) = dump.parse(line).ok()? else { continue };
+                let partition = parsed.partition_in(self.table).ok()?;
+                size.partitions = size.partitions.max(partition.map(|number| number + 1));
+            }
+            size.records += 1;
+        }
+        Some(())
+    }
+}
+
+/// Measures a file, or the visible files below a folder. The first error counts as the last record;
+/// it is reported when the input is built.
+pub fn measure(name: &str, table: Option<&TableDescription>, loader: &Loader<'_>) -> SampleSize {
+    let mut size = SampleSize::default();
+    let has_error = Sample { name, table, loader }.measure(&mut size).is_none();
+    size.records += u64::from(has_error);
+    size
+}

@@ -1,0 +1,179 @@
+//! Turns the lines and rows of a sample into the records of its topic.
+
+use stormglass_api::component::{Record, Spout};
+use stormglass_format::problem::Diagnostic;
+use stormglass_sim::time::Instant;
+use stormglass_sql::{TableCodec, TableConnector};
+
+use super::dump::DumpFormat;
+use super::json::{JsonWriter, from_json};
+use super::{COLUMNS_HELP, PlacedRecord, Sample, SampleFormat, declares};
+use crate::decoding::{Decoders, MessageDecoder, SampleValue};
+use crate::file::fields::RecordFields;
+use crate::file::whole_record::WholeRecord;
+use crate::file::{ByteLines, InputFile};
+
+type PlacedRecords<'a> = Box<dyn Iterator<Item = Result<PlacedRecord, Diagnostic>> + 'a>;
+
+#[derive(Clone, Copy)]
+pub(crate) struct SampleReader<'a> {
+    pub(in crate::records) sample: Sample<'a>,
+    pub(crate) codec: Option<TableCodec<'a>>,
+    pub(crate) readers: &'a [&'a dyn Spout],
+    pub(crate) named: RecordFields<'a>,
+    /// Turns a line of JSON into the record that spouts read.
+    pub(crate) read_line: &'a dyn Fn(Record) -> Result<Record, String>,
+    pub(crate) partitions: u16,
+}
+
+/// Converts the keys or the values in a dump to the JSON that stands in for their format.
+struct Transcoder<'a> {
+    writer: JsonWriter<'a>,
+    is_avro: bool,
+    protobuf: Option<Result<MessageDecoder, Diagnostic>>,
+}
+
+impl<'a> Transcoder<'a> {
+    fn new(sample: Sample<'a>, decoders: Decoders, side: &str) -> Self {
+        let is_avro = declares(sample.table, side, "avro");
+        let mut writer = JsonWriter::new(sample.table, side);
+        writer.reads_avro_json = is_avro;
+        let is_protobuf = declares(sample.table, side, "protobuf");
+        let protobuf = is_protobuf.then(|| sample.message_decoder(decoders, side));
+        Transcoder { writer, is_avro, protobuf }
+    }
+
+    fn convert(&self, bytes: Vec<u8>) -> Result<Vec<u8>, String> {
+        const BINARY_AVRO: &str = "this is Avro without its schema; let the consumer decode it: \
+            `kcat -J -s value=avro -r REGISTRY`, with `-s avro` also for keys";
+        let json = || from_json(str::from_utf8(&bytes).ok()?, 0);
+        let row = match &self.protobuf {
+            Some(_) if bytes.starts_with(b"{") && json().is_some() => return Ok(bytes),
+            Some(Ok(decode)) => decode(&bytes)?,
+            Some(Err(Diagnostic { source, message, help, .. })) => {
+                return Err(format!("`{source}`: {message}; {}", help.as_deref().unwrap_or("")));
+            }
+            None if self.is_avro => json().ok_or(match bytes.first() {
+                Some(b'{') => "this is no complete JSON object",
+                _ => BINARY_AVRO,
+            })?,
+            None => return Ok(bytes),
+        };
+        self.writer.record(&row).map(String::into_bytes)
+    }
+}
+
+impl<'a> SampleReader<'a> {
+    pub(in crate::records) fn records(
+        self,
+        format: SampleFormat,
+        file: InputFile,
+        limit: usize,
+    ) -> Result<PlacedRecords<'a>, Diagnostic> {
+        match (format, self.named.names().first()) {
+            (SampleFormat::Dump(_), Some((setting, _))) => {
+                let message = format!("`{setting}` names a field, but this file has whole records");
+                Err(self.sample.error(message, &format!("remove `{setting}`")))
+            }
+            (SampleFormat::Dump(dump), None) => Ok(Box::new(self.of_dump(dump, file).take(limit))),
+            (SampleFormat::Binary(format), _) => {
+                let writer = JsonWriter::new(self.sample.table, "value");
+                let mut records = Vec::new();
+                self.sample.decode(format, file, limit, &mut |row| {
+                    let record = self.checked(self.of_row(&writer, row)?)?;
+                    let size = record.text.len();
+                    records.push(record);
+                    Ok(size)
+                })?;
+                Ok(Box::new(records.into_iter().map(|record| Ok((record, None)))))
+            }
+        }
+    }
+
+    fn checked(self, record: Record) -> Result<Record, String> {
+        let checked = self.readers.iter().try_for_each(|spout| spout.check_record(&record));
+        checked.map(|()| record).map_err(|why| why.0)
+    }
+
+    fn of_row(self, writer: &JsonWriter<'_>, row: SampleValue) -> Result<Record, String> {
+        let mut named = self.named.names().into_iter();
+        if let Some((setting, name)) = named.find(|(_, name)| row.field(name).is_none()) {
+            return Err(format!("it has no field `{name}`, which `{setting}` names"));
+        }
+        let value_of = |name: &str| writer.plain_text(row.field(name)?);
+        match self.codec.filter(|_| !writer.is_value(&row)) {
+            None => (self.read_line)(self.named.record(writer.record(&row)?, &value_of)?),
+            Some(codec) => {
+                let record = codec.read_row(Instant::ZERO, &writer.columns_only(&row)?);
+                self.named.add_to(record.map_err(|why| why.0)?, &value_of)
+            }
+        }
+    }
+
+    fn of_dump(
+        self,
+        dump: DumpFormat,
+        file: InputFile,
+    ) -> impl Iterator<Item = Result<PlacedRecord, Diagnostic>> + 'a {
+        let sample = self.sample;
+        let transcoders = ["key", "value"].map(|side| Transcoder::new(sample, file.decoders, side));
+        let (mut lines, mut number, mut first_topic) = (ByteLines::new(file.reader), 0, None);
+        let has_one_topic = sample.table.is_none_or(|table| {
+            table.option("topic-pattern").is_none() && !table.place.contains(';')
+        });
+        let mut next = move || loop {
+            number += 1;
+            let unreadable = |why| sample.error(format!("line {number}: {why}"), dump.help());
+            let Some(line) = lines.next_line().map_err(unreadable)? else { return Ok(None) };
+            let error = |why: String, help: &str| sample.error_in_line(number, line, why, help);
+            let Some(whole) = dump.parse(line).map_err(|why| error(why, dump.help()))? else {
+                continue;
+            };
+            if let Some(topic) = whole.topic.as_ref().filter(|_| has_one_topic)
+                && let first = first_topic.get_or_insert_with(|| topic.clone())
+                && *first != *topic
+            {
+                let message = format!("this record is of topic `{topic}`, the first of `{first}`");
+                return Err(error(message, "write one file per topic"));
+            }
+            let partition =
+                whole.partition_in(sample.table).map_err(|why| error(why, dump.help()))?;
+            if let Some(at) = partition.filter(|at| *at >= self.partitions) {
+                let count = self.partitions;
+                let message =
+                    format!("partition {at} does not exist: the topic has `partitions = {count}`");
+                return Err(error(message, &format!("set `partitions` to {} or more", at + 1)));
+            }
+            let record = self.of_line(dump, whole, &transcoders);
+            return Ok(Some((record.map_err(|why| error(why, COLUMNS_HELP))?, partition)));
+        };
+        std::iter::from_fn(move || next().transpose())
+    }
+
+    fn of_line(
+        self,
+        dump: DumpFormat,
+        mut whole: WholeRecord,
+        [keys, values]: &[Transcoder<'_>; 2],
+    ) -> Result<Record, String> {
+        if dump == DumpFormat::WholeRecords {
+            return self.checked(whole.into_record());
+        }
+        let key = whole.key.map(|key| keys.convert(key)).transpose();
+        whole.key = key.map_err(|why| format!("in its key, {why}"))?;
+        whole.value = whole.value.map(|value| values.convert(value)).transpose()?;
+        let record = whole.into_record();
+        let Some(table) = self.sample.table.filter(|table| table.key_format.is_some()) else {
+            return self.checked(record);
+        };
+        let is_key_in_value = record.value().is_some()
+            && table.option("value.fields-include").is_none_or(|it| it.eq_ignore_ascii_case("ALL"));
+        match (dump.has_keys(), table.connector) {
+            (false, _) if !is_key_in_value => {
+                Err("the table needs the key: consume with `--property print.key=true`".into())
+            }
+            (false, TableConnector::UpsertKafka) => self.checked((self.read_line)(record)?),
+            _ => self.checked(record),
+        }
+    }
+}
