@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::component::hosted::HostedCall;
+use stormglass_api::component::hosted::{HostedCall, HostedInput};
 use stormglass_api::ids::{Attempt, CheckpointId, Root, TaskId};
 use stormglass_api::topology::Topology;
 use stormglass_cluster::message::Message;
@@ -583,6 +583,9 @@ impl Watcher<Node> for RunObserver {
             return;
         };
         call.answer = host.answer(at.node, at.incarnation, call);
+        if !matches!(call.input, HostedInput::Snapshot(_) | HostedInput::Completed(_)) {
+            self.activity.on_work(at.time);
+        }
         if let Some(failure) = host.session.fatal_failure() {
             self.checkers.on_report(at.time, at.node, &ChildFailure::from(failure.to_string()));
         }
@@ -618,13 +621,16 @@ impl RunObserver {
 
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
-        self.activity.on_work(at.time);
         if self.is_judging {
             self.checkers.on_executed(at.time, at.node, batch);
             self.metrics.on_executed(at.time, batch, &self.protocols.generations);
         }
         if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));
+            // A hosted task also executes for each checkpoint, so its calls count instead.
+            if self.host.is_none() || !self.topology.component_of(*task).is_hosted() {
+                self.activity.on_work(at.time);
+            }
         }
         self.counts[EventKind::Executed as usize] += batch.len() as u64;
     }

@@ -41,6 +41,7 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
     }
 
     public void read(SourceRecord record) throws Exception {
+        watermarks.beforeRecord();
         decoder.decode(record, watermarks);
         if (splits.contains(new Split(record.topic(), record.partition(), record.offset() + 1))) {
             watermarks.releaseOutputForSplit(Decoder.splitName(record.topic(), record.partition()));

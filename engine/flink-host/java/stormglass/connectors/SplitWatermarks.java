@@ -1,6 +1,7 @@
 package stormglass.connectors;
 
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.Future;
 import org.apache.flink.api.common.eventtime.NoWatermarksGenerator;
@@ -27,6 +28,15 @@ import stormglass.sandbox.Sandbox;
 
 /** The output of a source, with a watermark generator for each split, as in a SourceOperator. */
 final class SplitWatermarks implements ReaderOutput<Object> {
+    /** The generators whose watermark depends only on the records. */
+    private static final Set<String> DATA_DRIVEN = Set.of(
+            "org.apache.flink.api.common.eventtime.AscendingTimestampsWatermarks",
+            "org.apache.flink.api.common.eventtime.BoundedOutOfOrdernessWatermarks",
+            "org.apache.flink.table.runtime.generated.GeneratedWatermarkGeneratorSupplier"
+                    + "$DefaultWatermarkGenerator");
+    /** Time after the start in which the timer never pauses, as a run skips no quiet time then. */
+    private static final long WARM_UP_MS = 300_000;
+
     private final WatermarkStrategy<Object> strategy;
     private final TimestampAssigner<Object> assigner;
     private final Output<StreamRecord<Object>> output;
@@ -37,7 +47,12 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private final boolean hasOneGenerator;
     /** For elements that belong to no split. */
     private SourceOutputWithWatermarks<Object> main;
+    /** A generator like that of each split. */
+    private WatermarkGenerator<Object> prototype;
     private Future<?> timer;
+    /** Starts the timer again; null unless it pauses. */
+    private Runnable resume;
+    private long lastRecordAt;
     private long emitted = Long.MIN_VALUE;
     private boolean isIdle;
 
@@ -51,12 +66,50 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     }
 
     void start(ProcessingTimeService time, long interval) {
-        if (!isStepped && interval > 0 && !(newGenerator() instanceof NoWatermarksGenerator)) {
-            timer = time.scheduleWithFixedDelay(now -> emitPeriodically(), interval, interval);
+        prototype = isStepped || interval <= 0 ? new NoWatermarksGenerator<>() : newGenerator();
+        if (!(prototype instanceof NoWatermarksGenerator)) {
+            lastRecordAt = Sandbox.now();
+            schedule(time, interval, interval, Sandbox.now() + WARM_UP_MS);
+        }
+    }
+
+    /** Sets the periodic timer. It pauses while it can have no effect, and keeps its phase. */
+    private void schedule(ProcessingTimeService time, long delay, long interval, long warmAt) {
+        timer = time.scheduleWithFixedDelay(due -> {
+            emitPeriodically();
+            if (due >= warmAt && isSettled(due - lastRecordAt, interval)) {
+                boolean mayInterrupt = false;
+                timer.cancel(mayInterrupt);
+                resume = () -> schedule(
+                        time, Math.floorMod(due - Sandbox.now(), interval), interval, warmAt);
+            }
+        }, delay, interval);
+    }
+
+    /** Whether neither watermark nor idleness can change after this time without a record. */
+    private boolean isSettled(long silence, long interval) {
+        Object generator = prototype;
+        long timeout = 0;
+        if (generator.getClass() == WatermarksWithIdleness.class) {
+            Object idleness = Reflection.read(generator, "idlenessTimer");
+            // Flink starts to count at the second call after a record.
+            timeout = Reflection.<Long>read(idleness, "maxIdleTimeNanos") / 1_000_000
+                    + 4 * interval;
+            generator = Reflection.read(generator, "watermarks");
+        }
+        return silence >= timeout && DATA_DRIVEN.contains(generator.getClass().getName());
+    }
+
+    void beforeRecord() {
+        lastRecordAt = Sandbox.now();
+        if (resume != null) {
+            resume.run();
+            resume = null;
         }
     }
 
     void stop() {
+        resume = null;
         if (timer != null) {
             boolean mayInterrupt = false;
             timer.cancel(mayInterrupt);
