@@ -1,0 +1,163 @@
+//! A run that skips quiet time has the results of one that simulates it. `QUIET_JOBS=20..200`
+//! compares the generated jobs of other seeds.
+
+use std::sync::Arc;
+
+use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::GeneratedJob;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
+use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::time::Span;
+use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, range_from_env, setup};
+
+/// Eight words in 27 minutes, at changing phases of the checkpoints.
+const WORDS: &str = "name = 'quiet'
+topology.name = 'word-count'
+input.rate = '17/h'
+input.words.count = 8
+";
+const CRASH: &str = "fault = [{ at = '1000s', crash = { who = 'worker-1' } }]";
+
+fn setup_of(text: &str, seed: u64, skips: bool) -> Setup {
+    let mut scenario = Scenario::parse(text, "job.toml").unwrap_or_else(|why| panic!("{why}"));
+    scenario.phases.skip_quiet = skips;
+    setup(&Arc::new(scenario), seed).recording(|record| record.rows = RowRecording::All)
+}
+
+/// Returns the verdict, the number of restarts and the final rows.
+fn results(outcome: &RunOutcome) -> [String; 3] {
+    let rows = Vec::from_iter(outcome.rows.iter().map(SinkRows::counts));
+    [outcome.verdict.name().to_string(), outcome.restarts.len().to_string(), format!("{rows:?}")]
+}
+
+fn skipped_percent(outcome: &RunOutcome) -> u64 {
+    outcome.quiet.skipped.as_nanos() / (outcome.ended.nanos() / 100).max(1)
+}
+
+/// Asserts that a job skips much time, and has the same results, faults and checkpoints. Rows may
+/// move by two intervals of checkpoints, whose phase depends on random delays.
+fn assert_skips_nothing_else(text: &str) -> RunOutcome {
+    let [fast, full] = [true, false].map(|skips| setup_of(text, 1, skips).run());
+    assert_eq!(results(&fast), results(&full), "{text}\n{:?}", fast.verdict);
+    assert!(skipped_percent(&fast) > 40 && full.quiet.is_empty(), "{text}\n{:?}", fast.quiet);
+    let [counted, real] = [&fast, &full].map(|outcome| outcome.checkpoints.completed);
+    assert!(counted.abs_diff(real) <= 2, "{text}\n{counted} checkpoints instead of {real}");
+    let [times, real_times] = [&fast, &full].map(|outcome| {
+        let rows = outcome.rows.iter().flat_map(|sink| &sink.changes).map(|change| change.at);
+        Vec::from_iter(rows.chain(outcome.faults.iter().map(|fault| fault.at.unwrap())))
+    });
+    assert_eq!(times.len(), real_times.len(), "{text}");
+    for (at, real) in times.into_iter().zip(real_times) {
+        assert!(at.max(real).since(at.min(real)) <= Span::secs(4), "{text}\n{at} and {real}");
+    }
+    fast
+}
+
+#[test]
+#[ignore = "slow: hours without skipping"]
+fn each_mechanism_and_poller_skips() {
+    let acking = "guarantee = 'at-least-once'\nrecovery = 'acking'";
+    let group = format!(
+        "{acking}\ninput.service = 'events'\n\
+         services.events = {{ kind = 'kafka', group.protocol = 'consumer' }}"
+    );
+    for settings in [
+        "checkpoint.timer = 'flink'",
+        "checkpoint.interval = '3min'",
+        "recovery = 'micro-batches'",
+        "recovery = 'changelog'",
+        acking,
+        &group,
+        "cluster = { brokers = 3, coordinators = 3, detector = 'phi' }",
+        "clock.drift = '1%'",
+        "input.medium = 'spout'",
+        "input.medium = 'queue'",
+        "input.medium = 'growing-files'\ncluster.writers = 2",
+        "input.retention = '1min'",
+        "sink.transaction-timeout = '1min'",
+    ] {
+        assert_holds(&assert_skips_nothing_else(&format!("{WORDS}{settings}\n{CRASH}")));
+    }
+}
+
+#[test]
+fn timers_and_expiries_keep_their_times() {
+    assert_holds(&assert_skips_nothing_else(include_str!("../../../cases/quiet-time.toml")));
+}
+
+#[test]
+fn a_trigger_counts_routine_events_in_quiet_time() {
+    let fault = "{ on = { event = 'checkpoint-completed', nth = 20, since = '700s' }, \
+                 crash = { who = 'worker-1' } }";
+    let text = format!("{WORDS}fault = [{fault}]");
+    let outcome = assert_skips_nothing_else(&text);
+    let mut replay = setup_of(&text, 1, true);
+    replay.plan.faults[0].clone_from(&outcome.faults[0].planned);
+    assert_eq!((replay.run().digest, outcome.restarts.len()), (outcome.digest, 1));
+}
+
+#[test]
+#[ignore = "slow: twenty clones"]
+fn a_pause_within_a_skip_changes_nothing() {
+    assert_clones_share_its_future(&setup_of(&format!("{WORDS}{CRASH}"), 1, true));
+}
+
+#[test]
+fn the_cost_of_a_record_does_not_depend_on_the_time_until_the_next() {
+    let [short, long] =
+        ["4/h", "1/h"].map(|rate| setup_of(&WORDS.replace("17/h", rate), 1, true).run());
+    assert_holds(&long);
+    assert!(long.flow.kernel_events * 10 < short.flow.kernel_events * 11);
+    assert!(long.checkpoints.completed > 3 * short.checkpoints.completed);
+}
+
+#[test]
+fn a_network_that_loses_heartbeats_is_never_quiet() {
+    let text = WORDS.replace("= 8", "= 3") + "network.loss = '1%'";
+    assert!(setup_of(&text, 1, true).run().quiet.is_empty());
+}
+
+/// Turns each second of a job's input into a burst, and five minutes with single records.
+fn stretched(job: &GeneratedJob) -> String {
+    const BURST: &str = "burst = { times = 1000, every = '5min', for = '3s' }";
+    let stretch = |line: &str| match line.split_once("rate = '") {
+        _ if line.starts_with("input.burst") => String::new(),
+        Some((table, _)) if table.contains('{') => line.replace("/s'", &format!("/h', {BURST}")),
+        Some((table, _)) => line.replace("/s'", &format!("/h'\n{table}{BURST}")),
+        None => line.replace("input.rate=30/s", "input.rate=4/min"),
+    };
+    Vec::from_iter(job.text().lines().map(stretch)).join("\n")
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn stretched_generated_jobs_have_the_same_results() {
+    let (mut jobs, mut skipping, mut equal) = (0, 0, 0);
+    for seed in range_from_env("QUIET_JOBS", 0..20) {
+        let text = stretched(&GeneratedJob::draw(seed));
+        let (fast, start) =
+            (setup_of(&text, seed, true).run(), Run::new(setup_of(&text, seed, false)));
+        jobs += 1;
+        if fast.quiet.is_empty() {
+            continue;
+        }
+        let (found, expected) = (results(&fast), results(&start.clone().finish()));
+        // A skip changes later random delays. Only a result that depends on these may differ.
+        for (part, name) in ["verdict", "restarts", "rows"].into_iter().enumerate() {
+            let is_random =
+                || (1..=8).any(|n| results(&start.fork(n).finish())[part] != expected[part]);
+            assert!(
+                found[part] == expected[part] || is_random(),
+                "other {name} with seed {seed}: {:?}\n{text}",
+                fast.verdict
+            );
+        }
+        skipping += u64::from(skipped_percent(&fast) >= 20);
+        equal += u64::from(found == expected);
+    }
+    assert!(
+        skipping * 2 > jobs && equal * 2 > jobs,
+        "of {jobs}, {skipping} skip, {equal} are equal"
+    );
+}
