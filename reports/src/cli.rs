@@ -44,6 +44,7 @@ use crate::{command, page, shell};
 mod help;
 pub(crate) mod jar;
 mod manual;
+pub(crate) mod project;
 mod rerun;
 pub(crate) mod script;
 #[cfg(test)]
@@ -53,6 +54,7 @@ pub use help::HELP;
 pub(crate) use help::usage;
 pub use jar::JarArgs;
 pub use manual::ManualArgs;
+pub use project::ProjectArgs;
 pub use script::ScriptArgs;
 
 /// Test Flink SQL scripts and other streaming jobs under simulated failures
@@ -330,15 +332,21 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     let mut command = command.clone();
     let mut registry = registry.clone();
+    if let CliCommand::Run(RunArgs { more, script, .. })
+    | CliCommand::Check(CheckArgs { more, script, .. }) = &mut command
+    {
+        script.project.scripts.append(more);
+    }
     if let Some((script, names, settings)) = job_arguments(&mut command) {
         // A script names no program itself, so only the command line and its files can.
         let has_functions = !script.functions.is_empty()
             || settings.iter().any(|setting| setting.starts_with("topology.functions"));
         let has_programs = has_functions || registry.flink().is_some();
+        let of_project = [settings.clone(), script.project.settings()].concat();
         let may_start = |name: &String| {
-            files::flux::is_flux(name)
+            files::flux::is_trusted(name)
                 || files::jar::is_jar(name)
-                || files::script::is_script(name) && has_programs
+                || has_programs && files::project::is_only_sql(name, &of_project)
         };
         if !names.is_empty() && names.iter().all(may_start) {
             registry = registry.with_programs(Programs::Allowed);

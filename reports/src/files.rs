@@ -3,6 +3,7 @@
 use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
 
+use stormglass_flink::project::content::FileContent;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_generators::jobs;
@@ -14,13 +15,18 @@ use stormglass_inputs::records::measure;
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_sql::TableOption;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
+
+use self::project::Project;
 
 pub(crate) mod flink_config;
 pub(crate) mod flux;
 pub(crate) mod jar;
+pub(crate) mod project;
 pub(crate) mod script;
+pub(crate) mod settings;
 mod spill;
 pub mod version;
 
@@ -163,7 +169,7 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Loads a shipped scenario by name, or a `.toml` file, a `.sql` script or a Flux file by path, and
+/// Loads a shipped scenario by name, or a `.toml` file, a project or a Flux file by path, and
 /// applies settings. A setting that is the path of a `.toml` file is replaced by the lines of that
 /// file.
 ///
@@ -187,12 +193,26 @@ pub fn load_job(
         _ => Ok(vec![setting.clone()]),
     });
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
+    if project::is_project(name) {
+        let project = Project::open(Path::new(""), name, &settings)?;
+        project.print_notes();
+        return project.load(&settings, registry);
+    }
+    if project::has_settings(&settings) && !names_script(name, &[]) {
+        let problem = Diagnostic::new(name, "this job has no script of SQL");
+        return Err(problem.help("remove --init, --catalog, --var, --exclude and further files"));
+    }
     let read_file = |file: &str| {
         let path = folder_of(name).join(file);
         let shipped = catalog::file(file)
             .and_then(|file_content| file_content.into_text(file))
             .ok()
             .filter(|_| !path.exists());
+        if shipped.is_none() && script::is_script(file) {
+            let project = Project::open(Path::new(""), &path.display().to_string(), &settings)?;
+            project.print_notes();
+            return Ok(project.script.text);
+        }
         shipped.map_or_else(|| read(&path), Ok)
     };
     if flux::is_flux(name) {
@@ -204,9 +224,9 @@ pub fn load_job(
         jar::complete_commands(&scenario, registry);
         return Files::next_to(name).with_samples(scenario);
     }
-    if script::is_script(name) {
-        let scenario = script::implied_scenario(name, &settings, &read_file, registry)?;
-        return Files::next_to(name).with_samples(scenario);
+    match project::content(name) {
+        FileContent::Unknown => {}
+        other => return Err(project::refusal(name, other)),
     }
     if !name.contains(std::path::is_separator) && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
@@ -221,18 +241,31 @@ pub fn load_job(
 /// Whether `name` is a script, or a scenario that has one.
 pub(crate) fn names_script(name: &str, settings: &[Override]) -> bool {
     let has_script = |text: String| SourceText::names_script(&text);
-    script::is_script(name)
-        || name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_script)
+    if project::is_project(name) {
+        return !project::has_jar(name);
+    }
+    name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_script)
         || !names_jar(name)
             && load_scenario(name, settings)
                 .or_else(|_| load_scenario(name, &[]))
                 .is_ok_and(|(scenario, _)| scenario.topology.script.is_some())
 }
 
+/// Returns the statements `SET` of a job's script, if it can be loaded.
+pub(crate) fn script_sets(name: &str, settings: &[Override]) -> Option<Vec<TableOption>> {
+    if project::is_project(name) {
+        return Some(Project::open(Path::new(""), name, settings).ok()?.sets());
+    }
+    let (scenario, _) = load_scenario(name, settings).ok()?;
+    Some(scenario.origin.script()?.script().settings().sets.clone())
+}
+
 /// Whether `name` is a jar, or a scenario that has one.
 pub(crate) fn names_jar(name: &str) -> bool {
     let has_jar = |text: String| SourceText::names_jar(&text);
-    jar::is_jar(name) || name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_jar)
+    jar::is_jar(name)
+        || project::has_jar(name)
+        || name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_jar)
 }
 
 /// Reads a file with one setting per line.

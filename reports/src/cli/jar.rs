@@ -70,8 +70,3 @@ impl JarArgs {
         given.map(|(key, value)| Override::at(&["topology", "jar", key], value)).collect()
     }
 }
-
-/// Returns the setting that `--input` stands for. Each line is a value, whatever the file's format.
-pub(crate) fn topic_setting(topic: &str, path: &str) -> Override {
-    Override::at(&["topics", &JarSettings::topic_key(topic), "jsonl", "file"], path)
-}

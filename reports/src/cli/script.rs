@@ -1,23 +1,22 @@
 //! Arguments for SQL scripts, Flux files and Flink's configuration. Each is a short form of a
 //! setting.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version, release_of};
+use stormglass_format::scenario::{Operation, Override, flink_version, release_of};
 use stormglass_harness::help::heading;
-use stormglass_multilang::{ChildProgram, Programs, PythonFile};
-use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
-use stormglass_sim::time::Span;
+use stormglass_sim::settings::{SettingsTree, suggest};
 use stormglass_sql::FlinkVersion;
 use stormglass_topologies::Registry;
 
-use super::jar::{JarArgs, topic_setting};
+use super::jar::JarArgs;
+use super::project::ProjectArgs;
 use crate::files;
+use crate::files::settings::{function_settings, input_setting, topic_setting};
 
 /// Arguments of all commands that take a script.
 #[derive(Clone, Debug, Default, Args)]
@@ -56,6 +55,8 @@ pub struct ScriptArgs {
     /// Take user-defined functions from a Python file; may be repeated
     #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub functions: Vec<PathBuf>,
+    #[command(flatten)]
+    pub project: ProjectArgs,
     /// Fill the placeholders of a Flux file from this file of properties
     #[arg(long, value_name = "FILE", help_heading = heading::FLUX, hide_short_help = true)]
     pub filter: Option<PathBuf>,
@@ -72,12 +73,6 @@ pub(crate) fn input(text: &str) -> Result<(String, PathBuf), String> {
     Ok((table.to_string(), file.into()))
 }
 
-/// Returns the setting that `--input` stands for. The scenario finds the `file` at `path`.
-pub(crate) fn input_setting(table: &str, file: &Path, path: &str) -> Override {
-    let is_csv = file.extension().is_some_and(|extension| extension == "csv");
-    Override::at(&["topics", table, if is_csv { "csv" } else { "jsonl" }, "file"], path)
-}
-
 fn release(text: &str) -> Result<String, String> {
     flink_version(text).map(|_| text.to_string())
 }
@@ -90,28 +85,6 @@ pub(crate) fn hazard(text: &str) -> Result<String, String> {
     }
 }
 
-/// Runs a Python file, and returns the types of its functions.
-fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
-    let name = file.display().to_string();
-    let command = vec![PythonFile::INTERPRETER.into(), name.clone()];
-    let (env, folder, seed, secrets) = Default::default();
-    let python = PythonFile::new(ChildProgram {
-        command,
-        env,
-        folder,
-        seed,
-        secrets,
-        timeout: Span::mins(1),
-        programs: Programs::Allowed,
-    });
-    let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
-    if types.is_empty() {
-        return Err(Diagnostic::new(&name, "no function has a known type of result")
-            .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`"));
-    }
-    Ok(types)
-}
-
 impl ScriptArgs {
     /// Appends the settings that the arguments stand for. Files are given relative to the working
     /// directory, and become relative to the folder of the `scenario`.
@@ -121,6 +94,7 @@ impl ScriptArgs {
         settings: &mut Vec<Override>,
         registry: &Registry,
     ) -> Result<(), Diagnostic> {
+        settings.extend(self.project.settings());
         let runs_on_flink = registry.flink().is_some()
             && scenario.is_some_and(|name| files::names_script(name, settings));
         let mut version = self.version();
@@ -134,7 +108,12 @@ impl ScriptArgs {
         if let Some(path) = &self.flink_config {
             let script = scenario.filter(|name| files::names_script(name, settings));
             sets_version = script.is_some();
-            let configured = files::flink_config::settings(path, version, script, settings)?;
+            let sets = |configured: &[Override]| {
+                let all = [configured, &settings[..]].concat();
+                script.and_then(|name| files::script_sets(name, &all)).unwrap_or_default()
+            };
+            let configured =
+                files::flink_config::settings(path, version, script.map(|_| &sets as _))?;
             // `--set` has the last word.
             settings.splice(0..0, configured);
         }
@@ -156,9 +135,8 @@ impl ScriptArgs {
             add("--flink", files::script::ON_FLINK.into());
         }
         for file in &self.functions {
-            for (name, returns) in result_types(file)? {
-                let function = FunctionSpec { file: relative(file), returns }.write();
-                add("--functions", Override::at(&["topology", "functions", &name], function));
+            for setting in function_settings(file, &relative(file))? {
+                add("--functions", setting);
             }
         }
         if (self.filter.is_some() || self.env_filter)

@@ -81,10 +81,12 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
     // Load all scenarios before running any, so that errors are reported at once.
     let mut subjects: Vec<Box<dyn Subject>> = Vec::new();
     for name in &names {
-        let faults = (files::script::is_script(name) || files::flux::is_flux(name))
+        let has_jar = files::jar::is_jar(name) || files::project::has_jar(name);
+        let is_script = files::project::is_project(name) && !has_jar;
+        let faults = (is_script || files::flux::is_flux(name))
             .then_some(files::script::RANDOM_FAULTS)
-            .or(files::jar::is_jar(name).then_some(files::jar::VARIATIONS));
-        let is_hosted = files::script::is_script(name) && registry.flink().is_some();
+            .or(has_jar.then_some(files::jar::VARIATIONS));
+        let is_hosted = is_script && registry.flink().is_some();
         let implied = faults.into_iter().chain(is_hosted.then_some(files::jar::VARIATIONS));
         let settings = implied.map(Into::into).chain(args.settings.clone());
         let (scenario, files) = files::load_job(name, &settings.collect::<Vec<_>>(), registry)?;

@@ -228,12 +228,10 @@ fn finding_request(args: &ExplainArgs) -> FindingRequest<'_> {
 fn is_case(args: &ExplainArgs) -> bool {
     let path = Path::new(&args.scenario);
     match path.extension() {
-        Some(extension) => {
-            extension != "toml"
-                && !files::flux::is_flux(&args.scenario)
-                && !files::jar::is_jar(&args.scenario)
-                && !files::script::is_script(&args.scenario)
+        _ if files::project::is_project(&args.scenario) || files::flux::is_flux(&args.scenario) => {
+            false
         }
+        Some(extension) => extension != "toml" && !files::jar::is_jar(&args.scenario),
         None => path.is_file(),
     }
 }

@@ -18,12 +18,12 @@ use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
 
-use crate::cli::jar::topic_setting;
-use crate::cli::script::{ScriptArgs, input_setting};
+use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
+use crate::files::settings::{input_setting, topic_setting};
 use crate::page::printable;
 use crate::stderr::note;
 use crate::summary::Report;
@@ -31,8 +31,11 @@ use crate::{files, shell};
 
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
-    /// A .sql script, a .jar, a .toml scenario, a Flux .yaml file, or a name from `list`
+    /// A .sql script, a project, a .jar, a scenario, a Flux file, or a name from `list`
     pub scenario: String,
+    /// More files of SQL, which run after the first in one session
+    #[arg(value_name = "SQL", hide_short_help = true)]
+    pub more: Vec<String>,
     /// Seed of all random choices
     ///
     /// It is decimal, or hexadecimal after 0x. The same seed gives the same run on any machine.
@@ -146,7 +149,11 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         {
             shell::replay(path)
         }
-        _ if scenario.has_programs() && args.scenario.ends_with(".toml") => {
+        _ if scenario.has_programs()
+            && !files::script::is_script(&args.scenario)
+            && !files::flux::is_trusted(&args.scenario)
+            && (scenario.topology.jar.is_none() || args.scenario.ends_with(".toml")) =>
+        {
             shell::command(&rerun_args(args)) + " --allow-programs"
         }
         _ => shell::command(&rerun_args(args)),

@@ -6,37 +6,47 @@ use stormglass_flink::config::{FlinkConfig, UnusedKey};
 use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, FlinkOption, meant_key};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql::{FlinkVersion, TableOption};
 
 use crate::page::{Terminal, labelled, printable};
 
+/// Returns the statements `SET` of a script that starts with some settings.
+pub(crate) type ScriptSets<'a> = &'a dyn Fn(&[Override]) -> Vec<TableOption>;
+
 /// Returns the settings that a file or folder stands for. Keys without effect are listed on
-/// standard error. `script` is the job if it is a script, or a scenario that names one.
+/// standard error. `script` is given if the job has one.
 pub(crate) fn settings(
     path: &Path,
     version: FlinkVersion,
-    script: Option<&String>,
-    later_settings: &[Override],
+    script: Option<ScriptSets<'_>>,
 ) -> Result<Vec<Override>, Diagnostic> {
     let mut files = FlinkConfig::file_names(version).iter().map(|name| path.join(name));
     let fallback = if path.is_dir() { path.join("config.yaml") } else { path.into() };
     let path = files.find(|file| file.is_file()).unwrap_or(fallback);
     let source = path.display().to_string();
-    let config = FlinkConfig::parse(&super::read(&path)?, &source, version)?;
+    let (overrides, notes) = convert(&super::read(&path)?, &source, version, script)?;
+    crate::stderr::write(format_args!("{notes}"));
+    Ok(overrides)
+}
+
+/// Returns the settings that a text stands for, and the list of its keys without effect.
+pub(super) fn convert(
+    text: &str,
+    source: &str,
+    version: FlinkVersion,
+    script: Option<ScriptSets<'_>>,
+) -> Result<(Vec<Override>, String), Diagnostic> {
+    let config = FlinkConfig::parse(text, source, version)?;
     let is_script = script.is_some();
     let is_used = if is_script { FlinkOption::acts_on_script } else { FlinkOption::sets_scenario };
     let overrides = config.overrides(&config.options(is_used)?, is_script);
     // The effect of a key also depends on `SET`. The command reports the mistakes of the script.
-    let sets = script.and_then(|name| {
-        let (scenario, _) =
-            super::load_scenario(name, &[&overrides[..], later_settings].concat()).ok()?;
-        Some(scenario.origin.script()?.script().settings().sets.clone())
-    });
+    let sets = script.map(|sets| sets(&overrides));
     let options = config.options_after(is_used, &sets.unwrap_or_default())?;
     let unused = config.unused_keys(is_used, &options);
     let unknown = unused.iter().filter(|(_, why)| *why == UnusedKey::Unknown).count();
     if let Some((first, _)) = unused.first().filter(|_| unknown == config.loaded().count()) {
-        let problem = Diagnostic::new(&source, format!("no key is an option of Flink: `{first}`"));
+        let problem = Diagnostic::new(source, format!("no key is an option of Flink: `{first}`"));
         let meant = meant_key(first).map(|key| format!("did you mean `{key}`?"));
         return Err(problem.help(meant.unwrap_or("name a config.yaml or a FlinkDeployment".into())));
     }
@@ -45,12 +55,10 @@ pub(crate) fn settings(
         let text = format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself");
         notes.push(("not set", text));
     }
-    if !notes.is_empty() {
-        let lines =
-            notes.iter().map(|(label, text)| labelled(label, text, 2, 18, Terminal::of_stdout()));
-        crate::stderr::write(format_args!("{source}\n{}\n", printable(&lines.collect::<String>())));
-    }
-    Ok(overrides)
+    let lines =
+        notes.iter().map(|(label, text)| labelled(label, text, 2, 18, Terminal::of_stdout()));
+    let list = format!("{source}\n{}\n", printable(&lines.collect::<String>()));
+    Ok((overrides, if notes.is_empty() { String::new() } else { list }))
 }
 
 /// Returns the keys that Flink ignores and those that are not simulated, each list with a label.

@@ -37,6 +37,11 @@ impl Report<'_> {
                 hazards.push(HazardJson {
                     name: hazard.kind.name(),
                     sink: &result.sink,
+                    file: self
+                        .scenario
+                        .origin
+                        .script()
+                        .and_then(|parsed| parsed.place(&hazard.location).joined_file()),
                     line: self.scenario.origin.script().map(|parsed| parsed.line(&hazard.location)),
                     cause: &hazard.message,
                     remedy: &hazard.remedy,

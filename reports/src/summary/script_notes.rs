@@ -5,6 +5,7 @@ use std::ops::Range;
 use stormglass_flink_rules::script_hazards;
 use stormglass_flink_rules::starts_at_end;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
+use stormglass_format::source_map::ScriptPlace;
 use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};
@@ -93,7 +94,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         }
     }
     let located =
-        |location: &Range<usize>, text: &str| format!("line {}: {text}", parsed.line(location));
+        |location: &Range<usize>, text: &str| format!("{}: {text}", parsed.place(location));
     for (kind, label) in [
         (ScriptNoteKind::Cut, "stand-in"),
         (ScriptNoteKind::StandIn, "stand-in"),
@@ -149,7 +150,7 @@ pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
         _ => None,
     };
     let notes = parsed.notes();
-    let found = notes.filter_map(|note| Some((warning(note)?, parsed.line(&note.location))));
+    let found = notes.filter_map(|note| Some((warning(note)?, parsed.place(&note.location))));
     with_lines(found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
 }
 
@@ -187,23 +188,38 @@ fn passed_over(parsed: &ScenarioScript) -> Option<String> {
 /// Lists the hazards that the plan shows, whether or not they occur in a run.
 pub(super) fn risks(parsed: &ScenarioScript) -> Option<String> {
     let hazards = script_hazards(parsed.script()).into_iter();
-    let found = hazards.map(|it| (it.kind.name().to_string(), parsed.line(&it.location)));
+    let found = hazards.map(|it| (it.kind.name().to_string(), parsed.place(&it.location)));
     let kinds = with_lines(found).into_iter().map(|(kind, lines)| format!("{kind} in {lines}"));
     let kinds = kinds.reduce(|list, kind| format!("{list}; {kind}"))?;
     Some(format!("{kinds} can make rows wrong; `check` tries that"))
 }
 
 /// Returns each text once, with all its lines: `lines 3 and 8`.
-pub(crate) fn with_lines(found: impl Iterator<Item = (String, usize)>) -> Vec<(String, String)> {
+pub(crate) fn with_lines(
+    found: impl Iterator<Item = (String, ScriptPlace)>,
+) -> Vec<(String, String)> {
     let mut found = distinct(found);
-    found.sort_by_key(|(_, line)| *line);
+    found.sort_by(|a, b| a.1.cmp(&b.1));
     let locate = |text: &String| {
         let equal = found.iter().filter(|(other, _)| other == text);
-        let lines = Vec::from_iter(equal.map(|(_, line)| line.to_string()));
-        let noun = if lines.len() == 1 { "line" } else { "lines" };
-        (text.clone(), format!("{noun} {}", join_with_and(&lines)))
+        (text.clone(), lines_text(equal.map(|(_, place)| place), &|lines| join_with_and(lines)))
     };
     distinct(found.iter().map(|(text, _)| text)).into_iter().map(locate).collect()
+}
+
+/// Names places file by file. `join` lists the lines of one file.
+pub(crate) fn lines_text<'a>(
+    places: impl Iterator<Item = &'a ScriptPlace>,
+    join: &dyn Fn(&[String]) -> String,
+) -> String {
+    let mut places = distinct(places);
+    places.sort();
+    let files = places.chunk_by(|a, b| a.file == b.file).map(|places| {
+        let lines = Vec::from_iter(places.iter().map(|place| place.line.to_string()));
+        let noun = if lines.len() == 1 { "line" } else { "lines" };
+        format!("{noun} {}{}", join(&lines), places[0].of_file())
+    });
+    Vec::from_iter(files).join(", ")
 }
 
 pub(super) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {

@@ -29,7 +29,7 @@ pub(crate) fn in_sql_terms(text: &str) -> String {
 /// Names a place in a script: `line 80 (view located_orders)`.
 pub(crate) fn place(parsed: &ScenarioScript, location: &Range<usize>) -> String {
     let view = parsed.script().view_at(location.start).map(|view| format!(" (view {view})"));
-    format!("line {}{}", parsed.line(location), view.unwrap_or_default())
+    format!("{}{}", parsed.place(location), view.unwrap_or_default())
 }
 
 /// Names the part of a script that a bolt computes, with the index of a `task` if one is meant:

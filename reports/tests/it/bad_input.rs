@@ -34,7 +34,7 @@ fn an_unknown_scenario_is_answered_with_the_nearest_name() {
         &usage_error(&folder, &["run", "mine.toml"]),
         &["mine.toml", "there is no such file"],
     );
-    assert_contains(&usage_error(&folder, &["run", "./"]), &["cannot be read"]);
+    assert_contains(&usage_error(&folder, &["run", "./"]), &["has no file of SQL"]);
     assert_contains(
         &usage_error(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]),
         &["zebra"],

@@ -5,6 +5,7 @@ pub(crate) mod facts;
 pub(crate) mod imports;
 pub(crate) mod jars;
 pub(crate) mod no_checkpoints;
+pub(crate) mod projects;
 pub(crate) mod sample_formats;
 pub(crate) mod scripts;
 pub(crate) mod short_runs;

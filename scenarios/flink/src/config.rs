@@ -19,6 +19,7 @@ mod advice;
 mod files;
 
 pub use advice::advised_options;
+pub(crate) use files::flink_resources;
 
 /// The file of Flink 1, which is read line by line.
 const OLD_FILE: &str = "flink-conf.yaml";
@@ -84,7 +85,7 @@ impl FlinkConfig {
     }
 
     /// Loads the file with the path `source`. Without a release, `flink-conf.yaml` is read as 1.20
-    /// reads it, and any other file as 2.3 does.
+    /// reads it, like a manifest for Flink 1, and any other file as 2.3 does.
     ///
     /// # Errors
     /// If Flink would not start with this file.
@@ -95,6 +96,9 @@ impl FlinkConfig {
                     .help("choose the release 1.20"));
             }
             (true, _) => (files::read_lines(text), FlinkVersion::V1_20),
+            (false, FlinkVersion::Any) if files::deploys_flink_1(text) => {
+                ((files::read_yaml(text, source)?, Vec::new()), FlinkVersion::V1_20)
+            }
             (false, _) => ((files::read_yaml(text, source)?, Vec::new()), version),
         };
         Ok(FlinkConfig { source: source.into(), version, entries, skipped_lines })

@@ -1,6 +1,7 @@
 //! Questions about Apache Flink as a product. Nothing here reads a file or prints.
 //!
 //! * [`config`] reads the configuration of a cluster.
+//! * [`project`] makes one script of the files in which a job is kept.
 //! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * [`import`] makes the scenario of a running job from the replies of its REST API.
@@ -15,4 +16,5 @@ mod defects;
 pub mod differential;
 pub mod hazard_search;
 pub mod import;
+pub mod project;
 pub mod upgrade;

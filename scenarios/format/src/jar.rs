@@ -15,7 +15,7 @@ use stormglass_sql::Script;
 use stormglass_sql_reference::hosted::topology::on_flink;
 use stormglass_topologies::Registry;
 
-use crate::problem::{Diagnostic, InvalidValue, SourceLocation, invalid};
+use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     InputSource, JarBackend, JarSettings, OperationSpec, Scenario, SourceText, flink_version,
     folder_of, release_of,
@@ -179,9 +179,7 @@ fn load_failure(file: &str, origin: &SourceText, failure: HostFailure) -> Diagno
             false => ("refuses", ""),
         };
         let message = format!("Flink {verb} this statement: {}", failure.message);
-        return Diagnostic::new(file, message)
-            .help(help)
-            .at(SourceLocation::from_range(text, line));
+        return Diagnostic::new(file, message).help(help).in_script(text, line);
     }
     let operator = failure.operator.map(|operator| format!("{operator}: ")).unwrap_or_default();
     let is_unjudged = matches!(failure.kind, HostFailureKind::Forbidden | HostFailureKind::Lost);

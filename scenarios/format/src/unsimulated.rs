@@ -51,7 +51,10 @@ impl Scenario {
     pub fn lack_of_meaning(&self) -> Option<String> {
         let parsed = self.origin.script().filter(|_| self.is_hosted_script())?;
         if let Some(problem) = &parsed.unplanned {
-            let line = problem.location.as_ref().map(|at| format!("line {}", at.line));
+            let line = problem.location.as_ref().map(|at| match problem.source == parsed.file {
+                true => format!("line {}", at.line),
+                false => format!("line {} of {}", at.line, problem.source),
+            });
             return Some(format!("only Flink plans {}", line.as_deref().unwrap_or("the script")));
         }
         let (script, cluster) = (parsed.script(), &self.topology.flink_options);
@@ -100,7 +103,12 @@ impl Scenario {
         let script =
             self.origin.script().filter(|_| !self.is_hosted_script()).map(ScenarioScript::script);
         let functions = unsimulated::function_caveat(script.as_slice());
-        functions.into_iter().chain(self.option_caveat()).reduce(|a, b| format!("{a}; {b}"))
+        let files = self.origin.script().and_then(ScenarioScript::left_out_caveat);
+        functions
+            .into_iter()
+            .chain(self.option_caveat())
+            .chain(files)
+            .reduce(|a, b| format!("{a}; {b}"))
     }
 
     fn option_caveat(&self) -> Option<String> {
@@ -119,7 +127,7 @@ impl Scenario {
 
     pub fn describe_input(&self, input: &UnsimulatedInput) -> String {
         let place = self.origin.script().zip(input.location.as_ref());
-        let line = place.map(|(parsed, location)| format!(" in line {}", parsed.line(location)));
+        let line = place.map(|(parsed, location)| format!(" in {}", parsed.place(location)));
         let UnsimulatedInput { name, difference, .. } = input;
         format!("`{name}`{} is not simulated: {difference}", line.unwrap_or_default())
     }

@@ -52,6 +52,21 @@ impl YamlNode {
     /// # Errors
     /// If the text is not YAML, has several documents or a key that is no scalar, or is too large.
     pub fn parse(text: &str, source: &str) -> Result<YamlNode, Diagnostic> {
+        let documents = YamlNode::parse_all(text, source)?;
+        match &documents[..] {
+            [_, second, ..] => {
+                Err(error_at(source, second.line, "this is a second document").help("remove `---`"))
+            }
+            [document] if !document.is_null() => Ok(document.clone()),
+            _ => Ok(YamlNode { line: 1, value: YamlValue::Map(Vec::new()) }),
+        }
+    }
+
+    /// Parses a text with any number of documents.
+    ///
+    /// # Errors
+    /// If the text is not YAML, has a key that is no scalar, or is too large.
+    pub fn parse_all(text: &str, source: &str) -> Result<Vec<YamlNode>, Diagnostic> {
         // The collections that have not ended, each with its line, anchor and children.
         // The first is the stream of documents. Anchor 0 stands for none.
         let mut open = vec![(0, 0, Vec::<YamlNode>::new())];
@@ -100,14 +115,7 @@ impl YamlNode {
             let (.., siblings) = open.last_mut().expect("the stream is open");
             siblings.push(node);
         }
-        let (.., documents) = &open[0];
-        match &documents[..] {
-            [_, second, ..] => {
-                Err(error_at(source, second.line, "this is a second document").help("remove `---`"))
-            }
-            [document] if !document.is_null() => Ok(document.clone()),
-            _ => Ok(YamlNode { line: 1, value: YamlValue::Map(Vec::new()) }),
-        }
+        Ok(open.swap_remove(0).2)
     }
 
     /// Returns the number of nodes and bytes; `None` if the node is too deep to stand at `depth`.

@@ -127,9 +127,9 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         defects.extend(defects_on(script, &steps));
     }
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
-    let texts = defects.iter().map(|found| (parsed.line(&found.location), found.kind.to_string()));
-    let warning = |(line, text)| Warning::FlinkDefect {
-        place: Name(format!("line {line}")),
+    let texts = defects.iter().map(|found| (parsed.place(&found.location), found.kind.to_string()));
+    let warning = |(place, text)| Warning::FlinkDefect {
+        place: Name(format!("{place}")),
         defect: UserText(text),
     };
     SortedSet::from_iter(texts).into_iter().map(warning).collect()

@@ -104,7 +104,7 @@ pub fn is_aggregate(name: &str) -> bool {
 }
 
 /// Whether a name is neither that of a built-in function nor a misspelling of one.
-pub(crate) fn is_user_function(name: &str) -> bool {
+pub fn is_user_function(name: &str) -> bool {
     !is_scalar(name)
         && !is_aggregate(name)
         && !is_built_in(name)

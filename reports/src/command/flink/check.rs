@@ -45,8 +45,11 @@ mod user_data;
 #[command(mut_arg("env_filter", |filter| filter.hide(true)))]
 #[command(mut_arg("expected", |expected| expected.hide(true)))]
 pub struct CheckArgs {
-    /// A .sql script, or a scenario that names one
+    /// A .sql script, a project, or a scenario that names a script
     pub file: String,
+    /// More files of SQL, which run after the first in one session
+    #[arg(value_name = "SQL", hide_short_help = true)]
+    pub more: Vec<String>,
     /// Seeds of each trial: N, A..B or A..=B
     #[arg(short, long, value_name = "SEEDS", default_value = "300", value_parser = values::seeds)]
     #[arg(help_heading = "Search")]
@@ -118,7 +121,7 @@ pub(super) fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined,
     }
     let (scenario, files) = files::load_job(&args.file, &settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
-    let is_script = files::script::is_script(&args.file);
+    let is_script = files::project::is_only_sql(&args.file, &settings);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };
     let scenario = with_script(scenario)?.with_programs(programs, 0)?;
     let registry = &registry.clone().with_programs(programs.clone());

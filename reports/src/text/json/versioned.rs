@@ -48,6 +48,9 @@ struct VersionedJson<'a, T> {
 pub(crate) struct HazardJson<'a> {
     pub(crate) name: &'a str,
     pub(crate) sink: &'a str,
+    /// The file of the line, if the script joins several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<String>,
     pub(crate) line: Option<usize>,
     pub(crate) cause: &'a str,
     pub(crate) remedy: &'a str,

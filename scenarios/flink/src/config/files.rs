@@ -26,30 +26,61 @@ pub(super) fn read_lines(text: &str) -> (Entries, Vec<usize>) {
 
 /// Reads `config.yaml`, or a manifest of the Kubernetes operator.
 pub(super) fn read_yaml(text: &str, source: &str) -> Result<Entries, Diagnostic> {
-    let (document, mut entries) = (YamlNode::parse(text, source)?, Entries::new());
+    let (documents, mut entries) = (YamlNode::parse_all(text, source)?, Entries::new());
+    if documents.iter().any(|document| document.kubernetes_kind().is_some()) {
+        for resource in flink_resources(&documents, source)? {
+            entries.extend(read_manifest(resource, source)?);
+        }
+        return Ok(entries);
+    }
+    let document = YamlNode::parse(text, source)?;
     let YamlValue::Map(keys) = &document.value else {
         return Err(error_at(source, document.line, "the file has no keys")
             .help("write lines of `key: value`"));
     };
-    if let Some(kind) = document.kubernetes_kind() {
-        return read_manifest(&document, kind, source);
-    }
     flatten(keys, "", source, &mut entries)?;
     Ok(entries)
 }
 
-fn read_manifest(
-    manifest: &YamlNode,
-    kind: &YamlNode,
+pub(super) fn deploys_flink_1(text: &str) -> bool {
+    let documents = YamlNode::parse_all(text, "").unwrap_or_default();
+    let mut releases = documents.iter().filter_map(|it| it.find("spec.flinkVersion")?.text());
+    releases.any(|release| release.starts_with("v1_"))
+}
+
+/// Returns the one job of a manifest, after its session cluster if that is there, too.
+pub(crate) fn flink_resources<'a>(
+    documents: &'a [YamlNode],
     source: &str,
-) -> Result<Entries, Diagnostic> {
-    let name = as_text(kind, false);
-    if !["FlinkDeployment", "FlinkSessionJob"].contains(&name.as_str()) {
-        return Err(error_at(source, kind.line, format!("this is the manifest of a {name}"))
+) -> Result<Vec<&'a YamlNode>, Diagnostic> {
+    let field = |node: &'a YamlNode, key: &str| node.find(key).and_then(YamlNode::text);
+    let of_flink = documents.iter().filter(|document| {
+        matches!(
+            field(document, "kind"),
+            Some("FlinkDeployment" | "FlinkSessionJob" | "FlinkApplication")
+        )
+    });
+    let (jobs, mut clusters): (Vec<&YamlNode>, Vec<&YamlNode>) =
+        of_flink.partition(|resource| resource.find("spec.job").is_some());
+    if let Some(job) = jobs.first() {
+        clusters.retain(|it| field(it, "metadata.name") == field(job, "spec.deploymentName"));
+    }
+    if let Some(second) = jobs.get(1).or(clusters.get(1)) {
+        return Err(error_at(source, second.line, "this is a second deployment of Flink")
+            .help("name a manifest with one job, or the job's script or jar"));
+    }
+    if jobs.is_empty() && clusters.is_empty() {
+        let kind = documents.iter().find_map(YamlNode::kubernetes_kind);
+        let (line, name) = kind.map_or((1, "resource".into()), |it| (it.line, as_text(it, false)));
+        return Err(error_at(source, line, format!("this is the manifest of a {name}"))
             .help("name a config.yaml, a FlinkDeployment or a FlinkSessionJob"));
     }
+    Ok([clusters, jobs].concat())
+}
+
+fn read_manifest(manifest: &YamlNode, source: &str) -> Result<Entries, Diagnostic> {
     let mut entries = Entries::new();
-    if let Some(options) = manifest.find("spec.flinkConfiguration") {
+    if let Some(options) = manifest.find("spec.flinkConfiguration").filter(|it| !it.is_null()) {
         let YamlValue::Map(keys) = &options.value else {
             return Err(error_at(source, options.line, "`flinkConfiguration` has no keys")
                 .help("write lines of `key: value` under it, or remove it"));

@@ -29,6 +29,7 @@ use super::topology::jar::first_topic;
 use crate::jar::stand_in;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
+use crate::source_map::project_marks;
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
 /// scenarios are compared by content only.
@@ -100,6 +101,10 @@ impl Document {
             let own = ["name", "summary", "generate"].map(|key| take_entry(&mut written, key));
             merge(&mut tree, &TreeNode::table(own.into_iter().flatten().collect()), "")
                 .map_err(locate)?;
+        }
+        if file.tree.get("project").is_none() {
+            // These overrides have chosen the files of the job. Printed commands need them.
+            take_entry(&mut tree, "project");
         }
         if let Some(entry) = take_entry(&mut tree, "base") {
             ScenarioBase::read(&entry.value).map_err(locate)?;
@@ -665,6 +670,7 @@ impl ParsedFile {
             Err(problem) if runs_on_flink(tree) => {
                 // The stand-in is added when Flink has planned the script.
                 let Some(tables) = stand_in_text(tree) else { return Ok(None) };
+                let tables = &format!("{tables}{}", project_marks(text));
                 let Ok(mut script) = ScenarioScript::parse(name, tables, &cluster, Vec::new())
                 else {
                     return Err(problem);

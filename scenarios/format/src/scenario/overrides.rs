@@ -80,6 +80,13 @@ impl Override {
         self.text.get(self.key().len() + 1..).unwrap_or_default()
     }
 
+    /// Returns the value without the quotes of TOML.
+    pub fn text_value(&self) -> String {
+        let written = self.written_value();
+        let parsed = toml::de::DeValue::parse(written).ok();
+        parsed.as_ref().and_then(|value| value.get_ref().as_str()).unwrap_or(written).to_string()
+    }
+
     /// Names the argument or file that the override stands for.
     #[must_use]
     pub fn with_origin(self, origin: &str) -> Override {

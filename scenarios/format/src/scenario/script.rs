@@ -19,7 +19,8 @@ use stormglass_sql::{
 
 use super::document::{add_script, parse_shipped};
 use super::topology::jar::is_jar;
-use crate::problem::{Diagnostic, SourceLocation};
+use crate::problem::Diagnostic;
+use crate::source_map::{LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, marked};
 
 /// Default number of generated rows per table.
 pub(super) const GENERATED_ROWS: u64 = 200;
@@ -106,9 +107,33 @@ impl ScenarioScript {
         })
     }
 
-    /// Returns the line, from 1, on which a range of the script begins.
+    /// Returns the file and line in which a range of the script begins.
+    pub fn place(&self, location: &Range<usize>) -> ScriptPlace {
+        ScriptPlace::new(&self.file, &self.text, location.start)
+    }
+
+    /// Returns the line of [`ScenarioScript::place`].
     pub fn line(&self, location: &Range<usize>) -> usize {
-        SourceLocation::from_range(&self.text, location.clone()).line
+        self.place(location).line
+    }
+
+    /// Returns the files of its project that do not run.
+    pub fn left_out(&self) -> Vec<&str> {
+        marked(&self.text, LEFT_OUT_MARK)
+    }
+
+    /// Returns the words by which these files limit a verdict.
+    pub fn left_out_caveat(&self) -> Option<String> {
+        match self.left_out()[..] {
+            [] => None,
+            [only] => Some(format!("without {only}")),
+            ref all => Some(format!("without {} files of the project", all.len())),
+        }
+    }
+
+    /// Returns its manifest, if that starts each new version without the state of the old one.
+    pub fn stateless_manifest(&self) -> Option<&str> {
+        marked(&self.text, STATELESS_MARK).pop()
     }
 
     /// Returns the text, without its secrets.
@@ -226,8 +251,8 @@ impl ScenarioScript {
         {
             keys.set("topology.jar.backend", "heap");
         }
-        let stem = self.file.rsplit(['/', '\\']).next().unwrap_or_default();
-        let name = stem.strip_suffix(".sql").unwrap_or(stem);
+        let last = self.file.rsplit(['/', '\\']).find(|part| !part.is_empty()).unwrap_or_default();
+        let name = Path::new(last).file_stem().and_then(|stem| stem.to_str()).unwrap_or("project");
         keys.set("name", name);
         keys.set("topology.name", name);
         let generate = |topic: &mut TreeNode, count_key: &str| {
@@ -313,7 +338,7 @@ fn locate(file: &str, text: &str, error: SettingsError) -> Diagnostic {
     let problem = Diagnostic::new(file, error.message).help(error.help);
     match error.span.end == 0 || error.span == (0..text.len()) {
         true => problem,
-        false => problem.at(SourceLocation::from_range(text, error.span)),
+        false => problem.in_script(text, error.span),
     }
 }
 

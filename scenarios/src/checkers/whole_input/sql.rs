@@ -417,7 +417,7 @@ impl<'a> SqlCheck<'a> {
     fn describe(&self, hazard: &PlanHazard) -> UserText {
         let PlanHazard { kind, location, message, remedy, .. } = hazard;
         let place = match self.run.scenario.origin.script() {
-            Some(script) => format!("{}:{}", script.file, script.line(location)),
+            Some(script) => format!("{}:{}", script.place(location).file, script.line(location)),
             None => "The query".to_string(),
         };
         let name = kind.name();

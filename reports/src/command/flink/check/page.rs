@@ -1,7 +1,5 @@
 //! A check as text, and as JUnit XML.
 
-use std::collections::BTreeSet;
-
 use quick_junit::{Report, TestCase, TestCaseStatus, TestSuite};
 use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_flink_rules::HazardKind;
@@ -11,6 +9,7 @@ use super::report::{CheckReport, ReportedHazard};
 use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
+use crate::summary::script_notes::lines_text;
 use crate::summary::script_notes::warnings_among;
 use crate::text::json::versioned::{HazardJson, ResultJson};
 
@@ -59,12 +58,11 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
 /// Says where state has no bound, and estimates its total size if all parts are known.
 fn state_sentence(report: &CheckReport) -> Option<String> {
     let unbounded = report.state.iter().filter(|state| !state.bounded);
-    let lines = BTreeSet::from_iter(unbounded.map(|state| state.line));
-    let growth = match &Vec::from_iter(lines.iter().map(usize::to_string))[..] {
-        [] if report.state.is_empty() => return None,
-        [] => "is bounded".to_string(),
-        [line] => format!("has no bound in line {line}"),
-        lines => format!("has no bound in lines {}", lines.join(", ")),
+    let growth = match &*lines_text(unbounded.map(|state| &state.place), &|lines| lines.join(", "))
+    {
+        "" if report.state.is_empty() => return None,
+        "" => "is bounded".to_string(),
+        lines => format!("has no bound in {lines}"),
     };
     let bytes: Option<f64> = report.state.iter().map(|state| Some(state.month_bytes? as f64)).sum();
     let size = bytes
@@ -90,6 +88,7 @@ fn details(report: &CheckReport, terminal: Terminal) -> String {
 }
 
 pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String {
+    let script = finding.file.as_deref().unwrap_or(script);
     let line = finding.line.map_or(String::new(), |line| format!(":{line}"));
     let view = finding.view.as_ref().map_or(String::new(), |view| format!(", in the view {view}"));
     let operator = finding.operator.filter(|_| terminal.is_verbose());
@@ -152,7 +151,7 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
     for state in &report.state {
         let [sample, day, month] = [state.sample_bytes, state.day_bytes, state.month_bytes]
             .map(|size| size.map_or("unknown".into(), |bytes| quantity(bytes as f64, Unit::Bytes)));
-        let line = state.line.to_string();
+        let line = format!("{}{}", state.line, state.place.of_file());
         table.row([line, state.operator.into(), sample, day, month, state.growth.clone()]);
     }
     table.render(2, terminal)
@@ -184,6 +183,7 @@ pub(super) fn json(report: &CheckReport) -> String {
     let hazards = report.findings.iter().map(|finding| HazardJson {
         name: finding.hazard,
         sink: &finding.sink,
+        file: finding.file.clone(),
         line: finding.line,
         cause: &finding.cause,
         remedy: &finding.remedy,

@@ -12,6 +12,7 @@ use stormglass_flink::hazard_search::{
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::{Scenario, ScenarioScript};
+use stormglass_format::source_map::ScriptPlace;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
@@ -91,6 +92,9 @@ pub(super) struct ReportedHazard {
     /// Of a hazard with `--flink`: whether the rows are those of Flink.
     pub(super) confirmed: Option<bool>,
     pub(super) line: Option<usize>,
+    /// The file of the line, if the script joins several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<String>,
     /// The view that contains the line.
     pub(super) view: Option<String>,
     pub(super) operator: Option<&'static str>,
@@ -122,6 +126,8 @@ pub(super) struct ReportedState {
     pub(super) operator: &'static str,
     pub(super) component: String,
     pub(super) line: usize,
+    #[serde(skip)]
+    pub(crate) place: ScriptPlace,
     pub(super) bounded: bool,
     pub(super) growth: String,
     pub(super) sample_bytes: Option<u64>,
@@ -353,6 +359,7 @@ impl ReportedHazard {
                 .and(finding.kind())
                 .map(|_| finding.case.basis != CheckBasis::Stormglass),
             line: location.map(|location| parsed.line(location)),
+            file: location.and_then(|location| parsed.place(location).joined_file()),
             view: location.and_then(|at| parsed.script().view_at(at.start)).map(String::from),
             operator: finding.operator.as_ref().map(|state| state.operator),
             cause: cause_text(finding),
@@ -379,6 +386,7 @@ impl ReportedState {
             operator: growth.operator,
             component: growth.component.clone(),
             line: parsed.line(&(growth.offset..growth.offset)),
+            place: parsed.place(&(growth.offset..growth.offset)),
             bounded: growth.is_bounded(),
             growth: match growth.horizon.map(|span| duration_text(span.as_millis())) {
                 Some(span) if growth.expires => format!("expires after {span}"),
@@ -503,7 +511,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
             ScriptNoteKind::Version => "release",
             ScriptNoteKind::PassedOver => "passed over",
         };
-        notes.push((label, format!("line {}: {}", parsed.line(&note.location), note.text)));
+        notes.push((label, format!("{}: {}", parsed.place(&note.location), note.text)));
     }
     notes
 }
@@ -514,14 +522,14 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
     for warning in warnings {
         match warning {
             CheckWarning::Defect(FlinkDefect { kind, location, .. }) => {
-                located.push((kind.to_string(), parsed.line(location)));
+                located.push((kind.to_string(), parsed.place(location)));
             }
             CheckWarning::Unshown(PlanHazard { location, message, kind, .. }) => {
                 let text = format!(
                     "{message}. The plan allows this hazard ({}), but no small case showed it.",
                     kind.name()
                 );
-                located.push((text, parsed.line(location)));
+                located.push((text, parsed.place(location)));
             }
             CheckWarning::Unconfirmed(PlanHazard { location, message, kind, .. }) => {
                 let text = format!(
@@ -529,11 +537,11 @@ fn warning_texts(parsed: &ScenarioScript, warnings: &[CheckWarning]) -> Vec<Stri
                      it on Flink.",
                     kind.name()
                 );
-                located.push((text, parsed.line(location)));
+                located.push((text, parsed.place(location)));
             }
             CheckWarning::RankTie(PlanHazard { location, message, kind, remedy, .. }) => {
                 let text = format!("{message} their places ({}): {remedy}.", kind.name());
-                located.push((text, parsed.line(location)));
+                located.push((text, parsed.place(location)));
             }
             CheckWarning::SilentSample(sink) => general.push(format!(
                 "no excerpt of the samples had rows in {} that could be compared",

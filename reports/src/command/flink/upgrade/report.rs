@@ -159,7 +159,7 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
         part: format!("{} {owner}", state.sql_name).trim().into(),
         operator: format!("{} {table}", state.operator).trim().into(),
         states: state.states.clone(),
-        file: scripts[side].file.clone(),
+        file: scripts[side].place(&state.location).file,
         line: if state.location.end == 0 { 0 } else { scripts[side].line(&state.location) },
         effects,
     }

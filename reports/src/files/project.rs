@@ -1,0 +1,266 @@
+//! Opens a job as it is kept: a script, a folder, a manifest, models of dbt, or a project file.
+//!
+//! `checkout` reads files, `file` parses `stormglass.toml`, and `sources` finds the parts of the
+//! job. They become one script and ordinary settings, so cases need none of these files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use stormglass_flink::project::JoinedScript;
+use stormglass_flink::project::content::FileContent;
+use stormglass_flink::project::placeholders::Variables;
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{
+    Override, Scenario, ScenarioScript, flink_version, folder_of, is_jar, is_script,
+};
+use stormglass_format::source_map::STATELESS_MARK;
+use stormglass_multilang::Programs;
+use stormglass_scenarios::catalog;
+use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
+use stormglass_sql::{FlinkVersion, TableOption};
+use stormglass_topologies::Registry;
+
+use self::checkout::{Checkout, join};
+use self::sources::ProjectSources;
+pub(super) use self::sources::refusal;
+use super::settings::{function_settings, input_setting, topic_setting};
+use super::{Files, flink_config};
+use crate::page::{Terminal, printable};
+
+mod checkout;
+mod file;
+mod sources;
+
+/// Number of files that a note names, unless it is verbose.
+const MAX_LISTED: usize = 4;
+
+/// Returns what the file with a name on the command line holds. Shipped scenarios come first.
+pub(crate) fn content(name: &str) -> FileContent {
+    if catalog::find(name).is_some() || is_jar(name) {
+        return FileContent::Unknown;
+    }
+    match Checkout::default().content(name) {
+        FileContent::ProjectFile => FileContent::ProjectFile,
+        _ if name.ends_with(".toml") => FileContent::Unknown,
+        content => content,
+    }
+}
+
+/// Whether [`Project::open`] takes a name on the command line.
+pub(crate) fn is_project(name: &str) -> bool {
+    use FileContent::{DbtManifest, DbtProject, Manifest, ProjectFile, Sql};
+    Path::new(name).is_dir() && catalog::find(name).is_none()
+        || matches!(content(name), Sql | Manifest | DbtManifest | DbtProject | ProjectFile)
+}
+
+fn sources_of(name: &str) -> Option<ProjectSources> {
+    let has_others = !is_script(name) && is_project(name);
+    has_others.then(|| ProjectSources::find(Path::new(""), name, &[]).ok())?
+}
+
+/// Whether a name is that of a project whose job is a jar.
+pub(crate) fn has_jar(name: &str) -> bool {
+    sources_of(name).is_some_and(|sources| sources.jar.is_some())
+}
+
+/// Whether a name is that of a project which names no program itself.
+pub(crate) fn is_only_sql(name: &str, settings: &[Override]) -> bool {
+    let is_script = is_script(name) && !Path::new(name).is_dir() && !has_settings(settings);
+    is_script
+        || is_project(name)
+            && ProjectSources::find(Path::new(""), name, settings)
+                .is_ok_and(|sources| sources.jar.is_none() && sources.file.functions.is_empty())
+}
+
+/// Whether a setting is meant for a project.
+pub(super) fn has_settings(settings: &[Override]) -> bool {
+    settings.iter().any(|setting| setting.starts_with("project."))
+}
+
+pub(crate) struct Project {
+    name: String,
+    sources: ProjectSources,
+    pub(crate) script: JoinedScript,
+    /// The settings that the configuration stands for.
+    configured: Vec<Override>,
+    /// The list of its keys without effect.
+    unused_keys: String,
+    /// The facts about its data, each after its place.
+    pub(crate) facts: Vec<(String, String)>,
+}
+
+impl Project {
+    /// Reads a project, and starts no program. Paths are relative to `root`, which is empty for the
+    /// working directory.
+    pub(crate) fn open(root: &Path, name: &str, settings: &[Override]) -> Result<Self, Diagnostic> {
+        let mut sources = ProjectSources::find(root, name, settings)?;
+        let environment = |name: &str| std::env::var(name).ok();
+        let mut variables = Variables::new(sources.file.values.clone(), &environment);
+        let mut configs = Vec::from_iter(sources.file.config.clone());
+        configs.extend(sources.manifest.as_ref().map(|(path, _)| path.clone()));
+        configs.dedup();
+        let texts =
+            configs.iter().map(|path| Ok(variables.fill_config(&sources.checkout.read(path)?)));
+        let texts = texts.collect::<Result<Vec<_>, Diagnostic>>()?;
+        let mut script = JoinedScript::new(name, std::mem::take(&mut sources.sql), &mut variables)?;
+        for unused in sources.file.values.keys().filter(|it| !variables.seen.contains(*it)) {
+            let meant = suggest(unused, variables.seen.iter().map(String::as_str), "placeholders");
+            script.notes.push(format!("no file has the placeholder ${{{unused}}}; {meant}"));
+        }
+        sources.left_out.iter().for_each(|(path, reason)| script.leave_out(path, reason));
+        if let Some((path, job)) = &sources.manifest {
+            if job.is_stateless {
+                script.mark(STATELESS_MARK, path);
+            }
+            if job.lacks_cluster && sources.file.config.is_none() {
+                script
+                    .notes
+                    .push("the session cluster has Flink's defaults; see --flink-config".into());
+            }
+            if sources.jar.is_none() && job.arguments.iter().any(|it| !it.starts_with('-')) {
+                script.notes.push(format!(
+                    "the jar of {path} does not run, so its other `args` have no effect"
+                ));
+            }
+        }
+        let given = settings.iter().rfind(|setting| setting.key() == "topology.flink-version");
+        let release = given.map(Override::text_value).or(sources.file.flink_version.clone());
+        let version = release.and_then(|name| flink_version(&name).ok()).unwrap_or_default();
+        let facts = std::mem::take(&mut sources.file.located_facts);
+        let (configured, unused_keys) = Default::default();
+        let mut project =
+            Project { name: name.into(), sources, script, configured, unused_keys, facts };
+        for (path, text) in configs.iter().zip(texts) {
+            let sets = |_: &[Override]| project.sets();
+            let sets = project.sources.jar.is_none().then_some(&sets as _);
+            let (settings, notes) = flink_config::convert(&text, path, version, sets)?;
+            project.configured.extend(settings);
+            project.unused_keys += &notes;
+        }
+        Ok(project)
+    }
+
+    /// Returns the statements `SET` that are in force at the end of the job.
+    pub(super) fn sets(&self) -> Vec<TableOption> {
+        ScenarioScript::parse(
+            &self.name,
+            &self.script.text,
+            &FlinkOptions::new(FlinkVersion::Any),
+            Vec::new(),
+        )
+        .map_or(Vec::new(), |parsed| parsed.script().settings().sets.clone())
+    }
+
+    /// Says on standard error how the files were understood.
+    pub(crate) fn print_notes(&self) {
+        let terminal = Terminal::of_stdout();
+        let list = |paths: &[String]| match paths.len().saturating_sub(MAX_LISTED) {
+            more if more < 2 || terminal.is_verbose() => paths.join(", "),
+            more => format!("{} and {more} more (-v)", paths[..MAX_LISTED].join(", ")),
+        };
+        let JoinedScript { jobs, left_out, notes, .. } = &self.script;
+        let mut lines = match &jobs[..] {
+            [only] if *only != self.name => vec![format!("the job is {only}")],
+            [] | [_] => Vec::new(),
+            _ => vec![format!("these run as one job: {}", list(jobs))],
+        };
+        let mut by_reason = BTreeMap::<&str, Vec<String>>::new();
+        for (path, reason) in left_out {
+            by_reason.entry(reason).or_default().push(path.clone());
+        }
+        lines.extend(by_reason.iter().map(|(why, all)| format!("left out ({why}): {}", list(all))));
+        let lines = lines.iter().chain(notes).map(|text| terminal.line("note", &printable(text)));
+        crate::stderr::write(format_args!("{}{}", String::from_iter(lines), self.unused_keys));
+    }
+
+    /// Returns the path by which the scenario finds a file of the project.
+    fn relative(&self, path: &str) -> String {
+        match Path::new(path).strip_prefix(join(folder_of(&self.name), "")) {
+            Ok(inside) => inside.display().to_string(),
+            Err(_) => self.absolute(path),
+        }
+    }
+
+    fn absolute(&self, path: &str) -> String {
+        let real = self.sources.checkout.real(path);
+        std::path::absolute(&real).unwrap_or(real).display().to_string()
+    }
+
+    /// A run starts programs from the working directory, also those of another checkout.
+    fn program(&self, path: &str) -> String {
+        let is_here = self.sources.checkout.0.as_os_str().is_empty();
+        if is_here { self.relative(path) } else { self.absolute(path) }
+    }
+
+    /// Returns the settings that the project file stands for.
+    fn file_settings(&self, registry: &Registry) -> Result<Vec<Override>, Diagnostic> {
+        let (file, mut settings) = (&self.sources.file, Vec::new());
+        for path in &file.functions {
+            if !matches!(registry.programs(), Programs::Allowed) {
+                let help =
+                    format!("add --allow-programs if you trust {}", file.functions.join(", "));
+                return Err(Diagnostic::new(&file.path, "this job would start programs").help(help));
+            }
+            let real = self.sources.checkout.real(path);
+            settings.extend(function_settings(&real, &self.program(path))?);
+        }
+        for (table, path) in &file.samples {
+            settings.push(match self.sources.jar {
+                Some(_) => topic_setting(table, &self.relative(path)),
+                None => {
+                    input_setting(table, &self.sources.checkout.real(path), &self.relative(path))
+                }
+            });
+        }
+        for (sink, path) in &file.expected {
+            settings.push(Override::at(&["expected-rows", sink], self.relative(path)));
+        }
+        let release = file.flink_version.as_deref();
+        settings.extend(release.map(|release| Override::new("topology.flink-version", release)));
+        if !file.allow.is_empty() {
+            settings.push(Override::new("allow-hazards", file.allow.write()));
+        }
+        Ok(settings.into_iter().map(|setting| setting.with_origin(&file.path)).collect())
+    }
+
+    /// Returns the scenario. The `settings` take precedence over the project's own.
+    pub(crate) fn load(
+        &self,
+        settings: &[Override],
+        registry: &Registry,
+    ) -> Result<(Scenario, Files), Diagnostic> {
+        let Project { name, sources, script, .. } = self;
+        let mut all = [self.configured.clone(), self.file_settings(registry)?].concat();
+        all.retain(|own| !settings.contains(own));
+        all.extend_from_slice(settings);
+        let files = Files::Folder(sources.checkout.0.join(folder_of(name)));
+        let read = |file: &str| match file == name {
+            true => Ok(script.text.clone()),
+            false => sources.checkout.read(&join(folder_of(name), file)),
+        };
+        let (Some(jar), Some((_, job))) = (&sources.jar, &sources.manifest) else {
+            let scenario = super::script::implied_scenario(name, &all, &read, registry);
+            return files.with_samples(scenario.map_err(|problem| self.with_remedy(problem))?);
+        };
+        let mut text = format!("[topology.jar]\nfile = {}\n", TreeNode::from(self.program(jar)));
+        text += &format!("arguments = {}\n", job.arguments.write());
+        text.extend(job.class.as_deref().map(|it| format!("class = {}\n", TreeNode::from(it))));
+        let scenario = Scenario::parse_job(&text, name, &all, &read, registry)?;
+        super::jar::print_notes(&scenario, registry)?;
+        super::jar::complete_commands(&scenario, registry);
+        files.with_samples(scenario)
+    }
+
+    /// Tells how to open the jobs without a mistake, if there are any.
+    fn with_remedy(&self, mut problem: Diagnostic) -> Diagnostic {
+        let all = problem.others.iter().chain([&problem]).filter(|it| it.location.is_some());
+        let wrong = Vec::from_iter(BTreeSet::from_iter(all.map(|it| it.source.clone())));
+        let jobs = &self.script.jobs;
+        if (1..jobs.len()).contains(&wrong.len()) && wrong.iter().all(|it| jobs.contains(it)) {
+            let remedy = format!("`--exclude {}` opens the other files", wrong.join(","));
+            problem.others.push(Diagnostic::new("", remedy));
+        }
+        problem
+    }
+}

@@ -1,0 +1,106 @@
+//! The project file, and the settings that add to it.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use stormglass_format::problem::{Diagnostic, SourceLocation};
+use stormglass_format::scenario::Override;
+use stormglass_format::yaml::error_at;
+use toml::{Spanned, Value};
+
+use super::checkout::{join, parent};
+
+/// The keys of `stormglass.toml`. After loading, paths are relative to the working directory.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct ProjectFile {
+    pub(super) scripts: Vec<String>,
+    pub(super) init: Vec<String>,
+    pub(super) catalog: Vec<String>,
+    pub(super) exclude: Vec<String>,
+    vars: BTreeMap<String, Value>,
+    pub(super) config: Option<String>,
+    pub(super) flink_version: Option<String>,
+    pub(super) functions: Vec<String>,
+    pub(super) samples: BTreeMap<String, String>,
+    pub(super) expected: BTreeMap<String, String>,
+    facts: Vec<Spanned<String>>,
+    pub(super) allow: Vec<String>,
+    #[serde(skip)]
+    pub(super) path: String,
+    #[serde(skip)]
+    pub(super) values: BTreeMap<String, String>,
+    /// Each fact after its place.
+    #[serde(skip)]
+    pub(super) located_facts: Vec<(String, String)>,
+}
+
+impl ProjectFile {
+    /// An error does not quote its line, which may hold a secret.
+    pub(super) fn parse(text: &str, path: &str) -> Result<ProjectFile, Diagnostic> {
+        let line = |span| SourceLocation::from_range(text, span).line;
+        let mut file: ProjectFile = toml::from_str(text).map_err(|error| {
+            let message = error.message().replace("unknown field", "unknown key");
+            error_at(path, error.span().map_or(1, line), message.replace("a sequence", "a list"))
+                .help("write for example: scripts = [\"job.sql\"]")
+        })?;
+        if file.scripts.is_empty() {
+            file.scripts.push(".".into());
+        }
+        let ProjectFile {
+            scripts,
+            init,
+            catalog,
+            exclude,
+            functions,
+            config,
+            samples,
+            expected,
+            ..
+        } = &mut file;
+        let lists = [scripts, init, catalog, exclude, functions].into_iter().flatten();
+        let rows = samples.values_mut().chain(expected.values_mut());
+        for name in lists.chain(config).chain(rows) {
+            *name = join(parent(path), &name);
+        }
+        for (name, value) in &file.vars {
+            let value = match value {
+                Value::String(text) => text.clone(),
+                Value::Integer(number) => number.to_string(),
+                Value::Boolean(flag) => flag.to_string(),
+                _ => {
+                    return Err(Diagnostic::new(path, format!("`vars.{name}` is no text"))
+                        .help("put the value in quotes, and also a name with dots"));
+                }
+            };
+            file.values.insert(name.clone(), value);
+        }
+        let locate = |fact: &Spanned<String>| {
+            (format!("{path}:{}", line(fact.span())), fact.get_ref().clone())
+        };
+        file.located_facts = file.facts.iter().map(locate).collect();
+        Ok(ProjectFile { path: path.into(), ..file })
+    }
+
+    /// Applies the settings under `project`. Each one for a list adds an entry.
+    pub(super) fn apply(&mut self, settings: &[Override]) -> Result<(), Diagnostic> {
+        for setting in settings {
+            let Some(key) = setting.key().strip_prefix("project.") else { continue };
+            let value = setting.text_value();
+            match key {
+                "scripts" => self.scripts.push(value),
+                "init" => self.init.push(value),
+                "catalog" => self.catalog.push(value),
+                "exclude" => self.exclude.push(join("", value)),
+                _ if let Some(name) = key.strip_prefix("vars.") => {
+                    self.values.insert(name.trim_matches(['"', '\'']).into(), value);
+                }
+                _ => {
+                    return Err(Diagnostic::new("--set", format!("unknown key `project.{key}`"))
+                        .help("use --init, --catalog, --exclude or --var"));
+                }
+            }
+        }
+        Ok(())
+    }
+}

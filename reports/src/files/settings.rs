@@ -1,0 +1,46 @@
+//! The settings for files of rows and functions, which an argument or a project file names.
+
+use std::path::Path;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{FunctionSpec, JarSettings, Override};
+use stormglass_multilang::{ChildProgram, Programs, PythonFile};
+use stormglass_sim::settings::SettingsValue;
+use stormglass_sim::time::Span;
+
+/// Returns the setting that `--input` stands for. The scenario finds the `file` at `path`.
+pub(crate) fn input_setting(table: &str, file: &Path, path: &str) -> Override {
+    let is_csv = file.extension().is_some_and(|extension| extension == "csv");
+    Override::at(&["topics", table, if is_csv { "csv" } else { "jsonl" }, "file"], path)
+}
+
+/// Returns the setting that `--input` stands for. Each line is a value, whatever the file's format.
+pub(crate) fn topic_setting(topic: &str, path: &str) -> Override {
+    Override::at(&["topics", &JarSettings::topic_key(topic), "jsonl", "file"], path)
+}
+
+/// Runs a Python file, and returns the settings of its functions. The scenario finds it at `path`.
+pub(crate) fn function_settings(file: &Path, path: &str) -> Result<Vec<Override>, Diagnostic> {
+    let name = file.display().to_string();
+    let command = vec![PythonFile::INTERPRETER.into(), name.clone()];
+    let (env, folder, seed, secrets) = Default::default();
+    let python = PythonFile::new(ChildProgram {
+        command,
+        env,
+        folder,
+        seed,
+        secrets,
+        timeout: Span::mins(1),
+        programs: Programs::Allowed,
+    });
+    let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
+    if types.is_empty() {
+        return Err(Diagnostic::new(&name, "no function has a known type of result")
+            .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`"));
+    }
+    let setting = |(name, returns): (String, String)| {
+        let function = FunctionSpec { file: path.into(), returns }.write();
+        Override::at(&["topology", "functions", &name], function)
+    };
+    Ok(types.into_iter().map(setting).collect())
+}

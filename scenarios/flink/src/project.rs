@@ -1,0 +1,113 @@
+//! Makes one script of the files in which a job is kept.
+//!
+//! * [`manifest`] finds the job of a `FlinkDeployment` or `FlinkSessionJob`.
+//! * [`content`] knows a file by its text.
+//! * [`dbt`] turns compiled models into statements.
+//! * [`placeholders`] fills `${NAME}`.
+//! * `outline` finds the names that each statement declares and needs.
+//! * `selection` tells the jobs of a folder from its other SQL.
+//! * `linker` puts the statements in order.
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::source_map::LEFT_OUT_MARK;
+
+use self::placeholders::Variables;
+
+pub mod content;
+pub mod dbt;
+mod linker;
+pub mod manifest;
+mod outline;
+pub mod placeholders;
+mod selection;
+
+/// The part that a file has in a project.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SqlRole {
+    /// Runs at the start of each session, as with `sql-client.sh -i`.
+    Init,
+    /// Runs in one session with the other named files, in their order.
+    Named,
+    /// Lies in a folder. With an insert it has a session of its own; without, it prepares others.
+    Found,
+    /// Only supplies the declarations that other files need.
+    Catalog,
+}
+
+/// A file of SQL, or the SQL within another file.
+#[derive(Clone, Debug)]
+pub struct SqlFile {
+    pub path: String,
+    /// Number of the line in which the text begins.
+    pub line: usize,
+    pub text: String,
+    pub role: SqlRole,
+}
+
+/// The script of a project.
+#[derive(Clone, Debug, Default)]
+pub struct JoinedScript {
+    pub text: String,
+    /// The files with inserts or queries that run.
+    pub jobs: Vec<String>,
+    /// The files that do not run, each with the reason.
+    pub left_out: Vec<(String, &'static str)>,
+    pub notes: Vec<String>,
+}
+
+impl JoinedScript {
+    /// Joins the files of the project `name`. A script that is the only file keeps its form.
+    ///
+    /// # Errors
+    /// If a placeholder outside an option has no value, or a named file is a template of dbt.
+    pub fn new(
+        name: &str,
+        mut files: Vec<SqlFile>,
+        variables: &mut Variables<'_>,
+    ) -> Result<JoinedScript, Diagnostic> {
+        for file in &mut files {
+            if file.role == SqlRole::Named && dbt::is_template(&file.text) {
+                return Err(Diagnostic::new(&file.path, "this seems to be a model of dbt")
+                    .help("run `dbt compile`, and name the folder that has dbt_project.yml"));
+            }
+            file.text = variables.fill(file.text.trim_start_matches('\u{feff}'));
+        }
+        let mut script = JoinedScript::default();
+        match &files[..] {
+            [only] if only.path == name && only.line == 1 => script.text.clone_from(&only.text),
+            _ => {
+                let selected = selection::select(outline::outlines(files), &mut script);
+                linker::link(&selected, &mut script);
+            }
+        }
+        script.notes.extend(variables.account(name, &script.text)?);
+        Ok(script)
+    }
+
+    /// Records that a file does not run. The verdict then says so.
+    pub fn leave_out(&mut self, path: &str, reason: &'static str) {
+        self.mark(LEFT_OUT_MARK, path);
+        self.left_out.push((path.into(), reason));
+    }
+
+    /// Appends a comment of the source map.
+    pub fn mark(&mut self, mark: &str, rest: &str) {
+        if !self.text.is_empty() && !self.text.ends_with('\n') {
+            self.text.push('\n');
+        }
+        self.text += &format!("{mark}{}\n", rest.replace(char::is_control, " "));
+    }
+}
+
+fn regex(pattern: &str) -> regex_lite::Regex {
+    regex_lite::Regex::new(pattern).expect("the pattern is valid")
+}
+
+/// Whether a text begins with a statement, after any comments.
+fn is_sql(text: &str) -> bool {
+    let start = concat!(
+        r"(?i)\A(?:[\s\x{feff}]|--.*\n|/\*(?s:.*?)\*/)*(?:(?:CREATE|INSERT|DROP|USE|BEGIN|EXECUTE|",
+        r"EXPLAIN|WITH|LOAD)\s+[\w`]|SELECT\s+[^=]|SET\s+['\w]|ADD\s+JAR)"
+    );
+    regex(start).is_match(text)
+}

@@ -1,0 +1,45 @@
+//! Knows a file by its text.
+
+use super::{is_sql, regex};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileContent {
+    Sql,
+    /// Resources of Kubernetes.
+    Manifest,
+    DbtManifest,
+    DbtProject,
+    ProjectFile,
+    Flux,
+    FlinkConfig,
+    Compose,
+    Json,
+    Program,
+    Binary,
+    Unknown,
+}
+
+/// The first pattern that a text has decides.
+const PATTERNS: [(FileContent, &str); 10] = [
+    (FileContent::Binary, r"\x00"),
+    (FileContent::DbtManifest, r#"\A\s*\{[^}]*"dbt_schema_version":\s*"[^"]*/manifest/"#),
+    (FileContent::Manifest, r#"(?m)^apiVersion:|\A\s*\{\s*"apiVersion""#),
+    (FileContent::Flux, r"(?m)^(?:spouts|bolts|topologySource):"),
+    (FileContent::Json, r#"\A\s*\[?\s*\{\s*""#),
+    (FileContent::DbtProject, r"(?m)^(?:profile|model-paths):"),
+    (FileContent::ProjectFile, r#"(?m)^scripts\s*=\s*[\["']"#),
+    (FileContent::Compose, r"(?m)^services:"),
+    (FileContent::FlinkConfig, r"(?m)^(?:jobmanager|taskmanager|execution|parallelism)[\w.-]*:"),
+    (FileContent::Program, r"(?m)\A#!|^(?:import|package) \w|^from [\w.]+ import "),
+];
+
+impl FileContent {
+    pub fn of(text: &str) -> FileContent {
+        if is_sql(text) {
+            return FileContent::Sql;
+        }
+        let text = text.trim_start_matches('\u{feff}');
+        let found = PATTERNS.iter().find(|(_, pattern)| regex(pattern).is_match(text));
+        found.map_or(FileContent::Unknown, |(content, _)| *content)
+    }
+}

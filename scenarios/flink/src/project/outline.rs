@@ -1,0 +1,252 @@
+//! The statements of a file, each with the names that it declares and needs.
+
+use std::collections::BTreeSet;
+
+use stormglass_sql::built_in::is_user_function;
+use stormglass_sql::{UserFunction, parse_type};
+use stormglass_sql_syntax::{
+    Definition, Modifiers, ObjectKind, ObjectName, ParsedStatement, QueryBody, Statement, parse,
+};
+
+use super::{SqlFile, regex};
+
+/// The name of an object, as far as it is written.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct PartialName {
+    pub(super) parts: Vec<String>,
+    /// Number of leading parts that the current catalog and database supply.
+    pub(super) omitted: usize,
+}
+
+impl PartialName {
+    fn bare(kind: ObjectKind, name: &str) -> PartialName {
+        let (own, omitted) = match kind {
+            ObjectKind::Function => (format!("{}()", name.to_lowercase()), 0),
+            ObjectKind::Catalog => (name.into(), 0),
+            ObjectKind::Database => (name.into(), 1),
+            ObjectKind::Table | ObjectKind::View => (name.into(), 2),
+        };
+        PartialName { parts: vec![own], omitted }
+    }
+
+    fn new(kind: ObjectKind, name: &ObjectName) -> PartialName {
+        let mut written = PartialName::bare(kind, &name.name.name);
+        for qualifier in name.qualifiers.iter().rev().take(written.omitted) {
+            written.parts.insert(0, qualifier.name.clone());
+            written.omitted -= 1;
+        }
+        written
+    }
+
+    pub(super) fn own(&self) -> &str {
+        self.parts.last().map_or("", String::as_str)
+    }
+}
+
+pub(super) enum StatementKind {
+    Create(PartialName, ObjectKind, Modifiers),
+    Alter(PartialName),
+    Drop(PartialName),
+    Use(PartialName),
+    /// A statement that may change the session, such as `SET`.
+    Setting,
+    Query,
+    Other,
+}
+
+/// A statement, or a whole statement set.
+pub(super) struct FileStatement {
+    pub(super) line: usize,
+    /// The text with its semicolon, indented to its column.
+    pub(super) text: String,
+    pub(super) kind: StatementKind,
+    pub(super) needs: Vec<PartialName>,
+    /// The catalog and database that earlier statements of the file have chosen.
+    pub(super) scope: [Option<String>; 2],
+    /// The table into which it writes rows.
+    pub(super) target: Option<String>,
+    pub(super) parsed: Option<Statement>,
+}
+
+impl FileStatement {
+    pub(super) fn created(&self) -> Option<&PartialName> {
+        if let StatementKind::Create(name, ..) = &self.kind { Some(name) } else { None }
+    }
+
+    pub(super) fn inserts_literals(&self) -> bool {
+        matches!(&self.parsed, Some(Statement::Insert(insert))
+            if matches!(insert.query.body, QueryBody::Values(_)))
+    }
+}
+
+pub(super) struct Outline {
+    pub(super) file: SqlFile,
+    pub(super) statements: Vec<FileStatement>,
+}
+
+impl Outline {
+    pub(super) fn writes(&self) -> bool {
+        self.statements.iter().any(|statement| statement.target.is_some())
+    }
+
+    pub(super) fn is_job(&self) -> bool {
+        self.writes() || self.statements.iter().any(|it| matches!(it.kind, StatementKind::Query))
+    }
+
+    pub(super) fn declares(&self, name: &str) -> bool {
+        self.statements
+            .iter()
+            .filter_map(FileStatement::created)
+            .any(|created| created.own() == name)
+    }
+}
+
+pub(super) fn outlines(files: Vec<SqlFile>) -> Vec<Outline> {
+    // The parser must know the functions of the other files. Their types do not matter.
+    let declaration = regex(r"(?i)\bFUNCTION\s+(?:IF\s+NOT\s+EXISTS\s+)?[\w.`]*?(\w+)`?\s+AS\s+'");
+    let result = parse_type("STRING").expect("it is a type");
+    let found = files.iter().flat_map(|file| declaration.captures_iter(&file.text));
+    let functions =
+        Vec::from_iter(found.map(|it| UserFunction { name: it[1].into(), result, code: None }));
+    files
+        .into_iter()
+        .map(|file| Outline { statements: statements(&file, &functions), file })
+        .collect()
+}
+
+fn statements(file: &SqlFile, functions: &[UserFunction]) -> Vec<FileStatement> {
+    let begins_set = regex(r"(?i)\A[\w\s,]*\bSTATEMENT\s+SET\b");
+    let insert = regex(r#"(?i)\bINSERT\s+(?:INTO|OVERWRITE)\s+(?:\S*\.)?[`"]?([^\s(`"]+)"#);
+    let text = &file.text;
+    let all = parse(text, Some(is_user_function), functions);
+    let written = |parsed: &ParsedStatement| text.get(parsed.location.clone()).unwrap_or_default();
+    let (mut statements, mut rest) = (Vec::new(), &all[..]);
+    let (mut scope, mut line, mut counted) = ([None, None], file.line, 0);
+    while let Some(first) = rest.first() {
+        let first_word = words(written(first)).next().unwrap_or_default().to_uppercase();
+        if ["QUIT", "EXIT"].contains(&first_word.as_str()) {
+            break;
+        }
+        let is_end = |parsed: &ParsedStatement| written(parsed).eq_ignore_ascii_case("END");
+        let last = match begins_set.is_match(written(first)) {
+            true => rest.iter().position(is_end).unwrap_or(rest.len() - 1),
+            false => 0,
+        };
+        let group;
+        (group, rest) = rest.split_at(last + 1);
+        let (start, end) = (first.location.start, group[last].location.end);
+        let body = text.get(start..end).unwrap_or_default();
+        let next = rest.first().map_or(text.len(), |next| next.location.start);
+        // A hint can follow the last token.
+        let hints = text.get(end..next).filter(|tail| tail.contains("/*+"));
+        let hints = hints.map(|tail| format!("{}\n", tail.trim_end().trim_end_matches(';')));
+        let indent = text[..start].chars().rev().take_while(|letter| *letter != '\n').count();
+        line += text[counted..start].matches('\n').count();
+        counted = start;
+        let mut needs = Vec::from_iter(group.iter().flat_map(needed_names));
+        let mut target = group.iter().find_map(written_table);
+        if group.iter().any(|parsed| parsed.statement.is_err()) {
+            // Flink may still take the statement.
+            let names = BTreeSet::from_iter(words(body)).into_iter();
+            needs.extend(names.map(|word| PartialName::bare(ObjectKind::Table, word)));
+            target = target.or_else(|| Some(insert.captures(body)?[1].to_string()));
+        }
+        for UserFunction { name, .. } in functions {
+            let is_called = words(body).any(|word| word.eq_ignore_ascii_case(name));
+            needs.extend(is_called.then(|| PartialName::bare(ObjectKind::Function, name)));
+        }
+        let kind = kind_of(first, &first_word);
+        match &kind {
+            StatementKind::Use(name) => {
+                scope[1] = None;
+                for (part, chosen) in scope[name.omitted..].iter_mut().zip(&name.parts) {
+                    *part = Some(chosen.clone());
+                }
+                needs.push(name.clone());
+            }
+            StatementKind::Create(name, ..) => needs.retain(|needed| needed != name),
+            _ => {}
+        }
+        let text = format!("{}{body}{};", " ".repeat(indent), hints.unwrap_or_default());
+        let parsed = first.statement.clone().ok();
+        statements.push(FileStatement {
+            line,
+            text,
+            kind,
+            needs,
+            scope: scope.clone(),
+            target,
+            parsed,
+        });
+    }
+    statements
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+        .filter(|it| !it.is_empty())
+}
+
+fn written_table(parsed: &ParsedStatement) -> Option<String> {
+    match parsed.statement.as_ref().ok().filter(|_| !parsed.is_explained)? {
+        Statement::Insert(insert) => Some(insert.target.name.name.clone()),
+        Statement::Create(name, _, Definition::Table { query: Some(_), .. }) => {
+            Some(name.name.name.clone())
+        }
+        _ => None,
+    }
+}
+
+fn needed_names(parsed: &ParsedStatement) -> Vec<PartialName> {
+    let other = match &parsed.statement {
+        Ok(Statement::Insert(insert)) => Some(&insert.target),
+        Ok(
+            Statement::Alter(name, ..)
+            | Statement::Describe(name)
+            | Statement::Create(_, _, Definition::Table { like: Some((name, _)), .. }),
+        ) => Some(name),
+        _ => None,
+    };
+    let names = parsed.findings.read.iter().chain(other);
+    names.map(|name| PartialName::new(ObjectKind::Table, name)).collect()
+}
+
+fn kind_of(parsed: &ParsedStatement, first_word: &str) -> StatementKind {
+    let create = |name, kind, modifiers| {
+        StatementKind::Create(PartialName::new(kind, name), kind, modifiers)
+    };
+    let Ok(statement) = &parsed.statement else {
+        return match &parsed.findings.created {
+            Some(name) => create(name, ObjectKind::Table, Modifiers::default()),
+            None if ["SELECT", "WITH"].contains(&first_word) => StatementKind::Query,
+            None => StatementKind::Setting,
+        };
+    };
+    match statement {
+        Statement::Create(name, modifiers, definition) => {
+            let kind = match definition {
+                Definition::Table { .. } => ObjectKind::Table,
+                Definition::View(..) => ObjectKind::View,
+                Definition::Function(_) => ObjectKind::Function,
+                Definition::Database => ObjectKind::Database,
+                Definition::Catalog(_) => ObjectKind::Catalog,
+            };
+            create(name, kind, *modifiers)
+        }
+        Statement::Alter(name, ..) => {
+            StatementKind::Alter(PartialName::new(ObjectKind::Table, name))
+        }
+        Statement::Drop(kind, name, _) => StatementKind::Drop(PartialName::new(*kind, name)),
+        Statement::UseCatalog(name) => {
+            StatementKind::Use(PartialName::bare(ObjectKind::Catalog, &name.name))
+        }
+        Statement::UseDatabase(name) => {
+            StatementKind::Use(PartialName::new(ObjectKind::Database, name))
+        }
+        Statement::Set(_) | Statement::Reset(_) | Statement::PassedOver(_) => {
+            StatementKind::Setting
+        }
+        Statement::Query(_) if !parsed.is_explained => StatementKind::Query,
+        _ => StatementKind::Other,
+    }
+}

@@ -1,0 +1,78 @@
+//! Tells the jobs of a folder from its other SQL. In doubt a file is kept, and so gives an error.
+
+use stormglass_sql_syntax::{Definition, ObjectKind, Statement};
+
+use super::outline::{FileStatement, Outline, StatementKind};
+use super::{JoinedScript, SqlRole, dbt, regex};
+
+/// Phrases that only Flink's SQL has.
+const FLINK: &str = concat!(
+    r"(?i)\bWITH\s*\((?:\s|--.*)*'|\bSET\s+'|\bWATERMARK\s+FOR\b|\bNOT\s+ENFORCED\b|",
+    r"\b(?:CREATE|USE)\s+CATALOG\b|\bSTATEMENT\s+SET\b",
+);
+/// Phrases of other databases.
+const FOREIGN: &str = concat!(
+    r"(?i)\A\s*(?:\\|(?:GRANT|REVOKE|COPY|DO|FLUSH|DELIMITER|TRUNCATE|UPDATE|DELETE|COMMIT)\b|",
+    r"(?:CREATE|ALTER|DROP)\s+(?:OR\s+REPLACE\s+)?(?:USER|ROLE|SCHEMA|EXTENSION|PUBLICATION|INDEX|",
+    r"UNIQUE|TRIGGER|SEQUENCE|SYSTEM|EXTERNAL|PROCEDURE|STREAM|TYPE|KEYSPACE|ROUTINE)\b)|\$\$|::|",
+    r"\b(?:AUTO_INCREMENT|(?:BIG)?SERIAL|PRIMARY\s+KEY|REPLICA\s+IDENTITY|DEFAULT\s|ENGINE\s*=)",
+);
+
+/// Returns the files that the script may use, and records the others in it.
+pub(super) fn select(mut files: Vec<Outline>, script: &mut JoinedScript) -> Vec<Outline> {
+    let is_found = |outline: &Outline| outline.file.role == SqlRole::Found;
+    for model in files.extract_if(.., |it| is_found(it) && dbt::is_template(&it.file.text)) {
+        script.leave_out(&model.file.path, "templates of dbt");
+    }
+    let mut is_foreign = foreign_files(&files).into_iter();
+    for foreign in files.extract_if(.., |_| is_foreign.next() == Some(true)) {
+        script.leave_out(&foreign.file.path, "SQL of another database");
+    }
+    if files.iter().any(|outline| outline.file.role != SqlRole::Catalog && computes(outline)) {
+        for queries in files.iter_mut().filter(|it| is_found(it) && it.is_job() && !it.writes()) {
+            script.leave_out(&queries.file.path, "queries without INSERT");
+            queries.file.role = SqlRole::Catalog;
+        }
+    }
+    files
+}
+
+/// Whether a file writes other rows than literal ones.
+fn computes(outline: &Outline) -> bool {
+    outline.statements.iter().any(|it| it.target.is_some() && !it.inserts_literals())
+}
+
+/// Returns for each file whether it is meant for another database.
+fn foreign_files(files: &[Outline]) -> Vec<bool> {
+    let (flink, foreign) = (regex(FLINK), regex(FOREIGN));
+    let has_catalog = (files.iter().flat_map(|outline| &outline.statements))
+        .any(|it| matches!(it.kind, StatementKind::Create(_, ObjectKind::Catalog, _)));
+    let is_foreign = |statement: &FileStatement| match &statement.parsed {
+        // Flink needs a catalog for a table without options.
+        Some(Statement::Create(_, _, Definition::Table { like: None, query: None, .. })) => {
+            !has_catalog || foreign.is_match(&statement.text)
+        }
+        Some(_) => false,
+        None => foreign.is_match(&statement.text),
+    };
+    let is_certain = Vec::from_iter(files.iter().map(|Outline { file, statements }| {
+        file.role != SqlRole::Found || statements.iter().any(|it| flink.is_match(&it.text))
+    }));
+    let by_dialect = Vec::from_iter(
+        (0..files.len()).map(|at| !is_certain[at] && files[at].statements.iter().any(is_foreign)),
+    );
+    let is_declared = |table: &str, abroad: bool| {
+        files.iter().zip(&by_dialect).any(|(file, is)| *is == abroad && file.declares(table))
+    };
+    let judge = |(at, file): (usize, &Outline)| {
+        let mut inserts = file.statements.iter().filter_map(|it| Some((it.target.as_ref()?, it)));
+        let writes_for_flink = inserts
+            .clone()
+            .any(|(table, _)| is_declared(table, false) && !is_declared(table, true));
+        let writes_abroad = inserts.all(|(table, insert)| {
+            is_declared(table, true) && (insert.inserts_literals() || !is_declared(table, false))
+        });
+        !is_certain[at] && !writes_for_flink && (by_dialect[at] || file.writes() && writes_abroad)
+    };
+    files.iter().enumerate().map(judge).collect()
+}
