@@ -14,7 +14,8 @@ fn bytes_of(name: &str) -> Vec<u8> {
 /// Returns a function that counts the records in some content of the file `name`.
 fn counter(name: &str, decoders: Decoders) -> impl Fn(&[u8]) -> Result<u64, Diagnostic> {
     let text = format!(
-        "name = 'cut'\ntopology.name = 'word-count'\ninput.rate = '9/s'\ninput.jsonl.file = '{name}'"
+        "name = 'cut'\ntopology.name = 'word-count'\ninput.rate = '9/s'
+        input.jsonl.file = '{name}'"
     );
     let scenario = Scenario::parse_tested(&text, "cut.toml").unwrap();
     move |content| {

@@ -22,7 +22,7 @@ pub type SampleMeter<'a> = dyn Fn(&str, Option<&TableDescription>) -> Option<Sam
 /// Returns the keys of each topic that has a sample, under its name.
 pub(crate) fn implied_keys(scenario: &Scenario, measure: &SampleMeter<'_>) -> TreeNode {
     let mut keys = TreeNode::default();
-    if let Some(script) = scenario.origin.script() {
+    if scenario.origin.script().is_some() {
         for (table, topic) in scenario.script_topics() {
             let Some(file) = topic.source.file().or_else(|| own_path(scenario, table, topic))
             else {
