@@ -6,13 +6,13 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_flink::hazard_search::{FlawKind, SampleFlaw, StatedFact, UserData};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::scenario::{InputSource, Pace, Scenario};
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::{Script, duration_text};
 use stormglass_topologies::Registry;
 
 use crate::files::Files;
-use crate::text::words::plural;
+use crate::text::words::{Names, plural};
 
 #[derive(Default)]
 pub(super) struct GivenData {
@@ -103,14 +103,23 @@ impl GivenData {
         let read =
             |scenario| Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), 0);
         let setup = read(scenario.clone())?;
+        let names = Names::new(&setup.scenario, &setup.topology);
+        self.warnings.extend(setup.sample_warnings().iter().map(|warning| names.warning(warning)));
         for (table, topic) in topics {
             let Some(file) = topic.source.file() else { continue };
-            let records = records_of(&setup, &table.name);
+            let mut records = records_of(&setup, &table.name);
             let size = plural(records.len() as u64, "record");
             self.samples.push(format!("{size} of {}", table.name));
             let flaws = self.data.add_sample(&script.job, &table.storage, &records);
             if flaws.is_empty() {
                 continue;
+            }
+            if topic.partitions > 1 {
+                // At an even rate, the records of all partitions arrive in the order of the file.
+                let mut even = scenario.clone();
+                even.input.pace = Pace::Rate;
+                even.topics.values_mut().for_each(|topic| topic.pace = Pace::Rate);
+                records = records_of(&read(even)?, &table.name);
             }
             let lines = lines_of(files, &topic.source, records.len());
             let place = |position: Root| {
