@@ -22,6 +22,7 @@ pub use crate::command::fault_plan::FaultPlanArgs;
 pub use crate::command::flink::check::CheckArgs;
 pub use crate::command::flink::differential::DiffFlinkArgs;
 pub use crate::command::flink::import::{ImportArgs, ImportCommand};
+pub use crate::command::flink::review::ReviewArgs;
 pub use crate::command::flink::upgrade::UpgradeArgs;
 pub use crate::command::list::ListArgs;
 pub use crate::command::new::NewArgs;
@@ -107,6 +108,12 @@ pub enum CliCommand {
     /// whether Flink restores the state, and whether the results are right afterwards. No real job
     /// is changed. Of two jars, the states are matched, but the results are not compared.
     Upgrade(UpgradeArgs),
+    /// Show what a change does to rows, savepoint, hazards and state
+    ///
+    /// The old version is another script or project, or a revision of git. The command fails if the
+    /// change can break the job, its state or its readers, or adds a hazard. Changed rows alone do
+    /// not fail it. An edit whose effect no row shows is not judged.
+    Review(ReviewArgs),
     /// Run a job with many seeds, and save each kind of failure
     ///
     /// A run holds if all invariants hold. It is broken if an invariant is broken or a threshold of
@@ -278,9 +285,9 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
 
 /// Returns the end of a report that names no command to replay it by itself.
 fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Option<String> {
-    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, SelfTest, Upgrade};
+    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Review, SelfTest, Upgrade};
     let gap = match command {
-        Check(_) | Upgrade(_) => "",
+        Check(_) | Review(_) | Upgrade(_) => "",
         Advise(_) | Calibrate(_) | Compare(_) | SelfTest(_) => "\n",
         Campaign(_) if exit != ExitStatus::Broken => "\n",
         _ => return None,
@@ -289,6 +296,7 @@ fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Optio
     let terminal = page::Terminal::of_stdout();
     let lead = match terminal.is_verbose() {
         true => "\n".to_string(),
+        false if matches!(command, Review(_)) => String::new(),
         false => gap.to_string() + &terminal.line("details", "with --verbose"),
     };
     Some(lead + &terminal.rerun("rerun", &rerun))
@@ -364,6 +372,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::FaultPlan(args) => Ok(command::fault_plan::fault_plan(args, registry)?),
         CliCommand::QueryState(args) => Ok(command::query_state::query_state(args, registry)?),
         CliCommand::Upgrade(args) => Ok(command::flink::upgrade::upgrade(args, registry)?),
+        CliCommand::Review(args) => command::flink::review::review(args, registry),
         CliCommand::Replay(args) => command::replay::replay(args, registry),
         CliCommand::Shrink(args) => command::shrink::shrink(args, registry),
         CliCommand::Explain(args) => Ok(command::explain::explain(args, registry)?),

@@ -63,6 +63,13 @@ const TEST: CommandGroup = CommandGroup {
             }],
         },
         CommandHelp {
+            name: "review",
+            examples: &[CommandExample {
+                purpose: "Review a change, and write a comment for its pull request",
+                arguments: "review sales.sql sales-filtered.sql --markdown review.md",
+            }],
+        },
+        CommandHelp {
             name: "campaign",
             examples: &[CommandExample {
                 purpose: "Run a script under 20 different sets of faults",

@@ -8,7 +8,8 @@ use stormglass_format::secrets::{Secrets, hide_arguments};
 use crate::shell;
 
 /// Options that do not change a result. Some refuse to write their files a second time.
-const LEFT_OUT: [&str; 7] = ["out", "resume", "case", "junit", "jobs", "quiet", "verbose"];
+const LEFT_OUT: [&str; 9] =
+    ["out", "markdown", "sarif", "resume", "case", "junit", "jobs", "quiet", "verbose"];
 
 /// Returns the command line for the subcommand of `matches`, or `None` if that prints JSON.
 pub(super) fn command(mut program: Command, matches: &ArgMatches) -> Option<String> {

@@ -109,9 +109,10 @@ fn recipes_use_options_that_exist() {
         include_str!("../../recipes/gitlab.yml"),
         include_str!("../../recipes/kubernetes.yaml"),
         include_str!("../../recipes/slurm.sh"),
+        include_str!("../../recipes/review.yml"),
     ];
     let cli = Cli::command();
-    let commands = ["campaign", "merge"].map(|name| cli.find_subcommand(name).unwrap());
+    let commands = ["campaign", "merge", "review"].map(|name| cli.find_subcommand(name).unwrap());
     let known = |option: &str| {
         let mut arguments = commands.iter().flat_map(|command| command.get_arguments());
         FOREIGN_OPTIONS.contains(&option) || arguments.any(|arg| arg.get_long() == Some(option))

@@ -4,5 +4,6 @@ pub mod check;
 pub mod differential;
 pub(crate) mod finding_file;
 pub mod import;
+pub mod review;
 pub(crate) mod saved_job;
 pub mod upgrade;

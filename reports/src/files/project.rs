@@ -4,6 +4,7 @@
 //! job. They become one script and ordinary settings, so cases need none of these files.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 
 use stormglass_flink::project::JoinedScript;
@@ -78,6 +79,20 @@ pub(super) fn has_settings(settings: &[Override]) -> bool {
     settings.iter().any(|setting| setting.starts_with("project."))
 }
 
+/// A part of a project beside the SQL that runs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ProjectPart {
+    Configuration,
+    Release,
+    Functions,
+    Facts,
+    Allowed,
+    Sample(String),
+    Expected(String),
+    /// A file by its path within the project.
+    LeftOut(String),
+}
+
 pub(crate) struct Project {
     name: String,
     sources: ProjectSources,
@@ -150,6 +165,37 @@ impl Project {
             Vec::new(),
         )
         .map_or(Vec::new(), |parsed| parsed.script().settings().sets.clone())
+    }
+
+    pub(crate) fn has_jar(&self) -> bool {
+        self.sources.jar.is_some()
+    }
+
+    /// Returns a hash of each part, for the comparison with another version in this process.
+    pub(crate) fn parts(&self) -> BTreeMap<ProjectPart, u64> {
+        use ProjectPart::*;
+        let ProjectSources { checkout, file, manifest, .. } = &self.sources;
+        let configs = file.config.iter().chain(manifest.iter().map(|(path, _)| path));
+        let mut files = Vec::from_iter(configs.map(|path| (Configuration, path)));
+        files.extend(file.functions.iter().map(|path| (Functions, path)));
+        files.extend(file.samples.iter().map(|(table, path)| (Sample(table.clone()), path)));
+        files.extend(file.expected.iter().map(|(sink, path)| (Expected(sink.clone()), path)));
+        for (path, _) in &self.script.left_out {
+            let inside = Path::new(path).strip_prefix(join(folder_of(&self.name), ""));
+            let inside = Path::new(path).strip_prefix(join(&self.name, "")).or(inside);
+            if !sources::is_within(path, &file.exclude) {
+                files.push((LeftOut(inside.map_or(path.clone(), |it| join("", it))), path));
+            }
+        }
+        let mut hashers = BTreeMap::<_, DefaultHasher>::new();
+        for (part, path) in files {
+            checkout.hash_contents(path, hashers.entry(part).or_default());
+        }
+        file.flink_version.hash(hashers.entry(Release).or_default());
+        BTreeSet::from_iter(&file.allow).hash(hashers.entry(Allowed).or_default());
+        let facts = BTreeSet::from_iter(self.facts.iter().map(|(_, fact)| fact));
+        facts.hash(hashers.entry(Facts).or_default());
+        hashers.into_iter().map(|(part, hasher)| (part, hasher.finish())).collect()
     }
 
     /// Says on standard error how the files were understood.

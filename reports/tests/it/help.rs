@@ -82,7 +82,8 @@ fn each_command_has_an_example_that_parses() {
 #[test]
 #[ignore = "slow: every example of the help"]
 fn the_examples_run() {
-    const FIND_A_FAILURE: [&str; 5] = [
+    const FIND_A_FAILURE: [&str; 6] = [
+        "review sales.sql sales-filtered.sql --markdown review.md",
         "check example-ttl.sql",
         "upgrade sales.sql sales-filtered.sql",
         "explain failure.case.json",

@@ -247,6 +247,18 @@ impl Script {
         (!inserts.is_empty()).then_some(script)
     }
 
+    /// Returns the script in which some inserts are a job of their own, unless there are none.
+    pub fn job_of(&self, is_own: impl Fn(&Insert) -> bool) -> Option<Script> {
+        let Job { tables, mut inserts, version, .. } = self.job.clone();
+        inserts.retain(is_own);
+        let sinks = Vec::from_iter(inserts.iter().map(|insert| insert.sink.clone()));
+        let mut job = Job::new(&tables, inserts, version);
+        // Tables and sinks keep the names that they have in the whole script.
+        job.tables.iter_mut().zip(tables).for_each(|(own, table)| own.rename(table.name));
+        job.inserts.iter_mut().zip(sinks).for_each(|(insert, sink)| insert.sink = sink);
+        (!job.inserts.is_empty()).then(|| Script { job, ..self.clone() })
+    }
+
     /// Whether the job reads this table only by look-ups.
     pub fn is_looked_up(&self, table: &str) -> bool {
         let at = self.job.tables.iter().position(|other| other.name == table);

@@ -27,7 +27,7 @@ use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error};
-use crate::files;
+use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 use crate::summary::script_notes::NoteKind;
@@ -37,7 +37,7 @@ mod job;
 mod page;
 pub(super) mod report;
 pub(super) mod saved;
-mod user_data;
+pub(super) mod user_data;
 
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
@@ -88,6 +88,14 @@ pub struct CheckArgs {
 }
 
 impl CheckArgs {
+    /// Returns the settings that `--try` stands for.
+    pub(super) fn settings(&self) -> Vec<Override> {
+        let is_off = self.asked.iter().any(|name| name == HazardKind::NoCheckpoints.name());
+        Vec::from_iter(
+            is_off.then(|| Override::new("checkpoint.interval", "0s").with_origin("--try")),
+        )
+    }
+
     fn load(&self) -> Load {
         Load { rate: self.rate, keys: self.keys }
     }
@@ -112,27 +120,35 @@ pub(super) struct Examined {
 }
 
 /// Loads and checks a job. Creates the output folder, but writes no file.
-pub(super) fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
+fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings, registry)?;
-    let off = HazardKind::NoCheckpoints.name();
-    if args.asked.iter().any(|name| name == off) {
-        settings.push(Override::new("checkpoint.interval", "0s").with_origin("--try"));
-    }
+    settings.extend(args.settings());
     let (scenario, files) = files::load_job(&args.file, &settings, registry)?;
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::project::is_only_sql(&args.file, &settings);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };
     let scenario = with_script(scenario)?.with_programs(programs, 0)?;
     let registry = &registry.clone().with_programs(programs.clone());
-    let job = CheckedJob::load(&scenario, registry)?;
-    let parsed = job.parsed;
-    let facts = Vec::from_iter(args.facts.iter().map(|fact| ("--fact".to_string(), fact.clone())));
-    let mut given = GivenData::of_facts(parsed.script(), &facts)?;
-    given.add_samples(parsed.script(), &scenario, &files, registry)?;
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
+    examine_job(args, scenario, &files, &[], registry)
+}
+
+/// Checks a job that has a script. `stated` has the facts of its project, each after its place.
+pub(super) fn examine_job(
+    args: &CheckArgs,
+    scenario: Scenario,
+    files: &Files,
+    stated: &[(String, String)],
+    registry: &Registry,
+) -> Result<Examined, Error> {
+    let job = CheckedJob::load(&scenario, registry)?;
+    let parsed = job.parsed;
+    let facts = Vec::from_iter(args.facts.iter().map(|fact| ("--fact".to_string(), fact.clone())));
+    let mut given = GivenData::of_facts(parsed.script(), &[stated, &facts].concat())?;
+    given.add_samples(parsed.script(), &scenario, files, registry)?;
     let asked = hazards_named(&args.asked);
     let allowed = &scenario.allow_hazards;
     let (script, status) = (parsed.script(), StatusLine::start());
@@ -153,6 +169,7 @@ pub(super) fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined,
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
+    let off = HazardKind::NoCheckpoints.name();
     let was_tried =
         |name: &str| name == "all" || name == off || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));

@@ -1,6 +1,7 @@
 //! The files of the working directory, or of another version of it.
 
-use std::io::Read;
+use std::hash::Hasher;
+use std::io::{BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 
 use stormglass_flink::project::content::FileContent;
@@ -47,6 +48,15 @@ impl Checkout {
             let shipped = shipped().filter(|_| !self.real(path).exists());
             shipped.ok_or(Diagnostic { source: path.into(), ..problem })
         })
+    }
+
+    /// Hashes a file, or those below a folder. Errors are reported when a file is loaded.
+    pub(super) fn hash_contents(&self, path: &str, hasher: &mut impl Hasher) {
+        let paths = self.walk(Path::new(path), &[]).unwrap_or_else(|_| vec![path.into()]);
+        let paths = paths.iter().map(|path| self.real(path)).filter(|real| real.is_file());
+        for file in paths.flat_map(std::fs::File::open) {
+            BufReader::new(file).bytes().map_while(Result::ok).for_each(|it| hasher.write_u8(it));
+        }
     }
 
     pub(super) fn content(&self, path: &str) -> FileContent {

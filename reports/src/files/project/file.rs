@@ -89,6 +89,8 @@ impl ProjectFile {
             let value = setting.text_value();
             match key {
                 "scripts" => self.scripts.push(value),
+                "config" => self.config = Some(value),
+                "functions" => self.functions.push(value),
                 "init" => self.init.push(value),
                 "catalog" => self.catalog.push(value),
                 "exclude" => self.exclude.push(join("", value)),

@@ -272,6 +272,6 @@ impl ProjectSources {
     }
 }
 
-fn is_within(path: &str, folders: &[String]) -> bool {
+pub(super) fn is_within(path: &str, folders: &[String]) -> bool {
     folders.iter().any(|folder| Path::new(&join("", path)).starts_with(folder))
 }

@@ -83,8 +83,6 @@ pub fn judge(
         finding => Some(CheckWarning::Commit { sink: check.sink.clone(), finding }),
     }));
     let findings = || sinks.iter().flat_map(SinkCheck::serious_findings);
-    let mostly_fails =
-        |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
     let verdict = if findings().any(|finding| finding.violation.is_some()) {
         CheckVerdict::Broken
     } else if findings().any(|finding| finding.blame.is_on_flink()) {
@@ -93,14 +91,7 @@ pub fn judge(
         CheckVerdict::Hazard
     } else if findings().any(|finding| finding.kind().is_none()) {
         CheckVerdict::Unexplained
-    } else if let Some(why) = sinks.iter().find_map(|sink| sink.obstacle.clone()) {
-        CheckVerdict::Obstacle(why)
-    } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
-        CheckVerdict::NoRows(empty.sink.clone())
-    } else if sinks.iter().any(mostly_fails) || sinks.iter().any(SinkCheck::is_mostly_undetermined)
-    {
-        CheckVerdict::TooFewCases
-    } else if let Some(verdict) = sinks.iter().find_map(|sink| empty_trial(sink, allowed)) {
+    } else if let Some(verdict) = search_gap(sinks, allowed) {
         verdict
     } else if warnings.is_empty() && sinks.iter().all(|sink| sink.failures.is_empty()) {
         CheckVerdict::Clear
@@ -108,6 +99,22 @@ pub fn judge(
         CheckVerdict::Warning
     };
     (verdict, warnings)
+}
+
+/// Returns the reason why the search may have missed hazards, also if it has found others.
+pub fn search_gap(sinks: &[SinkCheck], allowed: &[String]) -> Option<CheckVerdict> {
+    let mostly_fails =
+        |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
+    if let Some(why) = sinks.iter().find_map(|sink| sink.obstacle.clone()) {
+        Some(CheckVerdict::Obstacle(why))
+    } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
+        Some(CheckVerdict::NoRows(empty.sink.clone()))
+    } else if sinks.iter().any(mostly_fails) || sinks.iter().any(SinkCheck::is_mostly_undetermined)
+    {
+        Some(CheckVerdict::TooFewCases)
+    } else {
+        sinks.iter().find_map(|sink| empty_trial(sink, allowed))
+    }
 }
 
 /// Returns the accepted hazards that were looked for, and that no sink has.

@@ -8,7 +8,7 @@ use stormglass_api::value::Value;
 use stormglass_audit::specification::Rule;
 use stormglass_flink::hazard_search::{
     Blame, CheckBasis, CheckFinding, CheckTrial, CheckVerdict, CheckWarning, CommitFinding,
-    OperatorSize, SinkCheck, StepEffects, judge, recorded_case, text_of,
+    OperatorSize, SinkCheck, StepEffects, judge, recorded_case, search_gap, text_of,
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::{Scenario, ScenarioScript};
@@ -50,7 +50,7 @@ impl Load {
 
 #[derive(Serialize)]
 pub(in crate::command::flink) struct CheckReport {
-    pub(super) script: String,
+    pub(crate) script: String,
     /// The engine that the verdict is about.
     engine: String,
     /// `clear`, `warning`, `hazard`, `defect`, `broken` or `not judged`.
@@ -62,43 +62,46 @@ pub(in crate::command::flink) struct CheckReport {
     pub(super) exit: ExitStatus,
     #[serde(skip)]
     pub(super) is_clear: bool,
-    pub(super) findings: Vec<ReportedHazard>,
+    /// The reason why hazards may be missing.
+    #[serde(skip)]
+    pub(crate) gap: Option<String>,
+    pub(crate) findings: Vec<ReportedHazard>,
     /// Known defects of Flink, and hazards of the plan that no case showed.
-    pub(super) warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// Labelled lines on the trials and the assumptions.
     pub(super) notes: Vec<(&'static str, String)>,
     /// Labelled lines that replace the notes in a short report.
     #[serde(skip)]
     pub(super) brief: Vec<(NoteKind, String)>,
-    pub(super) load: String,
-    pub(super) state: Vec<ReportedState>,
+    pub(crate) load: String,
+    pub(crate) state: Vec<ReportedState>,
 }
 
 #[derive(Default, Serialize)]
-pub(super) struct ReportedHazard {
-    pub(super) hazard: &'static str,
+pub(crate) struct ReportedHazard {
+    pub(crate) hazard: &'static str,
     /// The name by which `--allow` accepts a hazard in this sink alone.
-    pub(super) id: String,
+    pub(crate) id: String,
     /// Whether the case has rows of a sample.
     pub(super) is_sampled: bool,
-    pub(super) sink: String,
+    pub(crate) sink: String,
     #[serde(skip)]
-    pub(super) sink_title: String,
-    pub(super) allowed: bool,
+    pub(crate) sink_title: String,
+    pub(crate) allowed: bool,
     /// Whether Flink is to blame, and no hazard of the script.
     pub(super) is_defect: bool,
     /// Whether the job fails, and so has no actual rows.
     pub(super) fails: bool,
     /// Of a hazard with `--flink`: whether the rows are those of Flink.
     pub(super) confirmed: Option<bool>,
-    pub(super) line: Option<usize>,
+    pub(crate) line: Option<usize>,
     /// The file of the line, if the script joins several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) file: Option<String>,
     /// The view that contains the line.
     pub(super) view: Option<String>,
-    pub(super) operator: Option<&'static str>,
-    pub(super) cause: String,
+    pub(crate) operator: Option<&'static str>,
+    pub(crate) cause: String,
     /// The smallest case: pairs of a table and a record, or of nothing and an event.
     pub(super) input: Vec<(String, String)>,
     pub(super) columns: Vec<String>,
@@ -122,17 +125,17 @@ pub(super) struct ReportedHazard {
 }
 
 #[derive(Serialize)]
-pub(super) struct ReportedState {
-    pub(super) operator: &'static str,
+pub(crate) struct ReportedState {
+    pub(crate) operator: &'static str,
     pub(super) component: String,
-    pub(super) line: usize,
+    pub(crate) line: usize,
     #[serde(skip)]
     pub(crate) place: ScriptPlace,
-    pub(super) bounded: bool,
+    pub(crate) bounded: bool,
     pub(super) growth: String,
     pub(super) sample_bytes: Option<u64>,
     pub(super) day_bytes: Option<u64>,
-    pub(super) month_bytes: Option<u64>,
+    pub(crate) month_bytes: Option<u64>,
 }
 
 pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
@@ -655,6 +658,7 @@ impl CheckReport {
     /// Withdraws the verdict if the checked job lacks an input of the user's, and names the engine.
     pub(super) fn account_for_inputs(&mut self, scenario: &Scenario) {
         if let Some(reason) = scenario.unsimulated_reason() {
+            self.gap = Some(reason.clone());
             (self.verdict, self.summary) = ("not judged", reason);
             (self.exit, self.is_clear) = (ExitStatus::CouldNotJudge, false);
         } else if let Some(caveat) = scenario.input_caveat() {
@@ -679,6 +683,7 @@ impl CheckReport {
             verdict = CheckVerdict::Warning;
         }
         let on_data = data_notes(given, sinks);
+        let gap = search_gap(sinks, allowed).map(|gap| summary(parsed, &gap, sinks, allowed));
         let mut summary = summary(parsed, &verdict, sinks, allowed);
         if !warnings.is_empty() {
             summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
@@ -700,6 +705,7 @@ impl CheckReport {
             verdict: name,
             summary,
             assumed: None,
+            gap,
             exit,
             is_clear: verdict == CheckVerdict::Clear,
             findings: findings.map(|found| ReportedHazard::new(job, found, allowed)).collect(),

@@ -28,7 +28,7 @@ pub(in crate::command::flink) struct SavedHazard {
 }
 
 /// Returns the contents of a case file: the records for a real Flink, and the finding.
-pub(super) fn case_json(
+pub(crate) fn case_json(
     scenario: &Scenario,
     finding: &CheckFinding,
     reported: &ReportedHazard,

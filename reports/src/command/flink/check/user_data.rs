@@ -24,7 +24,7 @@ pub(super) struct GivenData {
 }
 
 /// Returns the records of the topic of a table in their order of arrival.
-fn records_of(setup: &Setup, table: &str) -> Vec<(Root, Record)> {
+pub(crate) fn records_of(setup: &Setup, table: &str) -> Vec<(Root, Record)> {
     let scenario = &setup.scenario;
     let topic = scenario.topics.get(table).unwrap_or(&scenario.input);
     let places = scenario.topic_places().filter(|place| std::ptr::eq(place.settings, topic));

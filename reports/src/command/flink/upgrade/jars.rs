@@ -78,10 +78,8 @@ fn settings(args: &UpgradeArgs, registry: &Registry) -> Result<Vec<Override>, Di
     settings.extend(args.records.map(max_records));
     let allows_loss = args.allowed.contains(&UpgradeAllowance::Effect(StateEffect::Lost));
     let job = ScriptArgs {
-        inputs: args.inputs.clone(),
         allowed: Vec::from_iter(allows_loss.then(|| Operation::UPGRADE_HAZARD.to_string())),
-        jar: args.jar.clone(),
-        ..ScriptArgs::default()
+        ..args.job()
     };
     job.add_settings(Some(&args.old), &mut settings, registry)?;
     Ok(settings)

@@ -8,7 +8,7 @@ use stormglass_flink::upgrade::{
     UpgradeAllowance, UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
 use stormglass_flink_rules::unsimulated::function_caveat;
-use stormglass_format::scenario::ScenarioScript;
+use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
@@ -19,61 +19,70 @@ use crate::text::words::plural;
 const SAMPLE_ROWS: usize = 3;
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct UpgradeReport {
-    pub(super) old: String,
-    pub(super) new: String,
+pub(crate) struct UpgradeReport {
+    pub(crate) old: String,
+    pub(crate) new: String,
     /// The version of Flink, if the jobs have run there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) flink: Option<String>,
-    pub(super) records_before: usize,
-    pub(super) records_after: usize,
+    pub(crate) flink: Option<String>,
+    pub(crate) records_before: usize,
+    pub(crate) records_after: usize,
     /// The first start decides the exit code.
-    pub(super) starts: Vec<StartReport>,
+    pub(crate) starts: Vec<StartReport>,
     /// The chains of operators of the old and of the new job.
-    pub(super) chains: [Vec<Vec<&'static str>>; 2],
-    pub(super) notes: Vec<String>,
+    pub(crate) chains: [Vec<Vec<&'static str>>; 2],
+    pub(crate) notes: Vec<String>,
     /// Labelled lines that replace the notes in a short report.
     #[serde(skip)]
-    pub(super) brief: Vec<(NoteKind, String)>,
+    pub(crate) brief: Vec<(NoteKind, String)>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct StartReport {
-    pub(super) ignore_unclaimed_state: bool,
-    pub(super) verdict: &'static str,
-    pub(super) sentence: String,
-    pub(super) phase: Option<&'static str>,
-    pub(super) states: Vec<StateReport>,
-    pub(super) sinks: Vec<SinkDifference>,
+pub(crate) struct StartReport {
+    pub(crate) ignore_unclaimed_state: bool,
+    pub(crate) verdict: &'static str,
+    pub(crate) sentence: String,
+    /// The sentence without its caveats, engine and options of `upgrade`.
+    #[serde(skip)]
+    pub(crate) outcome: String,
+    /// Whether the sentence has an error, which can quote a record.
+    #[serde(skip)]
+    pub(crate) quotes_error: bool,
+    pub(crate) phase: Option<&'static str>,
+    pub(crate) states: Vec<StateReport>,
+    pub(crate) sinks: Vec<SinkDifference>,
     /// The name on a page of each of `sinks`.
     #[serde(skip)]
-    pub(super) titles: BTreeMap<String, String>,
+    pub(crate) titles: BTreeMap<String, String>,
     #[serde(skip)]
-    pub(super) exit: ExitStatus,
+    pub(crate) exit: ExitStatus,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct StateReport {
-    pub(super) operator: String,
+pub(crate) struct StateReport {
+    pub(crate) operator: String,
     /// The operator in the words of SQL, with its table or view.
     #[serde(skip)]
-    pub(super) part: String,
-    pub(super) states: Vec<&'static str>,
-    pub(super) file: String,
+    pub(crate) part: String,
+    pub(crate) states: Vec<&'static str>,
+    pub(crate) file: String,
+    /// Whether file and line are those of the new version.
+    #[serde(skip)]
+    pub(crate) is_new: bool,
     /// 0 for an operator that only Flink knows.
-    pub(super) line: usize,
-    pub(super) effects: Vec<EffectReport>,
+    pub(crate) line: usize,
+    pub(crate) effects: Vec<EffectReport>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct EffectReport {
+pub(crate) struct EffectReport {
     #[serde(skip)]
-    pub(super) kind: StateEffect,
-    pub(super) effect: &'static str,
-    pub(super) harmful: bool,
-    pub(super) why: String,
+    pub(crate) kind: StateEffect,
+    pub(crate) effect: &'static str,
+    pub(crate) harmful: bool,
+    pub(crate) why: String,
     #[serde(skip)]
-    pub(super) advice: Option<&'static str>,
+    pub(crate) advice: Option<&'static str>,
 }
 
 /// Returns a way to avoid the harm of a cause.
@@ -159,6 +168,7 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
         part: format!("{} {owner}", state.sql_name).trim().into(),
         operator: format!("{} {table}", state.operator).trim().into(),
         states: state.states.clone(),
+        is_new: state.is_new,
         file: scripts[side].place(&state.location).file,
         line: if state.location.end == 0 { 0 } else { scripts[side].line(&state.location) },
         effects,
@@ -170,6 +180,8 @@ impl StartReport {
         StartReport {
             ignore_unclaimed_state: false,
             verdict: "not judged",
+            outcome: sentence.clone(),
+            quotes_error: true,
             sentence,
             phase: None,
             states: Vec::new(),
@@ -197,7 +209,12 @@ impl StartReport {
             |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
         use RefusalPhase::*;
         use StartVerdict::*;
-        let (verdict, exit, mut sentence) = match verdict {
+        let quotes_error = matches!(verdict, Broken(_) | Refused(Running));
+        let remedy = match &verdict {
+            Unaudited(sink) => format!("; `--allow unaudited:{sink}` accepts that"),
+            _ => String::new(),
+        };
+        let (verdict, exit, outcome) = match verdict {
             Broken(why) => {
                 ("broken", ExitStatus::Broken, format!("a defect of Stormglass in {why}"))
             }
@@ -235,7 +252,7 @@ impl StartReport {
             Unexplained(sink) => unknown(&format!("rows of `{sink}` differ for an unknown reason")),
             Unaudited(sink) => unknown(&format!(
                 "rows of `{sink}` come from old state of a changed operator, which cannot be \
-                 audited; `--allow unaudited:{sink}` accepts that"
+                 audited"
             )),
             Allowed(harms) => restores(&format!("state is {}, which is allowed", names(harms))),
             ChangedWithoutRows => {
@@ -247,6 +264,7 @@ impl StartReport {
             AsMeant => restores("the final tables are what the script means"),
             AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
         };
+        let mut sentence = outcome.clone() + &remedy;
         if exit == ExitStatus::Holds
             && findings.flink.is_none()
             && let Some(caveat) = function_caveat(&scripts.map(ScenarioScript::script))
@@ -254,6 +272,10 @@ impl StartReport {
             sentence += &format!("; {caveat}");
         }
         if exit == ExitStatus::Holds {
+            sentence.extend(new_script.left_out_caveat().map(|caveat| format!("; {caveat}")));
+            if new_script.stateless_manifest().is_some() {
+                sentence += "; but the manifest uses no savepoint";
+            }
             for sink in findings.unaudited_sinks(attempt, new_script.script()) {
                 sentence += &format!("; {sink} was not audited, as allowed");
             }
@@ -266,6 +288,8 @@ impl StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
             verdict,
             sentence,
+            outcome,
+            quotes_error,
             phase: attempt.refusal().map(RefusalPhase::name),
             states: states.map(|state| state_report(state, scripts)).collect(),
             titles: sinks
@@ -276,6 +300,12 @@ impl StartReport {
             exit,
         }
     }
+}
+
+/// Says that a manifest does not use the savepoint, if so.
+pub(crate) fn stateless_warning(new: &Scenario) -> Option<String> {
+    let manifest = new.origin.script()?.stateless_manifest()?;
+    Some(format!("the upgradeMode of {manifest} is stateless: the new job starts without state"))
 }
 
 fn warnings(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
@@ -348,7 +378,7 @@ fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<Strin
 
 impl UpgradeReport {
     /// Keeps only the first of the rows that differ.
-    pub(super) fn with_samples(mut self) -> UpgradeReport {
+    pub(crate) fn with_samples(mut self) -> UpgradeReport {
         for sink in self.starts.iter_mut().flat_map(|start| &mut start.sinks) {
             sink.unexpected.first.truncate(SAMPLE_ROWS);
             sink.missing.first.truncate(SAMPLE_ROWS);
@@ -356,7 +386,7 @@ impl UpgradeReport {
         self
     }
 
-    pub(super) fn new(
+    pub(crate) fn new(
         scripts: [&ScenarioScript; 2],
         input: &UpgradeInput,
         findings: &Result<UpgradeFindings, UpgradeObstacle>,

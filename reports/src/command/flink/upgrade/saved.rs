@@ -4,29 +4,33 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::Root;
 use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, UpgradeOptions};
+use stormglass_flink_rules::options::{DEFAULTS, LEGACY_RULES};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::SCRIPT_EPOCH;
+use stormglass_sql::{SCRIPT_EPOCH, Script, TableOption};
 use stormglass_sql_reference::schedule::StepRecord;
 use stormglass_topologies::Registry;
 
 use super::render;
-use super::report::UpgradeReport;
+use super::report::{UpgradeReport, stateless_warning};
 use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
 use crate::page::Terminal;
+use crate::summary::script_notes::NoteKind;
 
 pub(super) const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
 /// Latest start of the clock in a case: the year 2100.
 const MAX_CLOCK: Span = Span::secs(4_102_444_800);
 
 /// An upgrade with everything that decides its verdict.
-pub(super) struct UpgradeCase {
+pub(crate) struct UpgradeCase {
     /// The old and the new job, each with a script.
-    pub(super) jobs: [Scenario; 2],
-    pub(super) input: UpgradeInput,
-    pub(super) options: UpgradeOptions,
-    pub(super) allowed: Vec<UpgradeAllowance>,
+    pub(crate) jobs: [Scenario; 2],
+    /// The file whose inserts are the job, in each project. `None` stands for all inserts.
+    pub(crate) files: Option<[String; 2]>,
+    pub(crate) input: UpgradeInput,
+    pub(crate) options: UpgradeOptions,
+    pub(crate) allowed: Vec<UpgradeAllowance>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -34,6 +38,8 @@ pub(super) struct UpgradeCase {
 pub(in crate::command::flink) struct SavedUpgrade {
     old: SavedJob,
     new: SavedJob,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    files: Option<[String; 2]>,
     before_stop: Vec<Arrival>,
     after_stop: Vec<Arrival>,
     /// Time since 1970 from which arrivals count. Older cases lack it.
@@ -56,24 +62,58 @@ struct Arrival {
 }
 
 impl UpgradeCase {
-    /// Returns a report that has all rows that differ.
-    pub(super) fn run(&self, registry: &Registry) -> Result<UpgradeReport, Diagnostic> {
-        let loaded = self.jobs.each_ref().map(|job| job.origin.script().expect("it has a script"));
-        let scripts = loaded.map(|parsed| parsed.script());
+    fn loaded(&self) -> [&ScenarioScript; 2] {
+        self.jobs.each_ref().map(|job| job.origin.script().expect("it has a script"))
+    }
+
+    /// Returns both jobs as Flink has planned them, if they run there.
+    pub(crate) fn hosted(&self, registry: &Registry) -> Result<Option<HostedUpgrade>, Diagnostic> {
         let [old, new] = &self.jobs;
-        let hosted =
-            old.load_script(registry)?.zip(new.load_script(registry)?).map(|jobs| HostedUpgrade {
-                jobs: jobs.into(),
-                is_planned: loaded.iter().all(|parsed| parsed.unplanned.is_none()),
-                has_meaning: new.lack_of_meaning().is_none(),
-            });
+        Ok(old.load_script(registry)?.zip(new.load_script(registry)?).map(|jobs| HostedUpgrade {
+            jobs: jobs.into(),
+            is_planned: self.loaded().iter().all(|parsed| parsed.unplanned.is_none()),
+            has_meaning: new.lack_of_meaning().is_none(),
+        }))
+    }
+
+    /// Returns the script of one job, with the options of its cluster among those of `SET`.
+    fn script(&self, side: usize) -> Result<Script, Diagnostic> {
+        let parsed = self.loaded()[side];
+        let mut script = match &self.files {
+            None => parsed.script().clone(),
+            Some(files) => parsed
+                .script()
+                .job_of(|insert| parsed.place(&insert.location).file == files[side])
+                .ok_or_else(|| Diagnostic::new(&files[side], "this file has no insert"))?,
+        };
+        let mut cluster = self.jobs[side].topology.flink_options.clone();
+        cluster.retain(|key, _| ![DEFAULTS, LEGACY_RULES].contains(&key.as_str()));
+        let of_inserts = script.job.inserts.iter_mut().map(|insert| &mut insert.settings);
+        for settings in of_inserts.chain([&mut script.job.settings]) {
+            for (key, value) in cluster.clone() {
+                if settings.sets.iter().all(|set| set.key != key) {
+                    settings.sets.insert(0, TableOption { key, value, location: 0..0 });
+                }
+            }
+        }
+        Ok(script)
+    }
+
+    /// Returns a report that has all rows that differ.
+    pub(crate) fn run(&self, registry: &Registry) -> Result<UpgradeReport, Diagnostic> {
+        let (scripts, hosted) = ([&self.script(0)?, &self.script(1)?], self.hosted(registry)?);
         let findings =
             stormglass_flink::upgrade::upgrade(scripts, &self.input, self.options, hosted.as_ref());
-        Ok(UpgradeReport::new(loaded, &self.input, &findings, &self.allowed))
+        let mut report = UpgradeReport::new(self.loaded(), &self.input, &findings, &self.allowed);
+        if let Some(text) = stateless_warning(&self.jobs[1]) {
+            report.brief.insert(0, (NoteKind::Warning, text.clone()));
+            report.notes.insert(0, text);
+        }
+        Ok(report)
     }
 
     /// Returns the contents of a case file. `report` has samples of rows.
-    pub(super) fn to_json(&self, report: &UpgradeReport) -> Json {
+    pub(crate) fn to_json(&self, report: &UpgradeReport) -> Json {
         let mut arrivals = self.input.records.iter().cloned().map(|(table, record)| Arrival {
             at_ns: record.arrival.nanos(),
             record: StepRecord { table, position: Root(0), record },
@@ -81,6 +121,7 @@ impl UpgradeCase {
         let saved = SavedUpgrade {
             old: SavedJob::new(&self.jobs[0]),
             new: SavedJob::new(&self.jobs[1]),
+            files: self.files.clone(),
             before_stop: arrivals.by_ref().take(self.input.stop).collect(),
             after_stop: arrivals.collect(),
             epoch_ns: Some(self.input.epoch.0),
@@ -107,6 +148,7 @@ impl SavedUpgrade {
         let allowed = self.allowed.iter().filter_map(|name| UpgradeAllowance::parse(name).ok());
         Ok(UpgradeCase {
             jobs: [self.old.load()?, self.new.load()?],
+            files: self.files.clone(),
             input: UpgradeInput {
                 records: records.collect(),
                 stop: self.before_stop.len(),
@@ -127,7 +169,11 @@ impl SavedUpgrade {
         detail: Detail,
         registry: &Registry,
     ) -> Result<Rerun, Diagnostic> {
-        let whole = self.load()?.run(registry)?;
+        let mut case = self.load()?;
+        for job in &mut case.jobs {
+            *job = job.clone().with_programs(registry.programs(), 0)?;
+        }
+        let whole = case.run(registry)?;
         let sampled = whole.clone().with_samples();
         let start = &sampled.starts[0];
         let is_same = start.verdict == self.verdict && json!(start.sinks) == self.sinks;

@@ -1,0 +1,157 @@
+//! The findings of a review, and its verdict.
+
+use std::ops::Range;
+
+use serde::Serialize;
+use stormglass_format::scenario::ScenarioScript;
+
+use crate::command::result::ExitStatus;
+
+/// The questions that a review answers, in the order of its page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Topic {
+    Rows,
+    Tables,
+    Restore,
+    Hazards,
+    State,
+    Project,
+    Limit,
+}
+
+impl Topic {
+    pub(super) fn label(self) -> &'static str {
+        ["rows", "tables", "restore", "hazards", "state", "project", "limit"][self as usize]
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Severity {
+    Note,
+    /// An effect that the author may intend, or has accepted.
+    Change,
+    Unjudged,
+    Harm,
+}
+
+impl Severity {
+    pub(super) fn exit(self) -> ExitStatus {
+        match self {
+            Severity::Note | Severity::Change => ExitStatus::Holds,
+            Severity::Unjudged => ExitStatus::CouldNotJudge,
+            Severity::Harm => ExitStatus::Broken,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct ReviewFinding {
+    pub(super) topic: Topic,
+    pub(super) severity: Severity,
+    /// Its part of the verdict's sentence; may be empty.
+    pub(super) headline: &'static str,
+    /// Never quotes a record.
+    pub(super) text: String,
+    /// An example or an error, which can quote records.
+    pub(super) evidence: Option<String>,
+    /// The value of `--accept` for it.
+    pub(super) id: Option<String>,
+    /// File and line in the new version.
+    pub(super) place: Option<(String, usize)>,
+}
+
+impl ReviewFinding {
+    pub(super) fn note(topic: Topic, text: impl Into<String>) -> Self {
+        let (severity, text) = (Severity::Note, text.into());
+        ReviewFinding { topic, severity, headline: "", text, evidence: None, id: None, place: None }
+    }
+
+    pub(super) fn rated(self, severity: Severity, headline: &'static str) -> Self {
+        ReviewFinding { severity, headline, ..self }
+    }
+
+    pub(super) fn with_id(self, id: impl Into<String>) -> Self {
+        ReviewFinding { id: Some(id.into()), ..self }
+    }
+
+    pub(super) fn with_evidence(self, evidence: impl Into<String>) -> Self {
+        ReviewFinding { evidence: Some(evidence.into()), ..self }
+    }
+
+    pub(super) fn at(self, parsed: &ScenarioScript, location: &Range<usize>) -> Self {
+        let place = parsed.unplanned.is_none().then(|| parsed.place(location));
+        ReviewFinding { place: place.map(|it| (it.file, it.line)), ..self }
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        match &self.evidence {
+            Some(evidence) => format!("{}: {evidence}", self.text),
+            None => self.text.clone(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct ReviewReport {
+    pub(super) old: String,
+    pub(super) new: String,
+    /// The file of the findings that have no place.
+    #[serde(skip)]
+    pub(super) main_file: String,
+    pub(super) engine: String,
+    pub(super) is_changed: bool,
+    pub(super) findings: Vec<ReviewFinding>,
+}
+
+impl ReviewReport {
+    /// Applies `--accept`, and sorts the findings.
+    pub(super) fn accept(&mut self, ids: &[String]) {
+        for id in ids {
+            let mut is_used = false;
+            for finding in self.findings.iter_mut().filter(|it| it.id.as_ref() == Some(id)) {
+                finding.severity = finding.severity.min(Severity::Change);
+                finding.text += " (accepted)";
+                is_used = true;
+            }
+            let stale = ReviewFinding::note(Topic::Limit, format!("--accept {id} has no finding"));
+            self.findings.extend((!is_used).then_some(stale));
+        }
+        self.findings.sort_by_key(|finding| (finding.topic, std::cmp::Reverse(finding.severity)));
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        self.findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Note)
+    }
+
+    pub(super) fn verdict(&self) -> &'static str {
+        match self.severity() {
+            Severity::Note if self.is_changed => "same results",
+            Severity::Note => "no change",
+            Severity::Change => "changed",
+            Severity::Unjudged => "not judged",
+            Severity::Harm => "harmful",
+        }
+    }
+
+    /// Returns the headlines of the findings that decide the verdict.
+    pub(super) fn summary(&self) -> String {
+        if !self.is_changed {
+            return "the versions differ at most in comments, layout and secrets".into();
+        }
+        let mut parts = Vec::new();
+        for ReviewFinding { severity, headline, .. } in &self.findings {
+            let decides = severity.exit() == self.severity().exit();
+            if decides && !headline.is_empty() && !parts.contains(headline) {
+                parts.push(*headline);
+            }
+        }
+        format!("{}; on {}", parts.join("; "), self.engine)
+    }
+
+    pub(super) fn without_evidence(mut self) -> ReviewReport {
+        self.findings.iter_mut().for_each(|finding| finding.evidence = None);
+        self
+    }
+}

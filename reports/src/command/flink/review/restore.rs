@@ -1,0 +1,120 @@
+//! The findings on the savepoint: the report of `upgrade`, in one sentence for each job.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value as Json;
+use stormglass_flink::upgrade::edits::SinkPair;
+use stormglass_format::problem::Diagnostic;
+
+use super::report::ReviewFinding;
+use super::report::Severity::{Change, Harm, Note, Unjudged};
+use super::report::Topic::{Limit, Restore};
+use crate::command::flink::upgrade::report::{UpgradeReport, stateless_warning};
+use crate::command::flink::upgrade::saved::UpgradeCase;
+use crate::command::flink::upgrade::versions::ProjectVersion;
+use crate::command::result::ExitStatus;
+use crate::text::words::plural;
+
+/// Returns the old and the new file of each job, or one `None` if the project is one job.
+fn jobs(versions: [&ProjectVersion; 2], sinks: &[SinkPair]) -> BTreeSet<Option<[String; 2]>> {
+    let is_one = versions.iter().all(|version| version.project.script.jobs.len() < 2);
+    if is_one || sinks.is_empty() || versions[1].registry.flink().is_some() {
+        return BTreeSet::from([None]);
+    }
+    let mut jobs = BTreeSet::new();
+    for pair in sinks {
+        let [old, new] = [0, 1].map(|side| {
+            let parsed = versions[side].parsed();
+            let inserts = parsed.script().job.inserts.iter();
+            let own = inserts.filter(|insert| insert.sink == pair.names[side]);
+            BTreeSet::from_iter(own.map(|insert| parsed.place(&insert.location).file))
+        });
+        jobs.extend(old.intersection(&new).map(|file| Some([file.clone(), file.clone()])));
+        jobs.extend((&old - &new).into_iter().zip(&new - &old).map(|files| Some(files.into())));
+    }
+    jobs
+}
+
+fn finding(report: &UpgradeReport, job: Option<&String>) -> ReviewFinding {
+    let start = &report.starts[0];
+    let prefix = job.map_or(String::new(), |file| format!("{file}: "));
+    let mut finding = ReviewFinding::note(Restore, prefix);
+    match start.quotes_error {
+        true => {
+            finding.text += start.verdict;
+            finding.evidence = Some(start.outcome.clone());
+        }
+        false => finding.text += &start.outcome,
+    }
+    let effects = start.states.iter().flat_map(|it| it.effects.iter().map(move |one| (it, one)));
+    let harms = effects.filter(|(_, effect)| effect.harmful);
+    if let Some((state, effect)) = harms.clone().rev().max_by_key(|(_, effect)| effect.kind) {
+        let age = if state.is_new { "" } else { "old " };
+        let place = (state.line > 0).then(|| format!(" ({age}{}:{})", state.file, state.line));
+        finding.text += &format!("; {}{}: {}", state.part, place.unwrap_or_default(), effect.why);
+        finding.place = (state.is_new && state.line > 0).then(|| (state.file.clone(), state.line));
+    }
+    let names = Vec::from_iter(BTreeSet::from_iter(harms.map(|(_, effect)| effect.effect)));
+    match start.exit {
+        ExitStatus::Holds => finding.rated(Note, "the savepoint restores"),
+        ExitStatus::CouldNotJudge => {
+            finding.rated(Unjudged, "the restore is not judged").with_id("restore:unknown")
+        }
+        _ if start.phase.is_some() => {
+            finding.rated(Harm, "the savepoint is refused").with_id("restore:refused")
+        }
+        _ if names.is_empty() => finding.rated(Harm, "rows are wrong"),
+        _ => {
+            let id = format!("restore:{}", names.join("+"));
+            finding.rated(Harm, "the restored state is wrong").with_id(id)
+        }
+    }
+}
+
+/// Tries the upgrade of each job, and adds those that fail to the `cases`.
+pub(super) fn findings(
+    mut case: UpgradeCase,
+    versions @ [_, new]: [&ProjectVersion; 2],
+    sinks: &[SinkPair],
+    cases: &mut Vec<(String, Json)>,
+) -> Result<Vec<ReviewFinding>, Diagnostic> {
+    let mut inserts = versions.iter().flat_map(|version| &version.parsed().script().job.inserts);
+    if inserts.all(|insert| insert.settings.is_batch) {
+        return Ok(vec![ReviewFinding::note(Restore, "a batch job has no savepoints")]);
+    }
+    if let Some(text) = stateless_warning(&new.scenario) {
+        return Ok(vec![ReviewFinding::note(Restore, text).rated(Change, "all state is dropped")]);
+    }
+    let (mut findings, mut restored) = (Vec::new(), Vec::new());
+    for (number, files) in (1..).zip(jobs(versions, sinks)) {
+        case.files = files;
+        let (report, job) = (case.run(&new.registry)?.with_samples(), case.files.as_ref());
+        let mut finding = finding(&report, job.map(|[_, file]| file));
+        // The line of an old operator means nothing in the new file.
+        let is_own = |pair: &&SinkPair| {
+            job.is_none_or(|[_, file]| new.parsed().place(&pair.location).file == *file)
+        };
+        let edited = sinks.iter().filter(is_own).min_by_key(|pair| pair.has_same_definition);
+        if let (None, Some(pair)) = (&finding.place, edited) {
+            finding = finding.at(new.parsed(), &pair.location);
+        }
+        if finding.severity == Harm {
+            cases.push((format!("upgrade-{number}"), case.to_json(&report)));
+        }
+        match finding.severity == Note && edited.is_none_or(|pair| pair.has_same_definition) {
+            true => restored.push(finding),
+            false => findings.push(finding),
+        }
+    }
+    if let [first, others @ ..] = &mut restored[..]
+        && !others.is_empty()
+    {
+        first.text =
+            format!("{} with the same queries restore", plural(others.len() as u64 + 1, "job"));
+    }
+    findings.extend(restored.into_iter().take(1));
+    if case.files.is_none() && sinks.len() > 1 && findings.iter().any(|it| it.severity == Harm) {
+        findings.push(ReviewFinding::note(Limit, "all INSERTs count as one job"));
+    }
+    Ok(findings)
+}

@@ -1,0 +1,217 @@
+//! The findings on rows and tables.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::value::Value;
+use stormglass_flink::upgrade::edits::{ScriptEdits, SinkPair, TableEdit};
+use stormglass_flink::upgrade::rows::{RowChanges, RowComparison, compare_rows};
+use stormglass_flink::upgrade::{HostedUpgrade, UpgradeInput};
+use stormglass_format::scenario::ScenarioScript;
+
+use super::report::ReviewFinding;
+use super::report::Severity::{Change, Harm, Note, Unjudged};
+use super::report::Topic::{Limit, Project, Rows, Tables};
+use crate::text::script::{binary_value, sink_title};
+use crate::text::words::{count, plural};
+
+/// Maximum number of names in a list, and of values in an example.
+const SHOWN_NAMES: usize = 4;
+/// Maximum number of characters of a value in an example.
+const SHOWN_LENGTH: usize = 30;
+
+pub(super) fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names = Vec::from_iter(names.into_iter().map(|name| name.to_string()));
+    match names.len().saturating_sub(SHOWN_NAMES) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..SHOWN_NAMES].join(", ")),
+    }
+}
+
+/// The input on which rows are compared.
+pub(super) struct RowSearch<'a> {
+    pub(super) scripts: [&'a ScenarioScript; 2],
+    pub(super) hosted: Option<&'a HostedUpgrade>,
+    pub(super) sample: Option<&'a UpgradeInput>,
+    pub(super) seed: u64,
+    pub(super) records: usize,
+}
+
+impl RowSearch<'_> {
+    /// Compares the sinks on the sample, and on rows that are generated for both scripts and for
+    /// each alone. Rows for both avoid the values on which one of them fails.
+    pub(super) fn findings(&self, edits: &ScriptEdits) -> Vec<ReviewFinding> {
+        let scripts @ [old, new] = self.scripts.map(ScenarioScript::script);
+        let generated = [[old, new], [old, old], [new, new]].into_iter().map(|pair| {
+            let input = UpgradeInput::generate(pair, &BTreeMap::new(), self.seed, self.records);
+            (false, input.map_err(|error| error.message))
+        });
+        let inputs = self.sample.map(|input| (true, Ok(input.clone()))).into_iter();
+        let (mut tables, mut failure, mut remark) = (Vec::new(), None, None);
+        for (is_sample, input) in inputs.chain(generated) {
+            let origin = if is_sample { "the sample" } else { "generated rows" };
+            match input.and_then(|it| compare_rows(scripts, &edits.sinks, &it, self.hosted)) {
+                Ok(RowComparison::Tables(rows)) => tables.push((origin, rows)),
+                Ok(RowComparison::Failed([before, Some(error)]))
+                    if is_sample || before.is_none() =>
+                {
+                    let others = if before.is_none() { "unlike" } else { "like" };
+                    let text = format!("{others} the old job, the new one fails on {origin}");
+                    let finding = ReviewFinding::note(Rows, text).with_evidence(error);
+                    let id = if is_sample { "fails:sample" } else { "fails" };
+                    failure.get_or_insert(finding.rated(Harm, "the job can fail").with_id(id));
+                }
+                Ok(RowComparison::Failed([before, after])) => {
+                    let finding = match after {
+                        None => {
+                            ReviewFinding::note(Rows, format!("only the old job fails on {origin}"))
+                                .rated(Change, "a failure is gone")
+                        }
+                        Some(_) => {
+                            ReviewFinding::note(Limit, format!("both jobs fail on {origin}"))
+                        }
+                    };
+                    remark.get_or_insert(ReviewFinding { evidence: before, ..finding });
+                }
+                Err(why) => {
+                    let finding = ReviewFinding::note(Rows, format!("not compared on {origin}"));
+                    remark = Some(finding.rated(Unjudged, "rows are unknown").with_evidence(why));
+                }
+            }
+        }
+        let edited = edits.sinks.iter().find(|pair| !pair.has_same_definition);
+        let mut findings =
+            Vec::from_iter(failure.into_iter().chain(remark).map(|it| match edited {
+                Some(pair) => it.at(self.scripts[1], &pair.location),
+                None => it,
+            }));
+        let mut same = Vec::new();
+        for (at, pair) in edits.sinks.iter().enumerate() {
+            let title = sink_title(self.scripts[1], &pair.names[1]);
+            let runs = tables.iter().map(|(origin, rows)| (*origin, &rows[at]));
+            let finding = match runs.clone().find(|(_, rows)| !rows.is_empty()) {
+                Some((origin, rows)) => changed_rows(&title, origin, rows),
+                None if pair.has_same_definition => {
+                    same.push(title);
+                    continue;
+                }
+                None => unshown(&title, pair, runs.map(|(_, rows)| rows.totals[1]).sum()),
+            };
+            findings.push(finding.at(self.scripts[1], &pair.location));
+        }
+        if !same.is_empty() {
+            let is_alone = findings.is_empty() && edits.removed_sinks.is_empty();
+            let text = format!("{}: the query is the same", list(same));
+            let headline =
+                if is_alone && edits.added_sinks.is_empty() { "same queries" } else { "" };
+            findings.push(ReviewFinding::note(Rows, text).rated(Note, headline));
+        }
+        findings
+    }
+}
+
+fn unshown(title: &str, pair: &SinkPair, rows: usize) -> ReviewFinding {
+    let has_other_columns = !pair.added_columns.is_empty() || !pair.removed_columns.is_empty();
+    let scope = if has_other_columns { " in the columns that stay" } else { "" };
+    let result = match rows {
+        0 => "no row was compared".into(),
+        _ => format!("no difference shows in {}{scope}", plural(rows as u64, "row")),
+    };
+    let text = format!("{title}: edited, but {result}; give rows that reach the edit with --input");
+    ReviewFinding::note(Rows, text)
+        .rated(Unjudged, "no row shows the effect of an edit")
+        .with_id(format!("unshown:{}", pair.names[1]))
+}
+
+fn cell(value: &Value) -> String {
+    let text = binary_value(value).unwrap_or_else(|| value.to_string());
+    match text.char_indices().nth(SHOWN_LENGTH) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
+}
+
+/// Shows one row. Of a changed row, it has the first column and those that differ.
+fn example(rows: &RowChanges) -> String {
+    let Some([old, new]) = rows.changed.first() else {
+        let row = rows.gone.iter().chain(&rows.added).take(1).flatten();
+        return list(rows.columns.iter().zip(row).map(|(name, it)| format!("{name}={}", cell(it))));
+    };
+    list(rows.columns.iter().enumerate().filter_map(|(at, name)| match old[at] == new[at] {
+        true => (at == 0).then(|| format!("{name}={}", cell(&old[at]))),
+        false => Some(format!("{name}={} -> {}", cell(&old[at]), cell(&new[at]))),
+    }))
+}
+
+fn changed_rows(title: &str, origin: &str, rows: &RowChanges) -> ReviewFinding {
+    let changed = format!("changed in {}", list(rows.changed_columns()));
+    let kinds =
+        [(rows.changed.len(), &*changed), (rows.gone.len(), "gone"), (rows.added.len(), "new")];
+    let parts = kinds.into_iter().filter(|(number, _)| *number > 0);
+    let parts = Vec::from_iter(parts.map(|(rows, kind)| format!("{} {kind}", count(rows as u64))));
+    let total = plural(rows.totals[0] as u64, "row");
+    ReviewFinding::note(Rows, format!("{title} had {total} on {origin}; {}", parts.join("; ")))
+        .rated(Change, "rows change")
+        .with_evidence(format!("e.g. {}", example(rows)))
+}
+
+fn schema(pair: &SinkPair) -> Option<ReviewFinding> {
+    let retyped = pair.retyped_columns.iter();
+    let retyped = list(retyped.map(|(name, [old, new])| format!("{name} from {old} to {new}")));
+    let part = |verb: &str, names: String| (!names.is_empty()).then(|| format!("{verb} {names}"));
+    let mut parts = Vec::from_iter(part("loses", list(&pair.removed_columns)));
+    parts.extend(part("changes", retyped));
+    parts.extend(pair.has_other_key.then(|| "has another primary key".into()));
+    let breaks_readers = !parts.is_empty();
+    parts.extend(part("gains", list(&pair.added_columns)));
+    let [old, new] = &pair.names;
+    parts.extend((old != new).then(|| format!("was named {old}")));
+    let finding = ReviewFinding::note(Tables, format!("{new} {}", parts.join("; ")));
+    (!parts.is_empty()).then(|| match breaks_readers {
+        true => finding.rated(Harm, "readers can break").with_id(format!("schema:{new}")),
+        false => finding.rated(Change, "a sink changes"),
+    })
+}
+
+/// Returns the findings that need no run.
+pub(super) fn declarations(
+    edits: &ScriptEdits,
+    [old, new]: [&ScenarioScript; 2],
+) -> Vec<ReviewFinding> {
+    let note = |text: String| ReviewFinding::note(Tables, text);
+    let schemas = edits.sinks.iter().filter_map(|it| Some(schema(it)?.at(new, &it.location)));
+    let mut findings = Vec::from_iter(schemas);
+    for sink in &edits.removed_sinks {
+        let finding = note(format!("{} is no longer written", sink_title(old, sink)));
+        findings.push(finding.rated(Harm, "readers can break").with_id(format!("removed:{sink}")));
+    }
+    for (sink, location) in &edits.added_sinks {
+        let finding = note(format!("{} is a new sink", sink_title(new, sink)));
+        findings.push(finding.rated(Change, "a sink is new").at(new, location));
+    }
+    for TableEdit { name, location, options, tuning, rigid_format } in &edits.tables {
+        let unjudged = |kind: &str, text| {
+            let finding = note(text).rated(Unjudged, "a table can have other records");
+            finding.with_id(format!("{kind}:{name}")).at(new, location)
+        };
+        if !options.is_empty() {
+            let text = format!("{name} changes {}; its records can differ", list(options));
+            findings.push(unjudged("options", text));
+        }
+        if let Some(format) = rigid_format {
+            let text = format!("{name} has other fields in {format}; old records may not fit them");
+            findings.push(unjudged("fields", text));
+        }
+        findings
+            .extend((!tuning.is_empty()).then(|| note(format!("{name} tunes {}", list(tuning)))));
+    }
+    let [gone, added] = &edits.statements;
+    let places = added.iter().map(|location| new.place(location).to_string());
+    let places = list(places.chain(gone.iter().map(|it| format!("old {}", old.place(it)))));
+    if !places.is_empty() {
+        let text = format!("the effect of a changed statement is not simulated: {places}");
+        let finding = ReviewFinding::note(Project, text).with_id("statements");
+        let finding = finding.rated(Unjudged, "an edit is not simulated");
+        findings.push(added.iter().take(1).fold(finding, |it, location| it.at(new, location)));
+    }
+    findings
+}
