@@ -124,7 +124,13 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings, registry)?;
     settings.extend(args.settings());
-    let (scenario, files) = files::load_job(&args.file, &settings, registry)?;
+    let ((scenario, files), stated) = if files::project::is_project(&args.file) {
+        let project = files::project::Project::open(Path::new(""), &args.file, &settings)?;
+        project.print_notes();
+        (project.load(&settings, registry)?, project.facts)
+    } else {
+        (files::load_job(&args.file, &settings, registry)?, Vec::new())
+    };
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::project::is_only_sql(&args.file, &settings);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };
@@ -133,7 +139,7 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
-    examine_job(args, scenario, &files, &[], registry)
+    examine_job(args, scenario, &files, &stated, registry)
 }
 
 /// Checks a job that has a script. `stated` has the facts of its project, each after its place.
