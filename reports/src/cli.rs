@@ -48,6 +48,7 @@ mod manual;
 pub(crate) mod project;
 mod rerun;
 pub(crate) mod script;
+mod secrets;
 #[cfg(test)]
 mod tests;
 
@@ -250,7 +251,14 @@ fn report_internal_error() -> ExitStatus {
 }
 
 fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
-    let (cli, matches) = match parse(arguments) {
+    let arguments = Vec::from_iter(arguments);
+    let parsed = parse(arguments.iter().cloned()).and_then(|(cli, matches)| {
+        match secrets::hide_variables(&arguments, &matches) {
+            Some(hidden) => parse(hidden.into_iter()),
+            None => Ok((cli, matches)),
+        }
+    });
+    let (cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => {
             // A request for help is not an error, and neither is a closed pipe.

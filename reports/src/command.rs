@@ -60,6 +60,7 @@ fn load_setup(
 
 pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diagnostic> {
     let files = Files::of_case(case);
+    files::note_missing_secrets(&case.scenario()?, registry);
     let setup = case.setup(registry, &|name| files.load(name))?;
     files::jar::complete_commands(&setup.scenario, registry);
     Ok(setup)

@@ -1,17 +1,20 @@
 //! Reads and writes scenarios, plans and cases.
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
 
 use stormglass_flink::project::content::FileContent;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
+use stormglass_format::secrets::Secrets;
 use stormglass_generators::jobs;
 use stormglass_harness::campaign::manifest::SavedScenario;
 use stormglass_harness::case_file::{self, RUNS_FOLDER};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
+use stormglass_multilang::Programs;
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -20,6 +23,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
 use self::project::Project;
+use crate::stderr::note;
 
 pub(crate) mod flink_config;
 pub(crate) mod flux;
@@ -266,6 +270,23 @@ pub(crate) fn names_jar(name: &str) -> bool {
     jar::is_jar(name)
         || project::has_jar(name)
         || name.ends_with(".toml") && read(Path::new(name)).is_ok_and(has_jar)
+}
+
+/// Names the secrets for which the programs of a job would receive only stand-ins.
+pub(crate) fn note_missing_secrets(scenario: &Scenario, registry: &Registry) {
+    let Some(topology) = scenario.origin.document().and_then(|tree| tree.find("topology")) else {
+        return;
+    };
+    if !matches!(registry.programs(), Programs::Allowed) {
+        return;
+    }
+    let keys = ["storm", "components", "jar.arguments", "jar.options"];
+    let values = keys.iter().filter_map(|key| Some(topology.find(key)?.to_string()));
+    let revealed = scenario.origin.secrets().reveal(&String::from_iter(values));
+    let missing = Vec::from_iter(BTreeSet::from_iter(Secrets::names_in(&revealed))).join(", ");
+    if !missing.is_empty() {
+        note!("note: secrets are not saved; if the programs need them, export {missing}");
+    }
 }
 
 /// Reads a file with one setting per line.

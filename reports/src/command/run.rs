@@ -87,6 +87,7 @@ fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
 /// Loads the scenario, to whose operations `--rescale` adds an upgrade.
 fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Files), Diagnostic> {
     let (scenario, files) = files::load_job(&args.scenario, &args.settings, registry)?;
+    files::note_missing_secrets(&scenario, registry);
     if args.rescale.is_empty() {
         return Ok((scenario, files));
     }

@@ -28,6 +28,7 @@ use crate::text::words::Names;
 /// If the case is not a failure, no longer fails, or cannot be written.
 pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let case = files::read_case(&args.case)?;
+    case.scenario().iter().for_each(|job| files::note_missing_secrets(job, registry));
     Ok(args.run(&|budget, on_progress| {
         let shrunk = FailedJob::shrunk(&case, registry, budget, on_progress);
         let source = args.case.display().to_string();

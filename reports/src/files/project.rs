@@ -103,6 +103,8 @@ pub(crate) struct Project {
     unused_keys: String,
     /// The facts about its data, each after its place.
     pub(crate) facts: Vec<(String, String)>,
+    /// Names of the placeholders that fill only passwords.
+    pub(crate) passwords: Vec<String>,
 }
 
 impl Project {
@@ -144,8 +146,15 @@ impl Project {
         let version = release.and_then(|name| flink_version(&name).ok()).unwrap_or_default();
         let facts = std::mem::take(&mut sources.file.located_facts);
         let (configured, unused_keys) = Default::default();
-        let mut project =
-            Project { name: name.into(), sources, script, configured, unused_keys, facts };
+        let mut project = Project {
+            name: name.into(),
+            sources,
+            script,
+            configured,
+            unused_keys,
+            passwords: variables.passwords(),
+            facts,
+        };
         for (path, text) in configs.iter().zip(texts) {
             let sets = |_: &[Override]| project.sets();
             let sets = project.sources.jar.is_none().then_some(&sets as _);

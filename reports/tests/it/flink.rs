@@ -12,3 +12,4 @@ mod scripts;
 pub(crate) mod short_runs;
 pub(crate) mod unsimulated;
 pub(crate) mod upgrades;
+mod secrets;

@@ -148,8 +148,8 @@ pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -
     (edited != text).then_some(edited)
 }
 
-/// Hides the secrets in the line that a syntax error quotes. The line has no structure, so all words
-/// after the name of a secret become stars.
+/// Hides the secrets in the line that a syntax error quotes. The line has no structure, so all
+/// words after the name of a secret become stars.
 pub fn hide_in_snippet(mut problem: Diagnostic) -> Diagnostic {
     let Some(place) = &mut problem.location else { return problem };
     for range in secrets_in_value(&place.text) {

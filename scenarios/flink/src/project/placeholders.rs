@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex_lite::Captures;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::secrets::{Secrets, hide_value};
 use stormglass_format::source_map::ScriptPlace;
 use stormglass_format::yaml::error_at;
+use stormglass_sql::{is_secret_name, redact_secrets, secrets_in_value};
 
 use super::regex;
 
@@ -24,6 +26,8 @@ pub struct Variables<'a> {
     /// Names of all placeholders that were met.
     pub seen: BTreeSet<String>,
     from_environment: BTreeSet<String>,
+    /// Names of the placeholders that were met elsewhere than in the place of a password.
+    shown: BTreeSet<String>,
 }
 
 impl<'a> Variables<'a> {
@@ -32,27 +36,49 @@ impl<'a> Variables<'a> {
         given: BTreeMap<String, String>,
         environment: &'a dyn Fn(&str) -> Option<String>,
     ) -> Self {
-        Variables { given, environment, seen: BTreeSet::new(), from_environment: BTreeSet::new() }
+        let (seen, from_environment, shown) = Default::default();
+        Variables { given, environment, seen, from_environment, shown }
     }
 
+    /// Returns the names of the placeholders that stand only in the places of passwords.
+    pub fn passwords(&self) -> Vec<String> {
+        self.seen.difference(&self.shown).cloned().collect()
+    }
+
+    /// Records the placeholders of a text from which the secrets have been removed.
+    fn note_shown(&mut self, redacted: &str) {
+        if redacted.contains("${") {
+            let pattern = regex(PLACEHOLDER);
+            self.shown
+                .extend(pattern.captures_iter(redacted).map(|found| found["name"].to_string()));
+        }
+    }
+
+    /// Returns the value of a placeholder, with stand-ins for its secrets.
     fn value(&mut self, placeholder: &Captures<'_>) -> Option<String> {
         let name = &placeholder["name"];
         self.seen.insert(name.into());
         let value = self.given.get(name).cloned().or_else(|| {
             (self.environment)(name).inspect(|_| _ = self.from_environment.insert(name.into()))
         });
-        match placeholder.name("default") {
+        let value = match placeholder.name("default") {
             Some(default) if value.as_deref().is_none_or(str::is_empty) => {
                 Some(default.as_str().into())
             }
             _ => value,
-        }
+        };
+        value.map(|value| hide_value(name, &value, &mut Secrets::default()))
     }
 
     /// Fills the placeholders of SQL that have a value, except in comments.
     pub(super) fn fill(&mut self, sql: &str) -> String {
         if !sql.contains("${") {
             return sql.into();
+        }
+        let redacted = redact_secrets(sql);
+        for token in regex(TOKEN).captures_iter(&redacted).filter(|it| it.name("comment").is_none())
+        {
+            self.note_shown(&token[0]);
         }
         let fill = |token: &Captures<'_>| match token.name("comment") {
             Some(comment) => comment.as_str().to_string(),
@@ -65,6 +91,15 @@ impl<'a> Variables<'a> {
 
     /// Fills the placeholders of a configuration that have a value.
     pub fn fill_config(&mut self, text: &str) -> String {
+        for line in text.lines().filter(|line| line.contains("${")) {
+            let (key, value) = line.split_once(": ").unwrap_or(("", line));
+            let mut value = redact_secrets(value);
+            for range in secrets_in_value(&value).into_iter().rev() {
+                value.replace_range(range, "");
+            }
+            self.note_shown(key);
+            self.note_shown(if is_secret_name(key) { "" } else { &value });
+        }
         self.replace(text, "'")
     }
 
@@ -86,8 +121,12 @@ impl<'a> Variables<'a> {
             return Ok(Vec::new());
         }
         let (mut kept, mut missing, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+        let mut hidden = BTreeSet::new();
         let (tokens, placeholder) = (regex(TOKEN), regex(PLACEHOLDER));
         for token in tokens.captures_iter(text).filter(|token| token.name("comment").is_none()) {
+            if token.name("option").is_none() {
+                hidden.extend(Secrets::names_in(&token[0]).map(String::from));
+            }
             let names = placeholder.captures_iter(&token[0]).map(|found| found["name"].to_string());
             for name in names.filter(|it| self.seen.contains(it) && !self.given.contains_key(it)) {
                 if token.name("option").is_some() {
@@ -115,6 +154,15 @@ impl<'a> Variables<'a> {
             (&kept, "kept in options, for lack of a value (--var)"),
         ];
         let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());
-        Ok(notes.map(|(names, label)| format!("{label}: {}", list(names))).collect())
+        let mut notes =
+            Vec::from_iter(notes.map(|(names, label)| format!("{label}: {}", list(names))));
+        if !hidden.is_empty() {
+            notes.push(format!(
+                "queries compute with a stand-in for {}, so rows can differ from the real ones; \
+                 rename a placeholder that is no secret",
+                Vec::from_iter(hidden).join(", ")
+            ));
+        }
+        Ok(notes)
     }
 }

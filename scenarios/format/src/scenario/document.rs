@@ -402,7 +402,12 @@ impl SourceText {
 
     /// Whether a text is a scenario with `topology.script`.
     pub fn names_script(text: &str) -> bool {
-        parse(text, 0).is_ok_and(|tree| named_script(&tree).is_some())
+        SourceText::script_name(text).is_some()
+    }
+
+    /// Returns the `topology.script` of a scenario.
+    pub fn script_name(text: &str) -> Option<String> {
+        named_script(&parse(text, 0).ok()?).map(|(_, name, _)| name.into())
     }
 
     /// Returns the text of the script, if it runs on Flink.

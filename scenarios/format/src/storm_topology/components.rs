@@ -19,6 +19,7 @@ use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     ComponentInput, ComponentRole, ComponentSpec, Scenario, StormGrouping, folder_of,
 };
+use crate::secrets::Secrets;
 
 /// The fields of Storm's `KafkaSpout`.
 pub(crate) const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "value"];
@@ -137,7 +138,10 @@ impl Scenario {
         }
         if let Programs::Refused = programs {
             let commands = String::from_iter(commands);
-            let help = format!("add --allow-programs if you trust these commands:{commands}");
+            let mut help = format!("add --allow-programs if you trust these commands:{commands}");
+            if Secrets::names_in(&commands).next().is_some() {
+                help += "\nstand-ins hide parts of them: read these in the file";
+            }
             let problem = Diagnostic::new(self.origin.source(), "this job would start programs");
             return Err(problem.help(help));
         }

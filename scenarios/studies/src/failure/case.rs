@@ -11,6 +11,7 @@ use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario, SourceText};
+use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
 use stormglass_runner::case_header::CaseHeader;
@@ -65,6 +66,9 @@ pub struct Case {
     /// Version of the meaning of `SET`, if the job is a script. The first cases lack it.
     #[setting(default)]
     pub set_rules: Option<u32>,
+    /// The values of its stand-ins, with which a campaign shrinks it. They are never written.
+    #[setting(skip)]
+    pub secrets: Secrets,
 }
 
 impl Case {
@@ -105,6 +109,7 @@ impl Case {
             story: None,
             answers: Some(outcome.children.answers()).filter(|answers| !answers.is_empty()),
             set_rules: scenario.origin.script().map(|_| SET_RULES),
+            secrets: scenario.origin.secrets(),
         })
     }
 
@@ -169,7 +174,9 @@ impl Case {
             settings.insert(0, "checkpoint.timer=full-interval".into());
             settings.extend(self.set_rules.is_none().then(|| rules.to_string()));
         }
-        Scenario::parse_with(&self.scenario, &self.source, &settings)
+        let mut scenario = Scenario::parse_with(&self.scenario, &self.source, &settings)?;
+        scenario.origin.add_secrets(&self.secrets);
+        Ok(scenario)
     }
 
     pub fn to_json(&self) -> String {

@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
+use stormglass_format::secrets::Secrets;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -122,6 +123,7 @@ pub fn shrink(
     let mut runner = CandidateRunner {
         reason,
         source,
+secrets: scenario.origin.secrets(),
         registry,
         loader,
         must_pass_without_bugs: false,
@@ -208,6 +210,7 @@ impl Candidate {
 struct CandidateRunner<'a> {
     reason: FailureKey,
     source: &'a str,
+secrets: Secrets,
     registry: &'a Registry,
     loader: &'a SharedLoader<'a>,
     must_pass_without_bugs: bool,
@@ -220,7 +223,9 @@ struct CandidateRunner<'a> {
 impl CandidateRunner<'_> {
     fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Diagnostic> {
         let ScenarioKeys(tree) = candidate.text.clone();
-        Scenario::from_tree(tree, self.source, &[])
+        let mut scenario = Scenario::from_tree(tree, self.source, &[])?;
+scenario.origin.add_secrets(&self.secrets);
+Ok(scenario)
     }
 
     fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {

@@ -25,7 +25,7 @@ pub struct CompareArgs {
     /// Compare with the same scenario after this change, e.g. checkpoint.interval=10s; several
     /// changes are made together
     #[arg(long, value_name = "KEY=VALUE", help_heading = "Variants")]
-    pub against: Vec<String>,
+    pub against: Vec<Override>,
     /// Seeds of each variant: N, A..B, A..=B or commit:HASH+N [default: 50]
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
     #[arg(help_heading = heading::FAULTS)]

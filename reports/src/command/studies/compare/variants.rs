@@ -76,7 +76,7 @@ fn setting_variants(
     scenario: &Scenario,
     registry: &Registry,
 ) -> Result<(String, Vec<Variant>), Diagnostic> {
-    let against = args.against.iter().map(Into::into);
+    let against = args.against.iter().cloned();
     let settings = Vec::from_iter(args.settings.iter().cloned().chain(against));
     // The `--set` values have already been validated, so an error is due to `--against`.
     let set_count = args.settings.len();
@@ -92,8 +92,10 @@ fn setting_variants(
         files::load_job(&args.scenarios[0], &settings, registry).map_err(blame_against)?;
     other.topology(registry).map_err(blame_against)?;
     if other == *scenario {
-        let message =
-            format!("{} changes nothing: both variants are the same", args.against.join(", "));
+        let message = format!(
+            "{} changes nothing: both variants are the same",
+            Vec::from_iter(args.against.iter().map(ToString::to_string)).join(", ")
+        );
         return Err(Diagnostic::new("--against", message).help("write another value"));
     }
     let keys = args.against.iter().filter_map(|setting| setting.split_once('='));

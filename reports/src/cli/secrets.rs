@@ -1,0 +1,60 @@
+//! Takes the secrets out of `--var` before a command sees them, because commands repeat their
+//! arguments in cases and reports.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::{ArgMatches, FromArgMatches};
+use stormglass_format::scenario::{SourceText, folder_of};
+use stormglass_format::secrets::{Secrets, hide_value};
+
+use super::project::ProjectArgs;
+use crate::files::project::Project;
+use crate::files::read;
+
+/// Ids of the arguments that name jobs.
+const JOBS: [&str; 5] = ["scenario", "scenarios", "file", "old", "new"];
+
+/// Returns the names of the placeholders that fill only passwords in a job. The command reports a
+/// job that does not open.
+fn passwords(job: &str, args: &ProjectArgs) -> Vec<String> {
+    let script = read(Path::new(job)).ok().and_then(|text| SourceText::script_name(&text));
+    let name = script.map_or(job.into(), |file| folder_of(job).join(file).display().to_string());
+    let project = Project::open(Path::new(""), &name, &args.settings());
+    project.map_or(Vec::new(), |project| project.passwords)
+}
+
+/// Returns the arguments with stand-ins, or `None` if they have no `--var`.
+pub(super) fn hide_variables(
+    arguments: &[OsString],
+    matches: &ArgMatches,
+) -> Option<Vec<OsString>> {
+    let (command, matches) = matches.subcommand()?;
+    let values = |id: &str| {
+        let raw = matches.try_get_raw(id).ok().flatten().into_iter().flatten();
+        Vec::from_iter(raw.map(|value| value.to_string_lossy().into_owned()))
+    };
+    if values("vars").is_empty() {
+        return None;
+    }
+    let mut args = ProjectArgs::from_arg_matches(matches).ok()?;
+    let mut jobs = JOBS.map(values).concat();
+    // The second file of a review is the new version, and no part of the old one.
+    let further = if command == "review" { &mut jobs } else { &mut args.scripts };
+    further.extend(values("more"));
+    let passwords = Vec::from_iter(jobs.iter().flat_map(|job| passwords(job, &args)));
+    let mut arguments = arguments.to_vec();
+    for (name, value) in &args.vars {
+        let hidden = match passwords.contains(name) {
+            true => Secrets::default().hide(name, value),
+            false => hide_value(name, value, &mut Secrets::default()),
+        };
+        for prefix in ["", "--var="] {
+            let written = format!("{prefix}{name}={value}");
+            for argument in arguments.iter_mut().filter(|argument| **argument == *written) {
+                *argument = format!("{prefix}{name}={hidden}").into();
+            }
+        }
+    }
+    Some(arguments)
+}

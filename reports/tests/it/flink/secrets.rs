@@ -1,0 +1,163 @@
+//! Plants secrets in each kind of input, and searches all that the commands print and write.
+
+use crate::program::Folder;
+use crate::programs::{assert_says, has_python};
+
+/// A part of each planted secret.
+const CANARY: &str = "c4n4ry";
+
+const SCRIPT: &str = r#"-- The password is c4n4ry-comment
+SET 's3.secret-key' = 'c4n4ry-set';
+SET 'table.exec.state.ttl' = '1 h';
+CREATE TABLE clicks (page STRING) WITH ('connector' = 'kafka', 'topic' = '${TOPIC}',
+    'properties.bootstrap.servers' = 'kafka:9092', 'format' = 'json',
+    'properties.ssl.key.password' = '${LOGIN}', 'properties.client.id' = '${FILE_SECRET}',
+    'properties.sasl.jaas.config' = 'Plain required user="${TOPIC}" password="c4n4ry-jaas";');
+CREATE TABLE root (page STRING, n BIGINT, PRIMARY KEY (page) NOT ENFORCED) WITH (
+    'connector' = 'jdbc', 'url' = '${ADDRESS}?apiKey=c4n4ry-query', 'table-name' = 'root',
+    'username' = 'root', 'password' = '${DB_PASSWORD}');
+INSERT INTO root /*+ OPTIONS('password' = 'c4n4ry-hint') */ SELECT page, COUNT(*) FROM clicks
+WHERE page <> '${API_TOKEN}' AND page <> '${OLD_TOKEN:-c4n4ry-default}' GROUP BY page;
+"#;
+const MANIFEST: &str = "\
+apiVersion: flink.apache.org/v1beta1
+kind: FlinkDeployment
+spec:
+  flinkConfiguration:
+    execution.checkpointing.interval: 1s
+    s3.access-key: c4n4ry-manifest
+    s3.secret-key: ${STORE}
+    state.checkpoints.dir: s3://me:c4n4ry-folder@bucket/checkpoints
+";
+const PROJECT: &str = "scripts = ['job.sql']\nconfig = 'job.yaml'\nvars.FILE_SECRET = 'c4n4ry'\n";
+const VARIABLES: &str = "--var TOPIC=clicks --var LOGIN=c4n4ry-login --var=STORE=c4n4ry-store \
+    --var DB_PASSWORD=root --var ADDRESS=jdbc:postgresql://me:c4n4ry-address@db/shop";
+
+const FLUX: &str = r#"
+config:
+  topology.workers: 3
+  db.password: c4n4ry-"config"
+  pin.secret: 4711
+  db.url: postgres://me:c4n4ry@db
+  header: key ${ENV-API_TOKEN}
+spouts:
+  - id: numbers
+    className: org.apache.storm.flux.wrappers.spouts.FluxShellSpout
+    constructorArgs: [[python3, child.py, "n > 300 or emit(n, id=n)"], [n]]
+bolts:
+  - id: work
+    className: org.apache.storm.flux.wrappers.bolts.FluxShellBolt
+    constructorArgs:
+      [[python3, child.py, "exec(open('bolt.py').read())", --token, c4n4ry_2], [a, b]]
+    configMethods: [{ name: setEnv, args: [{ DB_PASS: root }] }]
+streams: [{ from: numbers, to: work, grouping: { type: SHUFFLE } }]
+"#;
+/// Fails unless it has the real values, and then logs and emits them.
+const BOLT: &str = r#"
+got = [conf[key] for key in ["db.password", "pin.secret", "db.url", "header", "api.key"]]
+got += [sys.argv[-1], os.environ["DB_PASS"]]
+assert got == ['c4n4ry-"config"', 4711, "postgres://me:c4n4ry@db", "key c4n4ry-environment",
+    "c4n4ry-set", "c4n4ry_2", "root"]
+send("log", msg=str(got)); emit(got[0], "root"); ack()
+"#;
+
+/// Runs a command in the folder `out`, and checks its output and all files there.
+#[track_caller]
+fn assert_keeps_secrets(folder: &Folder, command: &str, code: i32, words: &str) -> String {
+    let output = folder.shell(&format!(
+        "mkdir -p out; cd out; export API_TOKEN=c4n4ry-environment\nstormglass {command}"
+    ));
+    assert_says(&output, code, words);
+    let in_files = folder.shell(&format!("grep -rao '{CANARY}.*' out")).out;
+    let all = format!("{}{}{in_files}", output.out, output.err);
+    assert!(!all.contains(CANARY), "{command}:\n{all}");
+    output.out
+}
+
+fn project(name: &str) -> Folder {
+    let folder = Folder::new(name);
+    folder.shell("mkdir old new");
+    for (side, script) in [("old", SCRIPT), ("new", &SCRIPT.replace("COUNT(*)", "SUM(2)"))] {
+        folder.write(&format!("{side}/job.sql"), script);
+        folder.write(&format!("{side}/job.yaml"), MANIFEST);
+        folder.write(&format!("{side}/stormglass.toml"), PROJECT);
+    }
+    folder
+}
+
+#[test]
+fn a_run_shows_no_secret_and_repeats_without_them() {
+    let folder = project("secrets-run");
+    let run = format!("run ../old {VARIABLES} -v");
+    let files = "--case a.json --html a.html --export jsonl=a.jsonl --rows rows.jsonl";
+    assert_keeps_secrets(&folder, &format!("{run} {files}"), 0, "of root");
+    assert_keeps_secrets(&folder, "replay a.json", 0, "holds");
+    let page = assert_keeps_secrets(&folder, &run, 0, "a stand-in for API_TOKEN, OLD_TOKEN");
+    let (_, rerun) = page.rsplit_once("cargo run -- ").unwrap();
+    let digest = |command: &str| {
+        let json = assert_keeps_secrets(&folder, &format!("{command} --json"), 0, "");
+        serde_json::from_str::<serde_json::Value>(&json).unwrap()["digest"]
+            .as_str()
+            .unwrap()
+            .to_string()
+    };
+    assert_eq!(digest(rerun.trim()), digest(&run));
+}
+
+#[test]
+#[ignore = "slow: each command"]
+fn no_command_shows_a_secret() {
+    let folder = project("secrets-commands");
+    for (command, code) in [
+        ("run ../old --bug restore-one-too-far --case a.json", 1),
+        ("campaign ../old --seeds 2 --out runs --junit campaign.xml", 0),
+        ("check ../old --junit check.xml", 1),
+        ("check ../old --json", 1),
+        ("fault-plan ../old", 0),
+        ("upgrade ../old ../new --junit upgrade.xml --case upgrade.json", 1),
+        ("review ../old ../new --markdown a.md --sarif a.sarif --junit review.xml", 1),
+        ("review ../old ../new --json", 1),
+    ] {
+        assert_keeps_secrets(&folder, &format!("{command} {VARIABLES} -v"), code, "");
+    }
+    for (command, code) in [("shrink --runs 5", 1), ("explain", 1), ("pin --into pins", 0)] {
+        assert_keeps_secrets(&folder, &format!("{command} a.json"), code, "");
+    }
+}
+
+#[test]
+fn an_error_quotes_no_secret() {
+    let folder = Folder::new("secrets-errors");
+    for (file, text) in [
+        ("a.sql", "SELECT '${API_TOKEN}' FROM nowhere"),
+        ("a.sql", "CREATE USER me WITH PASSWORD 'c4n4ry'; SELEC 1"),
+        ("a.sql", r#"CREATE TABLE t (a IN) WITH ('json' = '{"token": "c4n4ry"}'); SELECT 1"#),
+        ("a.toml", "topology.storm.conf.password = \"c4n4ry"),
+        ("a.toml", "topology.jar.arguments = ['--password', 'c4n4ry' 'a']"),
+        ("a.toml", "nmae = 1 # password: c4n4ry"),
+        ("a.toml", "topology.jar = { file = 'a.jar', arguments = ['--db.pass=c4n4ry'] }"),
+        ("stormglass.toml", "vars.PASSWORD = c4n4ry"),
+    ] {
+        folder.write(file, text);
+        assert_keeps_secrets(&folder, &format!("run ../{file}"), 64, file);
+    }
+}
+
+#[test]
+fn only_a_program_receives_its_secrets() {
+    if !has_python("json") {
+        return;
+    }
+    let folder = Folder::new("secrets-flux");
+    let child = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/child.py");
+    std::fs::copy(child, folder.path("child.py")).unwrap();
+    folder.write("job.yaml", FLUX);
+    folder.write("bolt.py", BOLT);
+    let run = r#"run ../job.yaml --env-filter --set 'topology.storm.conf."api.key"=c4n4ry-set' \
+        --set 'fault=[]' --logs --case a.json --html a.html --rows rows"#;
+    assert_keeps_secrets(&folder, run, 0, "key __SECRET_API_TOKEN__");
+    assert!(folder.read("out/rows").contains("\"root\""));
+    assert_keeps_secrets(&folder, "replay a.json", 0, "holds");
+    let again = "stormglass replay a.json --allow-programs";
+    assert!(folder.shell(&format!("cd out; {again}")).err.contains("STORM_CONF_DB_PASSWORD"));
+}
