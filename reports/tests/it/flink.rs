@@ -9,7 +9,7 @@ pub(crate) mod projects;
 pub(crate) mod review;
 pub(crate) mod sample_formats;
 mod scripts;
+mod secrets;
 pub(crate) mod short_runs;
 pub(crate) mod unsimulated;
 pub(crate) mod upgrades;
-mod secrets;

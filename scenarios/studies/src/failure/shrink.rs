@@ -23,10 +23,10 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
-use stormglass_format::secrets::Secrets;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 pub use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::shrink::{Search, ShrinkProgress};
@@ -123,7 +123,7 @@ pub fn shrink(
     let mut runner = CandidateRunner {
         reason,
         source,
-secrets: scenario.origin.secrets(),
+        secrets: scenario.origin.secrets(),
         registry,
         loader,
         must_pass_without_bugs: false,
@@ -210,7 +210,7 @@ impl Candidate {
 struct CandidateRunner<'a> {
     reason: FailureKey,
     source: &'a str,
-secrets: Secrets,
+    secrets: Secrets,
     registry: &'a Registry,
     loader: &'a SharedLoader<'a>,
     must_pass_without_bugs: bool,
@@ -224,8 +224,8 @@ impl CandidateRunner<'_> {
     fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Diagnostic> {
         let ScenarioKeys(tree) = candidate.text.clone();
         let mut scenario = Scenario::from_tree(tree, self.source, &[])?;
-scenario.origin.add_secrets(&self.secrets);
-Ok(scenario)
+        scenario.origin.add_secrets(&self.secrets);
+        Ok(scenario)
     }
 
     fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
