@@ -806,6 +806,12 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             column: name("ms"),
             mistake: UserText("1,000 times too large".into()),
         },
+        Warning::TightWatermark {
+            table: name("orders"),
+            delay: name("1 s"),
+            records: 3,
+            disorder: name("20 s"),
+        },
         Warning::ParseErrorsIgnored {
             table: name("orders"),
             dropped: 1,

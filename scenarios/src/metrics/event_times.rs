@@ -25,6 +25,8 @@ pub(crate) struct WatermarkStall {
     pub(crate) length: Span,
     pub(crate) source: SpoutPartition,
     pub(crate) highest_time: Option<i64>,
+    /// Time since the partition last advanced. Unlike `length`, it includes pauses of all sources.
+    pub(crate) with_pauses: Span,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,7 +81,12 @@ impl EventTimes {
                 time.stalled_at = now;
                 self.sources.insert(source, time);
             }
-            let stall = WatermarkStall { length: time.stalled, source, highest_time: time.highest };
+            let stall = WatermarkStall {
+                length: time.stalled,
+                source,
+                highest_time: time.highest,
+                with_pauses: now.since(time.advanced_at),
+            };
             let longest = self.longest_stalls.entry(bolt.id).or_insert(stall);
             *longest = stall.max(*longest);
         }

@@ -393,7 +393,8 @@ fn lasting_subject(warning: &Warning) -> Option<&str> {
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
         | Warning::EmptyColumn { table: name, .. }
-        | Warning::MisreadTime { table: name, .. } => Some(&name.0),
+        | Warning::MisreadTime { table: name, .. }
+        | Warning::TightWatermark { table: name, .. } => Some(&name.0),
         Warning::SettingAssumed { condition } => Some(&condition.0),
         _ => None,
     }

@@ -19,7 +19,7 @@ use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
-use stormglass_sql::{is_plausible_time, timestamp_text};
+use stormglass_sql::{duration_text, is_plausible_time, timestamp_text};
 use stormglass_sql_reference::flink_defects::defects_on;
 use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 use stormglass_verdict::checks::Warning;
@@ -69,6 +69,9 @@ pub(super) fn of_run(
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(setup.sample_warnings());
+    if outcome.flow.late > 0 {
+        warnings.extend(tight_watermarks(setup));
+    }
     if setup.scenario.interval_during_backlog().is_some() {
         let setting = Name("checkpoint.interval-during-backlog".into());
         warnings.push(Warning::BacklogReported { setting });
@@ -229,6 +232,31 @@ fn misread_times(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         }));
     }
     warnings
+}
+
+/// Warns about files with more disorder in a partition than the watermark of their table allows.
+fn tight_watermarks(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
+    let warning = |spout: &Component| {
+        let table = scenario.origin.script()?.script().codec(&spout.name)?.0;
+        let (column, delay) = table.watermark?;
+        let (source, input) = table_input(scenario, topology, log, &spout.name)?;
+        source.file()?;
+        let (mut newest, mut records, mut disorder) = (i64::MIN, 0, 0);
+        for (record, position) in input {
+            if position.offset() == 0 {
+                newest = i64::MIN;
+            }
+            if let Some(time) = table.added_row(&record).and_then(|row| row[column].as_int()) {
+                newest = newest.max(time);
+                records += u64::from(newest.saturating_sub(time) > delay);
+                disorder = disorder.max(newest.saturating_sub(time));
+            }
+        }
+        let [delay, disorder] = [delay, disorder].map(|millis| Name(duration_text(millis)));
+        let table = component_name(spout);
+        (records > 0).then_some(Warning::TightWatermark { table, delay, records, disorder })
+    };
+    topology.spouts().filter_map(warning).collect()
 }
 
 /// Warns about look-ups in a table that starts empty, and to which no component writes.
@@ -403,9 +431,11 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
             (waiting > 0).then_some((source, time.highest, Stall::Current { waiting }))
         });
         let longest = event_times.longest_stalls.get(&component.id);
-        let past_stall = longest
-            .filter(|stall| stall.length >= STALL_THRESHOLD)
-            .map(|stall| (stall.source, stall.highest_time, Stall::Past(stall.length)));
+        let past_stall = longest.filter(|stall| stall.length >= STALL_THRESHOLD).map(|stall| {
+            let is_paced = cluster.setup.scenario.pace.epoch.is_some();
+            let time = if is_paced { stall.with_pauses } else { stall.length };
+            (stall.source, stall.highest_time, Stall::Past(time))
+        });
         let stall = current_stall.or(past_stall).filter(|(source, ..)| !reported.contains(source));
         let Some((source @ (spout, partition), highest, extent)) = stall else { continue };
         reported.push(source);

@@ -185,6 +185,10 @@ named! {
     /// The numbers of a column or field become times in the wrong unit.
     MisreadTime { table: Name, column: Name, mistake: UserText } = "misread-time":
         "as a time, `{column}` of table {table} is {mistake}",
+    /// The file of a table has more disorder than its watermark allows.
+    TightWatermark { table: Name, delay: Name, records: u64, disorder: Name } = "tight-watermark":
+        "the WATERMARK of table {table} waits {delay}, too little for {records:record}; raise it \
+        above their disorder of {disorder}",
     /// `ignore-parse-errors` hides mistakes in the file of a table.
     ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
         = "parse-errors-ignored":
@@ -280,6 +284,7 @@ impl Warning {
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::EmptyColumn { table: name, .. }
         | Warning::MisreadTime { table: name, .. }
+        | Warning::TightWatermark { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self
         {

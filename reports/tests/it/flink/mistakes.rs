@@ -1,0 +1,81 @@
+//! The usual mistakes of a SQL user, each in a job with five sources and an hour of samples.
+
+use serde_json::{Value, json};
+
+use super::pace::{START_MS, assert_says, write_lines};
+use crate::program::{Folder, ProgramOutput};
+
+const JOB: &str = include_str!("cases/five-sources.sql");
+
+fn samples() -> [(&'static str, Vec<Value>); 5] {
+    let clock = |s: i64| format!("{:02}:{:02}:{:02}Z", 8 + s / 3_600, s / 60 % 60, s % 60);
+    let order = |id: i64| {
+        let ms = START_MS + (32 + id * 15 - if id % 7 == 3 { 20 } else { 0 }) * 1_000;
+        json!({"id": id, "customer": id % 10, "product": id % 6, "currency": "USD",
+            "amount": 1.5, "ms": ms})
+    };
+    let payment =
+        |id: i64| json!({"order_id": id, "paid": format!("2024-03-01T{}", clock(90 + id * 15))});
+    let customer = |id: i64| {
+        let row = json!({"id": id, "region": format!("r{}", id % 3)});
+        json!({"op": "c", "ts_ms": START_MS, "after": row})
+    };
+    let rate = |at: i64| {
+        let valid = format!("2024-03-01 {}", clock(at * 1_800));
+        json!({"currency": "USD", "rate": at + 1, "valid": valid})
+    };
+    let product = |id: i64| json!({"id": id, "category": format!("c{}", id % 2)});
+    [
+        ("orders", (0..240).map(order).collect()),
+        ("payments", (0..240).filter(|id| id % 9 > 0).map(payment).collect()),
+        ("customers", (0..10).map(customer).collect()),
+        ("rates", (0..3).map(rate).collect()),
+        ("products", (0..6).map(product).collect()),
+    ]
+}
+
+fn run(test: &str, script: &str) -> ProgramOutput {
+    let (folder, mut command) = (Folder::new(test), "stormglass run job.sql".to_string());
+    folder.write("job.sql", script);
+    for (table, rows) in samples() {
+        write_lines(&folder, table, rows);
+        command += &format!(" --input {table}={table}.jsonl");
+    }
+    folder.shell(&command)
+}
+
+#[test]
+fn a_record_that_does_not_fit_is_refused_with_the_cause() {
+    for (right, wrong, cause) in [
+        ("(ms, 3)", "(ms, 0)", "`ms` is 1,000 times too large"),
+        (
+            "TO_TIMESTAMP_LTZ(ms, 3)",
+            "TO_TIMESTAMP_LTZ(ms * 1000, 3)",
+            "`ms` is 1,000 times too large",
+        ),
+        ("'ISO-8601'", "'SQL'", "this format expects `2026-01-31 10:00:00Z`"),
+        ("paid", "payd", "there is no field `payd`; did you mean `paid`?"),
+    ] {
+        let output = run("mistakes-refused", &JOB.replace(right, wrong));
+        assert_says(&output, 64, &[".jsonl:1:1", cause]);
+    }
+}
+
+#[test]
+#[ignore = "slow: runs a large job once per mistake"]
+fn a_run_names_each_mistake_with_its_cause() {
+    const IDLE: &str = "SET 'table.exec.source.idle-timeout' = '5 min';";
+    let correct = run("mistakes-named", JOB);
+    assert_says(&correct, 0, &["the result is what the script means", "27 rows of unpaid"]);
+    for (right, wrong, code, cause) in [
+        ("EXECUTE", "SET 'table.exec.state.ttl' = '30 min'; EXECUTE", 1, "hazard: ttl"),
+        (IDLE, "", 0, "of topic rates; an idle timeout"),
+        ("KEY (region, category)", "KEY (region)", 1, "have the same PRIMARY KEY"),
+        ("'30' SECOND", "'1' SECOND", 0, "orders waits 1 s, too little for 34 records"),
+        ("order_id", "orderId", 0, "there is no field `orderId`; did you mean `order_id`?"),
+        ("idle-timeout", "idle-timout", 2, "resembles `table.exec.source.idle-timeout`"),
+        ("startup.mode", "startup.mod", 2, "resembles `scan.startup.mode`"),
+    ] {
+        assert_says(&run("mistakes-named", &JOB.replace(right, wrong)), code, &[cause]);
+    }
+}
