@@ -42,7 +42,9 @@ pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
         let flink = shell::options("flink", registry.flink().map(|folder| folder.display()));
         let replay = [flink.clone(), vec!["--allow-programs".to_string()]].concat();
         let source = scenario.origin.source();
-        let is_allowed = is_jar(source) || is_script(source) && !flink.is_empty();
+        let is_only_sql = scenario.is_hosted_script() && scenario.topology.functions.is_empty();
+        let is_named = is_script(source) || is_only_sql && !source.ends_with(".toml");
+        let is_allowed = is_jar(source) || is_named && !flink.is_empty();
         let run = if is_allowed { flink } else { replay.clone() };
         shell::set_needed_options(shell::NeededOptions { run, replay });
     }

@@ -125,6 +125,7 @@ impl Project {
             let meant = suggest(unused, variables.seen.iter().map(String::as_str), "placeholders");
             script.notes.push(format!("no file has the placeholder ${{{unused}}}; {meant}"));
         }
+        script.notes.append(&mut sources.notes);
         sources.left_out.iter().for_each(|(path, reason)| script.leave_out(path, reason));
         if let Some((path, job)) = &sources.manifest {
             if job.is_stateless {
@@ -210,9 +211,16 @@ impl Project {
     /// Says on standard error how the files were understood.
     pub(crate) fn print_notes(&self) {
         let terminal = Terminal::of_stdout();
-        let list = |paths: &[String]| match paths.len().saturating_sub(MAX_LISTED) {
-            more if more < 2 || terminal.is_verbose() => paths.join(", "),
-            more => format!("{} and {more} more (-v)", paths[..MAX_LISTED].join(", ")),
+        let list = |paths: &[String]| {
+            let mut folders = paths[0].rmatch_indices('/').map(|(at, _)| &paths[0][..=at]);
+            let shared = folders.find(|folder| paths.iter().all(|path| path.starts_with(folder)));
+            let folder = shared.filter(|_| paths.len() > 2).unwrap_or_default();
+            let names = Vec::from_iter(paths.iter().map(|path| &path[folder.len()..]));
+            let names = match names.len().saturating_sub(MAX_LISTED) {
+                more if more < 2 || terminal.is_verbose() => names.join(", "),
+                more => format!("{} and {more} more (-v)", names[..MAX_LISTED].join(", ")),
+            };
+            if folder.is_empty() { names } else { format!("{names} in {folder}") }
         };
         let JoinedScript { jobs, left_out, notes, .. } = &self.script;
         let mut lines = match &jobs[..] {
@@ -309,6 +317,11 @@ impl Project {
 
     /// Tells how to open the jobs without a mistake, if there are any.
     fn with_remedy(&self, mut problem: Diagnostic) -> Diagnostic {
+        // A file that prepares several sessions has its mistakes in each.
+        let mut seen = BTreeSet::new();
+        let others = std::mem::take(&mut problem.others).into_iter();
+        seen.insert(problem.to_string());
+        problem.others = others.filter(|other| seen.insert(other.to_string())).collect();
         let all = problem.others.iter().chain([&problem]).filter(|it| it.location.is_some());
         let wrong = Vec::from_iter(BTreeSet::from_iter(all.map(|it| it.source.clone())));
         let jobs = &self.script.jobs;

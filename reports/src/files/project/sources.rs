@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use stormglass_flink::project::content::FileContent;
-use stormglass_flink::project::dbt::{DbtModels, is_template};
+use stormglass_flink::project::dbt::DbtModels;
 use stormglass_flink::project::manifest::{ManifestJob, ManifestScript, config_map_scripts};
 use stormglass_flink::project::{SqlFile, SqlRole};
 use stormglass_format::problem::Diagnostic;
@@ -27,6 +27,7 @@ pub(super) struct ProjectSources {
     /// The manifest's path, and its job.
     pub(super) manifest: Option<(String, ManifestJob)>,
     pub(super) jar: Option<String>,
+    pub(super) notes: Vec<String>,
     pub(super) left_out: Vec<(String, &'static str)>,
 }
 
@@ -148,7 +149,7 @@ impl ProjectSources {
                 }
                 Ok(()) => (self.jar, self.manifest) = (None, None),
                 Err(problem) if sql.is_empty() => return Err(problem),
-                Err(_) => {}
+                Err(problem) => self.notes.push(format!("{}: {}", problem.source, problem.message)),
             }
         }
         if sql.is_empty() {
@@ -172,13 +173,15 @@ impl ProjectSources {
         let models = DbtModels::parse(&text, &path, Path::new(&folder), &read)?;
         let written = Path::new(&folder).join("models");
         if read(&join(&folder, DBT_PROJECT)).is_some() && self.checkout.real(&written).is_dir() {
-            let is_new = |path: &String| {
-                is_script(path)
-                    && !models.known.contains(path)
-                    && read(path).is_some_and(|text| is_template(&text))
-            };
+            let is_new = |path: &String| is_script(path) && !models.known.contains(path);
             let new = self.checkout.walk(&written, &[])?.into_iter().filter(is_new);
             self.left_out.extend(new.map(|path| (path, "disabled, or newer than `dbt compile`")));
+        }
+        if !models.undeclared.is_empty() && self.file.catalog.is_empty() {
+            let tables = models.undeclared.join(", ");
+            self.notes.push(format!(
+                "dbt lacks the types or connector of {tables}; --catalog FILE can declare them"
+            ));
         }
         self.sql.extend(models.files);
         self.left_out.extend(models.left_out);

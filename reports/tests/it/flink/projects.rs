@@ -73,7 +73,10 @@ fn a_setting_reaches_only_its_jobs_and_a_finding_names_its_file() {
     let text = shows(&folder, "check . --seeds 40", 1, &["a.sql:3: ", "line 5 of b.sql"]);
     assert!(!text.contains("b.sql:5: ") && !text.contains("clicks_2"), "{text}");
     folder.write("ddl/settings.sql", TTL);
-    shows(&folder, "check . --seeds 40", 1, &["a.sql:3: ", "b.sql:5: "]);
+    shows(&folder, "check . --seeds 40 --out .out", 1, &["a.sql:3: ", "b.sql:5: "]);
+    assert!(
+        folder.read(".out/totals-ttl.remedy.sql").contains("RESET;\nSET 'table.exec.state.ttl'")
+    );
 }
 
 #[test]
@@ -120,6 +123,8 @@ fn a_file_of_declarations_stands_for_an_outside_catalog() {
     let folder = project("catalog", &[("job.sql", &job), ("hive.sql", CLICKS)]);
     shows(&folder, "run job.sql", 64, &["not contacted"]);
     shows(&folder, &format!("run job.sql --catalog hive.sql {ROWS}"), 0, &[TWO_OF_A]);
+    folder.write("job.sql", &job.replace(catalog, "USE CATALOG hive;"));
+    shows(&folder, &format!("run job.sql --catalog hive.sql {ROWS}"), 0, &[TWO_OF_A, "empty one"]);
 }
 
 #[test]
@@ -250,7 +255,11 @@ fn another_file_is_refused_as_what_it_seems_to_be() {
         ("b.yaml", "jobmanager.rpc.port: 1", "--flink-config"),
         ("c.yaml", "apiVersion: v1\nkind: Service", "manifest of a Service"),
         ("d.py", "import pyflink", "source of a program"),
-        ("e.flux", "name: a\nspouts: [{ id: s, className: org.example.UrlSpout }]", "UrlSpout"),
+        (
+            "e.flux",
+            "spouts: [{ id: s, className: Url }]\nbolts: [{ id: b, className: B }]",
+            "`Url`",
+        ),
     ] {
         folder.write(name, text);
         shows(&folder, &format!("run {name}"), 64, &[seen]);

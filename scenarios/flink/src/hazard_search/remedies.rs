@@ -32,6 +32,9 @@ impl TriedRemedy {
         let old =
             pattern(&format!(r"(?im)(^|;)[ \t]*SET\s+'?{}'?\s*=[^;]*;", regex_lite::escape(key)));
         let script = format!("{statement};\n{}", old.replace_all(&self.script, "$1"));
+        // Each session of a project begins with `RESET`.
+        let script =
+            pattern(r"(?im)^RESET\s*;").replace_all(&script, format!("$0\n{statement};")).into();
         self.with(statement, script)
     }
 

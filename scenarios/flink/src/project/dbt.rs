@@ -41,7 +41,7 @@ struct DbtNode<'a> {
 }
 
 /// Whether a text is a model before its compilation.
-pub fn is_template(text: &str) -> bool {
+pub(super) fn is_template(text: &str) -> bool {
     (text.contains("{{") || text.contains("{%"))
         && regex(r"(?m)^[^-'\n]*(?:\{\{-?\s*(?:ref|source|config)\s*\(|\{%-?\s*macro)")
             .is_match(text)
@@ -118,6 +118,8 @@ pub struct DbtModels {
     pub files: Vec<SqlFile>,
     /// The files of all nodes, also of tests and seeds.
     pub known: Vec<String>,
+    /// The sources and seeds without types or without a connector.
+    pub undeclared: Vec<String>,
     pub left_out: Vec<(String, &'static str)>,
 }
 
@@ -166,7 +168,10 @@ impl DbtModels {
                     let names_it = |line: &str| line.trim_end().ends_with(&format!(": {alias}"));
                     let line = original.lines().position(names_it).unwrap_or(0) + 1;
                     let file = |text| SqlFile { path, line, text, role: SqlRole::Catalog };
-                    models.files.extend(node.declaration().map(file));
+                    match node.declaration() {
+                        Some(text) => models.files.push(file(text)),
+                        None => models.undeclared.push(alias.clone()),
+                    }
                 }
                 "model" if has_originals && original.trim() != raw.trim() => {
                     return Err(stale(format!("{path} has changed since it was compiled")));

@@ -44,6 +44,8 @@ struct Linker<'a> {
     /// The declarations whose needs are being provided.
     pending: Vec<StatementId>,
     used: BTreeSet<StatementId>,
+    /// The catalogs that no file declares, and their databases.
+    assumed: BTreeSet<Vec<String>>,
 }
 
 pub(super) fn link(files: &[Outline], script: &mut JoinedScript) {
@@ -60,11 +62,21 @@ pub(super) fn link(files: &[Outline], script: &mut JoinedScript) {
         true => sessions.push(named),
         false => init.extend(named),
     }
-    let (objects, pending, used) = Default::default();
+    let (objects, pending, used, assumed) = Default::default();
     let scope = DEFAULT_SCOPE.map(String::from).to_vec();
     let (session, running, has_settings) = Default::default();
-    let mut linker =
-        Linker { files, script, objects, scope, session, running, has_settings, pending, used };
+    let mut linker = Linker {
+        files,
+        script,
+        objects,
+        scope,
+        session,
+        running,
+        has_settings,
+        pending,
+        used,
+        assumed,
+    };
     let is_below = |file: &usize, folder: &Path| path_of(&files[*file]).starts_with(folder);
     for session in &sessions {
         linker.begin_session();
@@ -87,6 +99,23 @@ pub(super) fn link(files: &[Outline], script: &mut JoinedScript) {
     let running = sessions.iter().flatten().map(|at| &files[*at]).filter(|it| it.is_job());
     script.jobs = running.map(|job| job.file.path.clone()).collect();
     script.jobs.dedup();
+    script.notes.extend(shared_sink(jobs.iter().map(|at| &files[*at])));
+}
+
+/// Returns a note on the first table that two jobs write: they may be versions of one job.
+fn shared_sink<'a>(jobs: impl Iterator<Item = &'a Outline>) -> Option<String> {
+    let mut writers = BTreeMap::new();
+    for Outline { file, statements } in jobs {
+        for table in statements.iter().filter_map(|statement| statement.target.as_ref()) {
+            if let Some(other) = writers.insert(table, &file.path).filter(|it| **it != file.path) {
+                let both = format!("{other} and {}", file.path);
+                return Some(format!(
+                    "{both} write `{table}`; --exclude one unless both are deployed"
+                ));
+            }
+        }
+    }
+    None
 }
 
 fn path_of(outline: &Outline) -> &Path {
@@ -309,6 +338,29 @@ impl<'a> Linker<'a> {
         Some(chosen)
     }
 
+    /// Declares an empty catalog for one that only the cluster knows, or a database in it.
+    fn assume(&mut self, name: &[String]) {
+        let is_unknown = |own: &str| {
+            !DEFAULT_SCOPE.contains(&own) && !self.files.iter().any(|file| file.declares(own))
+        };
+        match name {
+            _ if self.assumed.contains(name) || self.objects.contains_key(name) => return,
+            [catalog] if is_unknown(catalog) && !catalog.ends_with("()") => {
+                let options =
+                    "'type' = 'generic_in_memory', 'default-database' = 'default_database'";
+                self.script.text += &format!("CREATE CATALOG {} WITH ({options});\n", quoted(name));
+                let note =
+                    format!("no file declares the catalog `{catalog}`: an empty one stands in");
+                self.script.notes.push(note);
+            }
+            [_, _] if self.assumed.contains(&name[..1]) => {
+                self.script.text += &format!("CREATE DATABASE IF NOT EXISTS {};\n", quoted(name));
+            }
+            _ => return,
+        }
+        self.assumed.insert(name.to_vec());
+    }
+
     /// Declares an object that the session lacks, if another file has it.
     fn provide(&mut self, name: &[String], reader: usize) {
         let old = self.objects.get(name).map(|object| (object.session, object.by));
@@ -317,7 +369,7 @@ impl<'a> Linker<'a> {
             return;
         }
         self.provide(&name[..name.len() - 1], reader);
-        let Some(id) = self.choose(name, reader) else { return };
+        let Some(id) = self.choose(name, reader) else { return self.assume(name) };
         let statement = self.statement(id);
         if statement.target.is_some() && old.is_some_and(|(_, by)| by == id) {
             return;

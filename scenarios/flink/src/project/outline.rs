@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use stormglass_sql::built_in::is_user_function;
 use stormglass_sql::{UserFunction, parse_type};
 use stormglass_sql_syntax::{
-    Definition, Modifiers, ObjectKind, ObjectName, ParsedStatement, QueryBody, Statement, parse,
+    Definition, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement, parse,
 };
 
 use super::{SqlFile, regex};
@@ -74,8 +74,8 @@ impl FileStatement {
     }
 
     pub(super) fn inserts_literals(&self) -> bool {
-        matches!(&self.parsed, Some(Statement::Insert(insert))
-            if matches!(insert.query.body, QueryBody::Values(_)))
+        let has = |keyword: &str| words(&self.text).any(|word| word.eq_ignore_ascii_case(keyword));
+        has("VALUES") && !has("SELECT")
     }
 }
 

@@ -66,9 +66,10 @@ fn foreign_files(files: &[Outline]) -> Vec<bool> {
     };
     let judge = |(at, file): (usize, &Outline)| {
         let mut inserts = file.statements.iter().filter_map(|it| Some((it.target.as_ref()?, it)));
-        let writes_for_flink = inserts
-            .clone()
-            .any(|(table, _)| is_declared(table, false) && !is_declared(table, true));
+        let writes_for_flink = inserts.clone().any(|(table, insert)| {
+            let is_seed = insert.inserts_literals() && is_declared(table, true);
+            is_declared(table, false) && !is_seed && !file.declares(table)
+        });
         let writes_abroad = inserts.all(|(table, insert)| {
             is_declared(table, true) && (insert.inserts_literals() || !is_declared(table, false))
         });

@@ -166,9 +166,19 @@ impl FluxTopology {
     ) -> Result<(), Diagnostic> {
         let beans = defined.iter().filter(|((list, _), _)| *list == "components");
         let beans = beans.map(|((_, id), entry)| (id.as_str(), entry)).collect();
+        let mut refusals = Vec::<Diagnostic>::new();
         for ((list, id), entry) in defined.iter().filter(|((list, _), _)| *list != "components") {
             let is_spout = *list == "spouts";
-            let component = FluxComponent::read(entry, is_spout, &beans, &mut self.notes)?;
+            let component = match FluxComponent::read(entry, is_spout, &beans, &mut self.notes) {
+                Ok(component) => component,
+                Err(mut problem) => {
+                    problem
+                        .help
+                        .take_if(|help| refusals.iter().any(|it| it.help.as_ref() == Some(&*help)));
+                    refusals.push(problem);
+                    continue;
+                }
+            };
             if !is_spout
                 && !streams.iter().any(|stream| stream.get("to").text().is_ok_and(|to| to == *id))
             {
@@ -181,6 +191,9 @@ impl FluxTopology {
                     .error(format!("the id `{id}` is taken by a bolt or by Storm"))
                     .help("choose another"));
             }
+        }
+        if let Some((first, others)) = refusals.split_first() {
+            return Err(Diagnostic { others: others.to_vec(), ..first.clone() });
         }
         let declared = self.components.clone();
         let declared = declared

@@ -172,7 +172,10 @@ impl Namespace {
     pub(super) fn unknown_table(&self, name: &Ident, path: &ObjectPath) -> SettingsError {
         let names: Vec<String> = self.visible().map(|(name, _)| name).collect();
         let help = match self.catalog_type(path) {
-            Some(_) => format!("catalog `{}` is not contacted: add a CREATE TABLE", path[0]),
+            Some(_) => format!(
+                "catalog `{}` is not contacted: add a CREATE TABLE, or --catalog FILE",
+                path[0]
+            ),
             None => suggest(&name.name, names.iter().map(String::as_str), "tables"),
         };
         error_at(&name.location, format!("unknown table `{}`", name.name), help)
