@@ -35,7 +35,8 @@ fn guarded<T>(decode: impl FnOnce(&mut String) -> Fallible<T>) -> Result<T, Stri
         Ok(Err(error)) => error.to_string().replace("Parquet error: ", ""),
         Err((message, _)) => format!("it cannot be decoded: {message}"),
     };
-    // Some errors of the libraries quote whole values.
+    // Some errors of the libraries quote whole values, or go on with advice for programmers.
+    let why = why.split(". ").next().unwrap_or_default();
     Err(format!("{place}: {:.200}", why.replace(char::is_control, " ")))
 }
 

@@ -32,7 +32,8 @@ fn select(folder: &Folder, list: &str, table: &str, file: &str) -> ProgramOutput
 #[track_caller]
 fn rows(output: ProgramOutput) -> Vec<String> {
     assert_shows(&output, 0, &[]);
-    let rows = std::collections::BTreeSet::from_iter(output.out.lines().map(String::from));
+    let row = |line: &str| line.split_once("\"row\":").unwrap().1.to_string();
+    let rows = std::collections::BTreeSet::from_iter(output.out.lines().map(row));
     assert_eq!(rows.len(), 3, "{}", output.out);
     rows.into_iter().collect()
 }
@@ -85,6 +86,37 @@ fn the_column_decides_how_a_value_is_read() {
     assert_shows(&read("placed TIMESTAMP_LTZ(3)"), 0, &["10:00:02.25"]);
     assert_shows(&read("weight INT"), 64, &["null.avro", "row 2: `weight` is INT", "has 0.1"]);
     assert_shows(&read("address ROW<city BOOLEAN>"), 64, &["`address.city` is BOOLEAN"]);
+}
+
+#[test]
+fn a_change_event_in_avro_loses_the_names_of_its_unions() {
+    let folder = samples("events");
+    folder.write("events", r#"{"before":null,"after":{"shop.Value":{"id":{"int":7}}},"op":"c"}"#);
+    let table = kafka("id INT", "debezium-avro-confluent");
+    assert_shows(&select(&folder, "*", &table, "events"), 0, &[r#"{"id":7}"#]);
+}
+
+#[test]
+fn each_command_takes_the_partitions_of_a_dump() {
+    let folder = samples("commands");
+    rows(select(&folder, "id", &kafka("id INT", "json"), "json.kcat"));
+    for command in ["check", "upgrade job.sql", "review job.sql", "campaign --seeds 0..2"] {
+        let line = format!("{command} job.sql --input t=json.kcat");
+        assert_shows(&folder.run(&Vec::from_iter(line.split(' '))), 0, &[]);
+    }
+}
+
+#[test]
+fn a_dump_without_its_beginning_or_with_two_topics_is_refused() {
+    let folder = samples("refused");
+    let (dump, table) = (folder.read("json.kcat"), kafka("id INT", "json"));
+    folder.write("tail", &dump[20..]);
+    assert_shows(&select(&folder, "*", &table, "tail"), 64, &["tail:1", "no complete line"]);
+    folder.write("mixed", &dump.replacen("json", "other", 1));
+    assert_shows(&select(&folder, "*", &table, "mixed"), 64, &["mixed:2", "one file per topic"]);
+    let both =
+        kafka("id INT, topic STRING METADATA VIRTUAL", "json").replace("orders", "json;other");
+    assert_eq!(rows(select(&folder, "*", &both, "mixed")).concat().matches("other").count(), 1);
 }
 
 #[test]

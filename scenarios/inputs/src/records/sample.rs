@@ -23,7 +23,7 @@ mod reader;
 type PlacedRecord = (Record, Option<u16>);
 
 const DAMAGED_HELP: &str = "if the file is cut or damaged, export it again";
-const COLUMNS_HELP: &str = "declare the columns with the names and types that the sample has";
+const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum BinaryFormat {

@@ -55,9 +55,8 @@ impl DumpFormat {
         let lines = Vec::from_iter(head.split(|byte| *byte == b'\n').filter(|it| is_record(it)));
         let text = as_text(lines.first()?);
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).unwrap_or_default();
-        let has = |field: &str| fields.contains_key(field);
-        let is_kcat = ["topic", "partition", "offset", "key", "payload"].into_iter().all(has);
-        if is_kcat && (has("tstype") || has("broker")) {
+        // The second line counts too, so that a damaged first one is not taken for a value.
+        if lines.iter().take(2).any(|line| is_kcat(line)) {
             return Some(DumpFormat::Kcat);
         }
         if name.ends_with(InputSource::RECORDS_ENDING) {
@@ -100,14 +99,26 @@ impl DumpFormat {
     }
 }
 
-/// Whether a column without parts has a value such as `{"string": "x"}`.
+fn is_kcat(line: &[u8]) -> bool {
+    let text = as_text(line);
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).unwrap_or_default();
+    let has = |field: &str| fields.contains_key(field);
+    ["topic", "partition", "offset", "key", "payload"].into_iter().all(has)
+        && (has("tstype") || has("broker"))
+}
+
+/// Whether a column without parts has a value such as `{"string": "x"}`, or the row of a change
+/// event is below the name of its type.
 fn has_union(line: &[u8], table: Option<&TableDescription>) -> bool {
     let types = ["string", "int", "long", "float", "double", "boolean", "bytes"];
     let row: serde_json::Value = serde_json::from_slice(line).unwrap_or_default();
     let columns = table.into_iter().flat_map(|table| &table.columns);
     let mut objects =
         columns.filter(|it| !it.ty.is_nested()).filter_map(|it| row[&it.name].as_object());
-    objects.any(|object| object.len() == 1 && types.iter().any(|name| object.contains_key(*name)))
+    let mut in_event = row["after"].as_object().into_iter().flatten();
+    in_event.any(|(name, _)| name.ends_with(".Value"))
+        || objects
+            .any(|object| object.len() == 1 && types.iter().any(|name| object.contains_key(*name)))
 }
 
 /// Returns a line of UTF-8 as it is, and any other with a character per byte: kcat copies the
