@@ -12,6 +12,7 @@ use stormglass_sql_functions::expression::{Expression, MAX_EXPRESSION_SIZE};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::stateless::constraints::SinkConstraints;
+use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_syntax::{Expr, Ident, OnConflict, Query};
 
 use crate::relation::pruning::{Pruning, prune_columns};
@@ -126,6 +127,21 @@ fn expressions_of(step: &Step) -> &[Expression] {
 }
 
 impl Insert {
+    /// Whether a window in event time follows a join with a table that has no watermarks. Only
+    /// the end of that table lets the window fire.
+    pub(crate) fn lacks_watermark_of(&self, table: usize, tables: &[Table]) -> bool {
+        let waits = |part: &Relation| match part.operator {
+            Operator::Step(Step::Windows(time, WindowAssigner { in_group_by: true, .. }))
+            | Operator::Sessions { time, in_group_by: true, .. } => {
+                part.inputs[0].stems_from_rowtime(time) && is_streamed(part, table)
+            }
+            _ => false,
+        };
+        let Table { description, watermark, .. } = &tables[table];
+        let has_watermark = watermark.is_some() || description.watermark.is_some();
+        !self.settings.is_batch && !has_watermark && self.relation.any(&waits)
+    }
+
     /// Whether a setting or a hint gives state a time to live.
     pub fn has_ttl(&self) -> bool {
         self.settings.state_ttl.is_some()
@@ -223,10 +239,14 @@ impl Job {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 
-    /// Whether an operator in batch mode can wait for the end of a table.
+    /// Whether an operator can wait for the end of a table: in batch mode, or for its only
+    /// watermark.
     pub fn awaits_end(&self, table: usize) -> bool {
         let waits = |part: &Relation| part.can_await_end() && is_streamed(part, table);
-        self.inserts.iter().any(|insert| insert.settings.is_batch && insert.relation.any(&waits))
+        self.inserts.iter().any(|insert| {
+            insert.settings.is_batch && insert.relation.any(&waits)
+                || insert.lacks_watermark_of(table, &self.tables)
+        })
     }
 
     /// Returns the length of the mini-batches in which a table sends its watermarks.

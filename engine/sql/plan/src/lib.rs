@@ -37,7 +37,7 @@ pub use stormglass_sql_functions::user_function::UserFunction;
 pub use stormglass_sql_operators::stateless::constraints::LengthEnforcer;
 pub use stormglass_sql_syntax::{OnConflict, parse_type};
 
-pub use crate::create_table::datagen::generator_rows;
+pub use crate::create_table::datagen::{generator_rows, is_bounded};
 pub use crate::physical::facts::PlannedJob;
 pub use crate::scenario_query::SqlPlan;
 pub use crate::script::{

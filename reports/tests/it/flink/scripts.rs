@@ -307,6 +307,27 @@ fn a_mistake_in_an_inline_script_shows_no_secret() {
     assert_shows(&folder.run(&["run", "job.toml"]), 64, &["SELEC"]);
 }
 
+#[test]
+fn a_window_after_a_join_waits_for_the_end_of_a_table_without_watermarks() {
+    for (table, code, words) in [("counts", 0, "holds"), ("clicks", 64, "until `clicks` ends")] {
+        let script = format!(
+            "CREATE TABLE views (t TIMESTAMP(3), WATERMARK FOR t AS t) WITH ('topic' = 'views')
+                LIKE clicks;
+            SELECT COUNT(*) FROM views v JOIN {table} o ON v.page = o.page
+            GROUP BY TUMBLE(t, INTERVAL '5' SECOND)"
+        );
+        assert_shows(&job("untimed-side", &script).run(&["run", "job.sql"]), code, &[words]);
+    }
+}
+
+#[test]
+fn a_look_up_takes_the_maximum_of_a_processing_time() {
+    let script = "SELECT c.page, n FROM (SELECT page, MAX(t) AS t
+            FROM (SELECT *, PROCTIME() AS t FROM clicks) GROUP BY page) AS c
+        LEFT JOIN counts FOR SYSTEM_TIME AS OF c.t AS p ON c.page = p.page";
+    assert_shows(&job("maximum-time", script).run(&["run", "job.sql"]), 0, &["holds"]);
+}
+
 const PAGES: &str = "\
 CREATE TABLE pages WITH ('table-name' = 'pages') LIKE counts;
 CREATE VIEW found AS SELECT c.page, p.page AS known, n FROM (SELECT *, PROCTIME() AS t FROM clicks)

@@ -3,10 +3,11 @@
 use std::ops::Range;
 
 use stormglass_sim::units::Names;
+pub use stormglass_sql::is_bounded;
 use stormglass_sql::physical::facts::{
     Caveat, CaveatKind, ExpiringState, PlannedJob, PlannedSink, StateContent,
 };
-use stormglass_sql::{Explanation, Script, duration_text, generator_rows};
+use stormglass_sql::{Explanation, Script, duration_text};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 /// The cause of a hazard. The guide shows the comments of the variants.
@@ -88,16 +89,6 @@ pub struct PlanHazard {
     pub state: Option<ExpiringState>,
     /// Whether the cause is a change of a table that is looked up.
     pub is_lookup: bool,
-}
-
-/// Whether Flink reaches the end of a table that it reads.
-pub fn is_bounded(table: &TableDescription) -> bool {
-    match table.connector {
-        TableConnector::Filesystem => table.option("source.monitor-interval").is_none(),
-        TableConnector::Generator => matches!(generator_rows(table), Ok(Some(_))),
-        TableConnector::Jdbc => true,
-        _ => table.option("scan.bounded.mode").is_some_and(|mode| mode != "unbounded"),
-    }
 }
 
 /// Whether a source without state begins at the latest offsets.

@@ -181,3 +181,13 @@ fn faker_call(call: &str) -> TemplatePart {
     };
     part.unwrap_or(TemplatePart::Word(method))
 }
+
+/// Whether Flink reaches the end of a table that it reads.
+pub fn is_bounded(table: &TableDescription) -> bool {
+    match table.connector {
+        TableConnector::Filesystem => table.option("source.monitor-interval").is_none(),
+        TableConnector::Generator => matches!(generator_rows(table), Ok(Some(_))),
+        TableConnector::Jdbc => true,
+        _ => table.option("scan.bounded.mode").is_some_and(|mode| mode != "unbounded"),
+    }
+}

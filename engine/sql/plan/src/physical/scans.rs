@@ -18,10 +18,11 @@ use stormglass_sql_operators::stateless::chain::Chain;
 use stormglass_sql_operators::stateless::changelog::ChangeCodes;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
-use stormglass_sql_syntax::{TextRange, fail_at};
+use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
 use super::bolts::{constant_key, field_names, output_fields_after};
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
+use crate::create_table::datagen::is_bounded;
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::unstable_columns;
 use crate::relation::{Operator, Relation, count_scans};
@@ -150,6 +151,19 @@ impl PhysicalPlanner<'_> {
             self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &table.columns, steps)
         };
         Stream::new(name, changes, steps)
+    }
+
+    /// Refuses a window that waits for the end of a table which need not end.
+    pub(super) fn check_windows_fire(&self) -> SqlResult {
+        for (at, Table { description: table, .. }) in self.tables.iter().enumerate() {
+            if !is_bounded(table) && self.insert.lacks_watermark_of(at, self.tables) {
+                let name = &table.declared_name;
+                let message = format!("no window fires until `{name}` ends: it has no watermarks");
+                let help = "declare a WATERMARK for it, or join it after the window";
+                return fail_at(&self.insert.location, message, help);
+            }
+        }
+        Ok(())
     }
 
     /// Whether a spout appends a constant as its event time, only to send the final watermark.

@@ -31,6 +31,7 @@ impl<'a> PhysicalPlanner<'a> {
     pub(super) fn plan_insert(&mut self) -> SqlResult<SinkInput> {
         let (insert, target) = (self.insert, self.target());
         let (query, columns) = (&insert.relation, &insert.relation.columns);
+        self.check_windows_fire()?;
         // The operators of this insert read and set these two while they are planned.
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
         self.has_mini_batch = false;

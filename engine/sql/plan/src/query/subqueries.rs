@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{
     Expr, ExprKind, Query, SqlResult, TextRange, conjuncts, fail_at, or_use_flink,
 };
@@ -40,7 +41,11 @@ impl ScalarSubqueries {
     fn add(&self, subquery: Subquery, location: &TextRange) -> SqlResult<Expression> {
         check_one_column(&subquery, location)?;
         if !subquery.is_single_row {
-            let help = "select one aggregate, such as MAX(...), or add LIMIT 1";
+            let is_user_call =
+                |it: &Expression| matches!(it.node, Node::Call(Operation::StandIn(_), _));
+            let help = match subquery.relation.any(&|part| matches!(&part.operator, Operator::Step(Step::Project(all)) if all.iter().any(is_user_call))) {
+true => "a user-defined aggregate needs its code: add --flink DIR --class-path JAR",
+false => "select one aggregate, such as MAX(...), or add LIMIT 1", };
             return fail_at(location, "this query can have several rows", help);
         }
         let columns = &subquery.relation.columns;

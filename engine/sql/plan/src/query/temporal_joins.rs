@@ -42,8 +42,12 @@ impl Planner<'_> {
         let places = Places { table: &clause.source.location, condition: location };
         let left_scope = Scope(scope.0[..width].to_vec());
         let left = left_scope.binder();
+        let column = left.bind_expr(time).ok().and_then(|time| time.as_column());
+        let is_aggregated = column.is_some_and(|at| join.inputs[0].aggregates_proctime(at));
         // Flink also takes the processing time of the table that is looked up.
-        if is_proctime(time, &left).or_else(|_| is_proctime(time, &Binder { scope, ..left }))? {
+        if is_aggregated
+            || is_proctime(time, &left).or_else(|_| is_proctime(time, &Binder { scope, ..left }))?
+        {
             self.check_lookup(&join.inputs, on, places)?;
             let (on, location) = (std::mem::take(on), location.clone());
             join.operator = Operator::LookupJoin { is_outer: clause.keeps_left, on, location };

@@ -51,15 +51,26 @@ impl Relation {
     /// Whether a column has the type of an event time while Flink validates the query. Windows in
     /// `GROUP BY` and versioned views ask for no more.
     pub(crate) fn stems_from_rowtime(&self, at: usize) -> bool {
+        self.stems_from(Role::Rowtime, at)
+    }
+
+    /// Whether a column is the `MIN` or `MAX` of a processing time, as a look-up accepts it.
+    pub(crate) fn aggregates_proctime(&self, at: usize) -> bool {
+        self.lineage(at).last().is_some_and(|(part, at)| {
+            matches!(part.operator, Operator::Group { .. }) && part.stems_from(Role::Proctime, at)
+        })
+    }
+
+    fn stems_from(&self, role: Role, at: usize) -> bool {
         self.lineage(at).any(|(part, at)| match &part.operator {
             Operator::Group { keys, calls, .. } if at >= keys.len() => {
                 let call = &calls[at - keys.len()];
                 matches!(call.function, Aggregate::Minimum | Aggregate::Maximum)
                     && call.args[0]
                         .as_column()
-                        .is_some_and(|at| part.inputs[0].stems_from_rowtime(at))
+                        .is_some_and(|at| part.inputs[0].stems_from(role, at))
             }
-            _ => part.columns[at].role == Role::Rowtime,
+            _ => part.columns[at].role == role,
         })
     }
 
