@@ -1,10 +1,11 @@
 //! The short report of a run: the verdict, its remedy, all warnings, the faults, a few rows, and
 //! the command that repeats the run.
 
-use stormglass_format::scenario::{InputSource, PaceSource, ScenarioScript};
+use stormglass_format::scenario::{InputSource, PaceSource, RecordedPace, ScenarioScript};
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
 use stormglass_sim::time::Span;
+use stormglass_sql::duration_text;
 use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
@@ -182,8 +183,10 @@ impl Report<'_> {
             }
         };
         let sources = distinct(input.pace.values().map(describe)).join("; ");
-        let [recorded, simulated] = [input.recorded, input.duration].map(words::span);
-        let slower = (input.duration > input.recorded * 2).then(|| format!(", in {simulated}"));
+        let [recorded, simulated] =
+            [input.recorded, input.duration].map(|span| duration_text(span.as_millis()));
+        let is_slower = input.duration > input.recorded * 2 + RecordedPace::FIRST_ARRIVAL;
+        let slower = is_slower.then(|| format!(", in {simulated}"));
         (!sources.is_empty())
             .then(|| format!("{recorded} of samples{}: {sources}", slower.unwrap_or_default()))
     }

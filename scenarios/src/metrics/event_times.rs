@@ -22,6 +22,8 @@ pub(crate) struct EventTimes {
 /// A time during which a partition held back the watermark of a bolt.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct WatermarkStall {
+    /// Number of samples in which other partitions advanced.
+    pub(crate) advances: u64,
     pub(crate) length: Span,
     pub(crate) source: SpoutPartition,
     pub(crate) highest_time: Option<i64>,
@@ -40,6 +42,8 @@ pub(crate) struct SourceTime {
     advanced_at: Instant,
     /// Time since `advanced_at` for which it held back a watermark while other sources advanced.
     stalled: Span,
+    /// Number of samples that added to `stalled`.
+    stalled_samples: u64,
     /// Last sample that added to `stalled`.
     stalled_at: Instant,
 }
@@ -60,7 +64,7 @@ impl EventTimes {
                 if read.highest > known.highest {
                     known.highest = read.highest;
                     known.advanced_at = now;
-                    known.stalled = Span::ZERO;
+                    (known.stalled, known.stalled_samples) = (Span::ZERO, 0);
                 }
                 let watermark_of =
                     |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
@@ -78,10 +82,12 @@ impl EventTimes {
             }
             if time.stalled_at < now {
                 time.stalled += interval;
+                time.stalled_samples += 1;
                 time.stalled_at = now;
                 self.sources.insert(source, time);
             }
             let stall = WatermarkStall {
+                advances: time.stalled_samples,
                 length: time.stalled,
                 source,
                 highest_time: time.highest,

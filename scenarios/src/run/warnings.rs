@@ -33,6 +33,8 @@ use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
+/// The same at a recorded pace, as a number of advances of other partitions.
+const STALL_ADVANCES: u64 = 20;
 /// Maximum number of records per file that are searched for the causes of defects of Flink.
 const SEARCHED_RECORDS: usize = 1_000;
 
@@ -421,6 +423,10 @@ enum Stall {
 fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> Vec<Warning> {
     let (dataflow, log) = (&cluster.world.watcher().checkers.dataflow, &cluster.setup.log);
     let (mut warnings, mut reported) = (Vec::new(), Vec::new());
+    let idles = |spout| {
+        let source = dataflow.topology.component(spout).timing.source;
+        source.is_some_and(|source| source.strategy.idle.is_some())
+    };
     for component in event_time_bolts(dataflow) {
         let last = event_times.slowest(dataflow, component).filter(|_| log.is_unbounded);
         let current_stall = last.and_then(|(source, time)| {
@@ -431,10 +437,14 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
             (waiting > 0).then_some((source, time.highest, Stall::Current { waiting }))
         });
         let longest = event_times.longest_stalls.get(&component.id);
-        let past_stall = longest.filter(|stall| stall.length >= STALL_THRESHOLD).map(|stall| {
-            let is_paced = cluster.setup.scenario.pace.epoch.is_some();
-            let time = if is_paced { stall.with_pauses } else { stall.length };
-            (stall.source, stall.highest_time, Stall::Past(time))
+        let past_stall = longest.and_then(|stall| {
+            let time = match cluster.setup.scenario.pace.epoch {
+                None => Some(stall.length).filter(|length| *length >= STALL_THRESHOLD),
+                // Pauses are usual in a sample, and an idle timeout says how long they may be.
+                Some(_) => (stall.advances >= STALL_ADVANCES && !idles(stall.source.0))
+                    .then_some(stall.with_pauses),
+            };
+            Some((stall.source, stall.highest_time, Stall::Past(time?)))
         });
         let stall = current_stall.or(past_stall).filter(|(source, ..)| !reported.contains(source));
         let Some((source @ (spout, partition), highest, extent)) = stall else { continue };
@@ -442,9 +452,7 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
         let (topic, partition) = dataflow.topology.topic_of(partition);
         let (bolt, topic) = (component_name(component), Name(topic.to_string()));
         let newest = highest.map(|time| Name(timestamp_text(time)));
-        let spout = dataflow.topology.component(spout);
-        let (strategy, spout) = (spout.timing.source, component_name(spout));
-        let idles = strategy.is_some_and(|source| source.strategy.idle.is_some());
+        let (idles, spout) = (idles(spout), component_name(dataflow.topology.component(spout)));
         warnings.push(match extent {
             Stall::Current { waiting } => {
                 Warning::WatermarkStands { bolt, waiting, spout, topic, partition, newest, idles }

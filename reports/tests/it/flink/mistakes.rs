@@ -67,6 +67,7 @@ fn a_run_names_each_mistake_with_its_cause() {
     const IDLE: &str = "SET 'table.exec.source.idle-timeout' = '5 min';";
     let correct = run("mistakes-named", JOB);
     assert_says(&correct, 0, &["the result is what the script means", "27 rows of unpaid"]);
+    assert!(!correct.out.contains("warning"), "{}", correct.out);
     for (right, wrong, code, cause) in [
         ("EXECUTE", "SET 'table.exec.state.ttl' = '30 min'; EXECUTE", 1, "hazard: ttl"),
         (IDLE, "", 0, "of topic rates; an idle timeout"),

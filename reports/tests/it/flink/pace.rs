@@ -54,10 +54,18 @@ fn a_time_to_live_expires_only_in_a_longer_pause() {
 }
 
 #[test]
+fn an_upgrade_keeps_the_pace_also_in_its_case() {
+    let folder = job("upgrade", EXPIRING, &[0, 1, 2, 3, 4, 5, 3 * DAY]);
+    folder.shell("stormglass upgrade job.sql job.sql --input t=t.jsonl --case a.case.json");
+    assert!(folder.read("a.case.json").contains(&format!("{}000000000", 3 * DAY + 1)));
+    assert_says(&folder.shell("stormglass replay a.case.json"), 0, &["restores"]);
+}
+
+#[test]
 fn a_late_time_a_wrong_clock_and_a_placeholder_make_no_pause() {
     let seconds = [-START_MS / 1_000, 0, 1, 2, -9 * DAY, 3, 4, 9 * DAY, 5, 6, 7, 8, 30_000 * DAY];
     let output = job("outliers", EXPIRING, &seconds).shell(RUN);
-    assert_says(&output, 0, &["holds", "8.000 s of samples"]);
+    assert_says(&output, 0, &["holds", "8 s of samples"]);
 }
 
 #[test]

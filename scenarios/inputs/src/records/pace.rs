@@ -21,8 +21,6 @@ const HOUR_MS: i64 = 3_600_000;
 const MAX_DISTANCE_MS: u64 = 5 * 365 * 24 * HOUR_MS as u64;
 /// Longest time in which a tool copies a file into a topic.
 const BULK_LOAD_MS: u64 = 20_000;
-/// Arrival of the earliest recorded time. The job has started by then.
-const FIRST_ARRIVAL: Span = Span::secs(1);
 /// Gap between records that arrive at once.
 const MIN_GAP: Span = Span::micros(1);
 /// Longest gap before a record that does not advance the time.
@@ -169,7 +167,9 @@ impl<'a> Sample<'a> {
             let mut arrivals = Vec::with_capacity(times.len());
             for series in times.chunk_by(|_, next| next.is_none()) {
                 let next = times.get(arrivals.len() + series.len()).copied().flatten();
-                let start = series[0].or(next).map_or(Instant::ZERO + FIRST_ARRIVAL, arrival_of);
+                let start = series[0]
+                    .or(next)
+                    .map_or(Instant::ZERO + RecordedPace::FIRST_ARRIVAL, arrival_of);
                 let count = series.len() as u64;
                 let room = next.map(|next| arrival_of(next).since(start).scale(1, count));
                 let gap = room.map_or(max_gap, |room| room.min(max_gap));
@@ -273,11 +273,13 @@ pub fn keep_pace(
         pace.recorded = Span::millis(last.abs_diff(first));
         let length = if may_slow_down { pace.recorded.max(min_length) } else { pace.recorded };
         let arrival_of = |time: i64| {
-            Instant::ZERO + FIRST_ARRIVAL + length.scale(time.abs_diff(first), last.abs_diff(first))
+            Instant::ZERO
+                + RecordedPace::FIRST_ARRIVAL
+                + length.scale(time.abs_diff(first), last.abs_diff(first))
         };
         samples.iter_mut().filter(|it| it.has_times()).for_each(|it| it.follow(&arrival_of));
         pace.epoch = Some(match is_plausible_time(first) {
-            true => Span::millis(first.unsigned_abs()) - FIRST_ARRIVAL,
+            true => Span::millis(first.unsigned_abs()) - RecordedPace::FIRST_ARRIVAL,
             false => scenario.clock_epoch(),
         });
     } else if scenario.origin.script().is_none() {

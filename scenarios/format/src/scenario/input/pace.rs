@@ -41,6 +41,11 @@ pub struct RecordedPace {
     pub busy: BusyTime,
 }
 
+impl RecordedPace {
+    /// Arrival of the earliest recorded time. The job has started by then.
+    pub const FIRST_ARRIVAL: Span = Span::secs(1);
+}
+
 /// The periods in which records arrive. Shares of the input refer to these, because a fault in a
 /// quiet night tests little. Without periods, all time is busy.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
