@@ -3,6 +3,7 @@
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::Node;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
@@ -30,7 +31,11 @@ fn ranks_places(relation: &Relation) -> bool {
     let (input, Some(first)) = (&relation.inputs[0], order.first()) else { return false };
     let is_bound =
         |at: &usize| matches!(input.columns[*at].role, Role::WindowStart | Role::WindowEnd);
-    *to > 1 || partition.iter().all(is_bound) || is_score(input, first.column)
+    // Without PARTITION BY, the planner appends a constant key.
+    let is_global = matches!(&input.operator, Operator::Step(Step::Extend(keys))
+        if partition[..] == [input.width() - 1]
+            && keys.last().is_some_and(|key| matches!(key.node, Node::Literal(_))));
+    *to > 1 || is_global || partition.iter().all(is_bound) || is_score(input, first.column)
 }
 
 /// Whether a column is the count, sum or average of a group.
