@@ -159,7 +159,7 @@ pub fn search_hazards(
         check.unshown.append(&mut check.order_hazards);
         for (trial, _) in &check.tried {
             if let CheckTrial::KnownLateness(at) = trial
-                && subject.sink.relation.uses_event_time()
+                && subject.can_drop_late_rows()
             {
                 let table = &script.job.tables[*at].description;
                 check.unshown.push(PlanHazard::of_table(HazardKind::LateRows, &insert.sink, table));

@@ -36,7 +36,8 @@ fn a_tie_for_a_place_is_a_warning_and_hides_no_tie_of_versions() {
     let folder = Folder::new("facts-ties");
     let sums = "(SELECT id, k, SUM(v) AS v FROM t GROUP BY id, k)";
     for query in [
-        &top(2, "ORDER BY v", "t"),
+        &top(2, "PARTITION BY id ORDER BY v", "t"),
+        &top(1, "ORDER BY v", "t"),
         &top(1, "PARTITION BY id ORDER BY v", sums),
         "SELECT k FROM t ORDER BY v LIMIT 1",
     ] {
@@ -106,8 +107,8 @@ fn a_sample_adds_hazards_and_hides_none() {
     let last = "SELECT LAST_VALUE(v) FROM t WHERE k * k - k = 22188810
         GROUP BY TUMBLE(ts, INTERVAL '30' DAY)";
     assert_check(&folder, last, SAMPLE, 1, "one partition is read after the others");
-    let join = format!("{TTL} SELECT id, rate FROM t JOIN r ON t.k = r.k");
-    assert_check(&folder, &join, SAMPLE, 1, "rows of your sample");
+    let join = "SELECT id, rate FROM t JOIN r ON t.k = r.k";
+    assert_check(&folder, join, SAMPLE, 0, "clear");
     let latest = top(1, "PARTITION BY id ORDER BY ts DESC", "t");
     assert_check(&folder, &latest, SAMPLE, 1, "hazard: arrival-order");
     assert_check(&folder, HOURLY, SAMPLE, 0, "clear");
@@ -146,4 +147,25 @@ fn a_project_states_facts_that_hold_in_each_partition() {
     assert_prints(&folder, "check . --seeds 20", 0, "assumed  t: at most 2s late");
     folder.write("t.json", &(punctual + &dumped(0, 10)));
     assert_prints(&folder, "check . --seeds 20", 64, "line 3 is 10 s behind line 2");
+}
+
+#[test]
+fn the_faults_of_sampled_change_events_are_tried() {
+    let folder = Folder::new("facts-changes");
+    let row =
+        |k: u32, rate: &str| format!(r#"{{"k":{k},"rate":{rate},"ts":"2024-03-01 00:00:00"}}"#);
+    let insert = format!(r#"{{"op":"c","after":{}}}"#, row(1, "5"));
+    let update = |old, new| format!(r#"{{"op":"u","before":{old},"after":{new}}}"#);
+    for (second, code, part) in [
+        (update(row(1, "5"), row(1, "6")), 0, "clear"),
+        (insert.clone(), 1, "hazard: duplicates"),
+        (update(row(1, "5"), row(2, "5")), 0, "line 2 changes a PRIMARY KEY"),
+        (update(row(2, "5"), row(2, "6")), 0, "line 2 retracts a row"),
+        (update(row(1, "null"), row(1, "6")), 1, "hazard: partial-old-row"),
+    ] {
+        folder.write("r.jsonl", &format!("{insert}\n{second}"));
+        let table = RATES.replace("WATERMARK FOR ts AS ts", "note STRING");
+        folder.write("job.sql", &format!("{table} SELECT SUM(rate) FROM r"));
+        assert_prints(&folder, "check job.sql --seeds 30 --input r=r.jsonl", code, part);
+    }
 }

@@ -47,8 +47,8 @@ impl UserData {
         let mut flaws = Vec::new();
         for (at, table) in job.tables.iter().enumerate() {
             if table.description.storage == storage && job.is_read(at) {
-                self.samples[at] =
-                    Some(TableSample::read(table, self.facts(at), records, &mut flaws));
+                let sample = TableSample::read(table, self.facts(at), records);
+                flaws.extend_from_slice(&self.samples[at].insert(sample).flaws);
             }
         }
         flaws
@@ -60,6 +60,10 @@ impl UserData {
 
     pub(crate) fn sample(&self, table: usize) -> Option<&TableSample> {
         self.samples.get(table)?.as_ref()
+    }
+
+    pub fn flaws(&self, table: usize) -> &[SampleFlaw] {
+        self.sample(table).map_or(&[], |sample| &sample.flaws)
     }
 
     pub fn is_never_deleted(&self, table: usize) -> bool {

@@ -213,7 +213,7 @@ impl Subject<'_> {
             // The hazard of another order is the last, after those of any replay.
             ReplayOrder => Vec::from_iter(planned(&[Recovery]).pop()),
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
-            QuietTable(at) | KnownLateness(at) => in_table(Some(at)),
+            QuietTable(at) | KnownLateness(at) | KnownFault(at, _) => in_table(Some(at)),
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),
         };
         if causes.is_empty() && self.hosted.is_some() && trial == Pauses {
@@ -239,7 +239,9 @@ impl Subject<'_> {
         let bolt = match &cause.state {
             Some(state) => &state.bolt,
             None if trial.has_late_rows() => &rules.iter().find(|rule| is_lateness(rule))?.bolt,
-            None if matches!(trial, CheckTrial::FaultyRecord(_)) => &rules.first()?.bolt,
+            None if matches!(trial, CheckTrial::FaultyRecord(_) | CheckTrial::KnownFault(..)) => {
+                &rules.first()?.bolt
+            }
             None => return None,
         };
         self.operators.iter().find(|operator| operator.component == *bolt).cloned()

@@ -241,7 +241,9 @@ impl Subject<'_> {
         let mut meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
         meaning.sort_maps();
         let result = match self.run_hosted(hosted, &input.schedule) {
-            Err(Void::Fails(error)) if !matches!(trial, CheckTrial::FaultyRecord(_)) => {
+            Err(Void::Fails(error))
+                if !matches!(trial, CheckTrial::FaultyRecord(_) | CheckTrial::KnownFault(..)) =>
+            {
                 return Ok(Comparison::failed(input, error, &own_table));
             }
             result => ScheduleResult { rules: own.rules, ..result? },

@@ -2,10 +2,12 @@
 
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
+use stormglass_generated_rows::user_data::FlawKind;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_operators::stateless::Step;
 
 use super::case::{Case, CaseRows, versioned_tables};
 use super::finding::Blame;
@@ -94,12 +96,37 @@ impl Subject<'_> {
         add(has_no_bound, FaultyRecord(LateRows), false);
         // A row from the future makes the next one late.
         add(has_no_bound, FaultyRecord(Watermark), false);
+        for at in read.iter().copied().filter(|at| self.script.job.is_streamed(*at)) {
+            for flaw in data.flaws(at) {
+                let kind = match flaw.kind {
+                    FlawKind::RepeatedKey => Duplicates,
+                    FlawKind::PartialOldRow => PartialOldRow,
+                    FlawKind::KeyChange => KeyChange,
+                    _ => continue,
+                };
+                add(tables[at].mode == ChangelogMode::All, KnownFault(at, kind), true);
+            }
+        }
         let reads_changes = read.iter().any(|at| tables[*at].mode == ChangelogMode::All);
         for kind in [Duplicates, PartialOldRow, UnknownRetraction, LostUpdate, KeyChange, Disorder]
         {
             add(reads_changes, FaultyRecord(kind), false);
         }
         trials
+    }
+
+    /// Whether an operator waits for the watermark. Rankings are left to the cases: few of them do.
+    pub(super) fn can_drop_late_rows(&self) -> bool {
+        use Operator::{Join, Match, Over, Sessions, Sort};
+        self.sink.relation.any(&|part| match part.operator {
+            Operator::Step(Step::Windows(..))
+            | Sessions { .. }
+            | Over { .. }
+            | Match(..)
+            | Sort(_) => true,
+            Join { .. } => part.uses_event_time(),
+            _ => false,
+        })
     }
 
     /// Returns the delay of a table's watermark in milliseconds.
@@ -240,6 +267,7 @@ impl Subject<'_> {
                 others.any(|(other, _)| other.time > event.time && other.time - delay >= event.time)
             });
             let data = self.source.data();
+            let is_in = |at| self.source.readers(at).any(|reader| reader == event.table);
             match trial {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
@@ -247,13 +275,12 @@ impl Subject<'_> {
                         && case.events.last().is_some_and(|(last, _)| !std::ptr::eq(last, event))
                 }
                 CheckTrial::LateRow => is_late_at_the_end && table.mode == ChangelogMode::Insert,
+                CheckTrial::KnownFault(at, _) => is_in(at),
                 CheckTrial::KnownLateness(at) => {
                     let is_within_bound = |(other, _): &(TableEvent, bool)| {
                         other.table != event.table || other.time - event.time <= data.lateness(at)
                     };
-                    self.source.readers(at).any(|reader| reader == event.table)
-                        && is_late_at_the_end
-                        && case.events.iter().all(is_within_bound)
+                    is_in(at) && is_late_at_the_end && case.events.iter().all(is_within_bound)
                 }
                 CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark)
                     if data.stated_lateness(event.table).is_some() =>
@@ -281,6 +308,7 @@ impl Subject<'_> {
             | CheckTrial::Reordering
             | CheckTrial::LateRow
             | CheckTrial::KnownLateness(_)
+            | CheckTrial::KnownFault(..)
             | CheckTrial::FaultyRecord(_) => {
                 let mut places: Vec<usize> = (0..case.events.len())
                     .filter(|at| can_be_struck(&case.events[*at].0))

@@ -45,6 +45,11 @@ pub enum CheckTrial {
     /// One record has this fault.
     #[serde(serialize_with = "write_kind", deserialize_with = "read_kind")]
     FaultyRecord(HazardKind),
+    /// One change event of the table with this index has a fault that its sample has.
+    KnownFault(
+        usize,
+        #[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] HazardKind,
+    ),
 }
 
 fn write_kind<S: Serializer>(kind: &HazardKind, serializer: S) -> Result<S::Ok, S::Error> {
@@ -76,7 +81,7 @@ impl CheckTrial {
             CheckTrial::QuietTable(_) => HazardKind::StuckWatermark,
             CheckTrial::BriefDeletes => HazardKind::BriefDelete,
             CheckTrial::SharedKeys => HazardKind::SinkKey,
-            CheckTrial::FaultyRecord(kind) => kind,
+            CheckTrial::FaultyRecord(kind) | CheckTrial::KnownFault(_, kind) => kind,
         })
     }
 

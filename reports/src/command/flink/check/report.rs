@@ -157,7 +157,7 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::BriefDeletes => "brief deletes",
         CheckTrial::OtherJson => "other JSON",
         CheckTrial::SharedKeys => "shared keys",
-        CheckTrial::FaultyRecord(kind) => kind.name(),
+        CheckTrial::FaultyRecord(kind) | CheckTrial::KnownFault(_, kind) => kind.name(),
     }
 }
 

@@ -65,9 +65,12 @@ fn flaw_text(flaw: &SampleFlaw, place: &dyn Fn(Root) -> String) -> String {
             "{own} has the key of {earlier} in another partition, so either can be read last; \
              partition the topic by the PRIMARY KEY"
         ),
-        FlawKind::RepeatedKey => format!(
-            "{own} inserts the PRIMARY KEY of {earlier} again; the cases leave such records out \
-             (--try duplicates)"
+        FlawKind::RepeatedKey => format!("{own} inserts the PRIMARY KEY of {earlier} again"),
+        FlawKind::PartialOldRow => format!("the old row in {own} lacks values of {earlier}"),
+        FlawKind::KeyChange => format!("{own} changes a PRIMARY KEY"),
+        FlawKind::UnknownOldRow => format!(
+            "{own} retracts a row that the sample does not have; if the topic lacks it too, add \
+             --try unknown-retraction,duplicates"
         ),
     }
 }
@@ -135,7 +138,10 @@ impl GivenData {
                 } else if matches!(flaw.kind, FlawKind::Unreadable(_)) {
                     return Err(Diagnostic::new(file, text).help("correct the record or the table"));
                 }
-                self.warnings.push(format!("{file}: {text}"));
+                let warning = format!("{file}: {text}");
+                if !self.warnings.contains(&warning) {
+                    self.warnings.push(warning);
+                }
             }
         }
         Ok(())

@@ -40,6 +40,11 @@ pub enum FlawKind {
     SplitKey,
     /// A key that exists is inserted.
     RepeatedKey,
+    /// An old row has nulls in place of its values.
+    PartialOldRow,
+    /// An old row is not among the rows that the earlier records leave.
+    UnknownOldRow,
+    KeyChange,
 }
 
 #[derive(Debug)]
@@ -60,6 +65,8 @@ pub(crate) struct TableSample {
     pub(crate) lateness: i64,
     /// The time at which the run starts, by the first event time or else timestamp.
     pub(crate) origin: Option<i64>,
+    /// One flaw of each kind.
+    pub(crate) flaws: Vec<SampleFlaw>,
 }
 
 struct SampleReader<'a> {
@@ -67,7 +74,6 @@ struct SampleReader<'a> {
     facts: &'a TableFacts,
     physical: Vec<usize>,
     sample: TableSample,
-    flaws: &'a mut Vec<SampleFlaw>,
     /// The index of the last change of each id.
     last: BTreeMap<Vec<Value>, usize>,
     /// Without a key: the ids of the rows that exist, by their physical columns.
@@ -84,7 +90,6 @@ impl TableSample {
         table: &Table,
         facts: &TableFacts,
         records: &[(Root, Record)],
-        flaws: &mut Vec<SampleFlaw>,
     ) -> TableSample {
         let mut unpruned = table.clone();
         let mut used = Vec::from_iter(table.computed.iter().map(Option::is_none));
@@ -97,7 +102,6 @@ impl TableSample {
             facts,
             physical,
             sample,
-            flaws,
             last,
             live,
             updated,
@@ -125,8 +129,8 @@ impl SampleReader<'_> {
     fn note(&mut self, kind: FlawKind, position: Root, earlier: Root, fact: Option<&String>) {
         let flaw = SampleFlaw { kind, position, earlier, fact: fact.cloned() };
         let class = |flaw: &SampleFlaw| (discriminant(&flaw.kind), flaw.fact.is_some());
-        match self.flaws.iter_mut().find(|other| class(other) == class(&flaw)) {
-            None => self.flaws.push(flaw),
+        match self.sample.flaws.iter_mut().find(|other| class(other) == class(&flaw)) {
+            None => self.sample.flaws.push(flaw),
             Some(other) if matches!(flaw.kind, FlawKind::Late(_)) => *other = flaw,
             Some(_) => {}
         }
@@ -149,6 +153,9 @@ impl SampleReader<'_> {
             self.check_identifiers(&row, position);
         }
         let (id, time) = (self.id(kind, &row), self.time(kind, &row, position, record));
+        if table.mode == ChangelogMode::All {
+            self.check_change(kind, &id, &row, position);
+        }
         if kind == RowKind::UpdateBefore {
             self.updated = Some(id);
             return;
@@ -165,6 +172,27 @@ impl SampleReader<'_> {
         }
         self.last.insert(id.clone(), self.sample.changes.len());
         self.sample.changes.push(SampledChange { id, row, deletes, time, is_first, position });
+    }
+
+    /// Notes the faults of a change event, which a history made of its rows does not have.
+    fn check_change(&mut self, kind: RowKind, id: &[Value], row: &[Value], position: Root) {
+        if kind.adds() {
+            if self.updated.take().is_some_and(|old| kind == RowKind::UpdateAfter && old != id) {
+                self.note(FlawKind::KeyChange, position, position, None);
+            }
+            return;
+        }
+        let last = self.last.get(id).map(|at| &self.sample.changes[*at]);
+        let Some(last) = last.filter(|last| !last.deletes) else {
+            return self.note(FlawKind::UnknownOldRow, position, position, None);
+        };
+        let differing =
+            Vec::from_iter(self.physical.iter().filter(|at| last.row[**at] != row[**at]));
+        if !differing.is_empty() {
+            let is_partial = differing.iter().all(|at| row[**at] == Value::Null);
+            let kind = if is_partial { FlawKind::PartialOldRow } else { FlawKind::UnknownOldRow };
+            self.note(kind, position, last.position, None);
+        }
     }
 
     fn check_identifiers(&mut self, row: &[Value], position: Root) {
