@@ -43,6 +43,7 @@ mod sinks;
     let new = new.required_unless_present("base").conflicts_with("base");
     new.hide_short_help(false).help("The new script or project")
 }))]
+#[command(mut_arg("arguments", |arguments| arguments.index(3).hide(true)))]
 #[command(mut_arg("out", |out| out.help("Write the cases of the findings into a new folder")))]
 #[command(mut_arg("asked", |asked| asked.hide_short_help(true)))]
 #[command(mut_arg("seeds", |seeds| seeds.hide_short_help(true)))]
@@ -124,6 +125,13 @@ fn compare(
         ScriptVersion::new(parsed.script(), version.text(), parsed.unplanned.is_none())
     });
     findings.extend(project::findings(versions));
+    // A connector's path and a descriptor give records, too.
+    if findings.is_empty()
+        && was.is_spelt_like(&is)
+        && old.samples(seed).ok() != new.samples(seed).ok()
+    {
+        findings.push(project::edited(vec!["samples".into()]));
+    }
     report.is_changed = !findings.is_empty() || !was.is_spelt_like(&is);
     if !report.is_changed {
         return Ok(cases);

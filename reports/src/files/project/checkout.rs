@@ -45,7 +45,8 @@ impl Checkout {
     pub(super) fn read(&self, path: &str) -> Result<String, Diagnostic> {
         let shipped = || catalog::file(path).and_then(|file| file.into_text(path)).ok();
         read(&self.real(path)).or_else(|problem| {
-            let shipped = shipped().filter(|_| !self.real(path).exists());
+            let shipped =
+                shipped().filter(|_| self.0 == Path::new("") && !self.real(path).exists());
             shipped.ok_or(Diagnostic { source: path.into(), ..problem })
         })
     }

@@ -28,7 +28,7 @@ fn settings(version: &ProjectVersion) -> BTreeMap<&String, Vec<&String>> {
 }
 
 pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewFinding> {
-    let (mut findings, mut edited) = (Vec::new(), Vec::new());
+    let (mut findings, mut parts) = (Vec::new(), Vec::new());
     let keys = changed_keys(versions.map(settings));
     if !keys.is_empty() {
         let finding = ReviewFinding::note(Project, format!("other values of {}", list(&keys)));
@@ -52,19 +52,21 @@ pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewF
                 unjudged(&format!("left-out:{path}"), &format!("{path} changes, but is left out"))
             }
             ProjectPart::Configuration => {
-                edited.push("configuration (only its simulated options are compared)".into())
+                parts.push("configuration (only its simulated options are compared)".into())
             }
-            ProjectPart::Facts => edited.push("facts".into()),
-            ProjectPart::Allowed => edited.push("allowed hazards".into()),
-            ProjectPart::Sample(table) => edited.push(format!("sample of {table}")),
+            ProjectPart::Facts => parts.push("facts".into()),
+            ProjectPart::Allowed => parts.push("allowed hazards".into()),
+            ProjectPart::Sample(table) => parts.push(format!("sample of {table}")),
             ProjectPart::Expected(sink) => {
-                edited.push(format!("expected rows of {sink} (`run` compares them)"))
+                parts.push(format!("expected rows of {sink} (`run` compares them)"))
             }
         }
     }
-    if !edited.is_empty() {
-        let finding = ReviewFinding::note(Project, format!("edited: {}", list(edited)));
-        findings.push(finding.rated(Change, "the project changes"));
-    }
+    findings.extend((!parts.is_empty()).then(|| edited(parts)));
     findings
+}
+
+pub(super) fn edited(parts: Vec<String>) -> ReviewFinding {
+    let finding = ReviewFinding::note(Project, format!("edited: {}", list(parts)));
+    finding.rated(Change, "the project changes")
 }

@@ -91,7 +91,7 @@ impl ProjectVersion {
     }
 
     /// Reads the samples as `run` does, and returns their records by place.
-    fn samples(&self, seed: u64) -> Result<BTreeMap<String, GivenRecords>, Diagnostic> {
+    pub(crate) fn samples(&self, seed: u64) -> Result<BTreeMap<String, GivenRecords>, Diagnostic> {
         if !self.has_samples() {
             return Ok(BTreeMap::new());
         }
