@@ -23,6 +23,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
 use self::project::Project;
+pub use self::text::read;
 use crate::stderr::note;
 
 pub(crate) mod flink_config;
@@ -32,6 +33,7 @@ pub(crate) mod project;
 pub(crate) mod script;
 pub(crate) mod settings;
 mod spill;
+mod text;
 pub mod version;
 
 pub(crate) use stormglass_format::scenario::folder_of;
@@ -302,19 +304,6 @@ fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
         }
         None => Ok(settings.into_iter().map(Override::from).collect()),
     }
-}
-
-/// Reads a text file that an argument names. Line ends of Windows become `\n`.
-///
-/// # Errors
-/// If it cannot be read.
-pub fn read(path: &Path) -> Result<String, Diagnostic> {
-    std::fs::read_to_string(path).map(|text| text.replace("\r\n", "\n")).map_err(|error| {
-        Diagnostic::new(
-            &path.display().to_string(),
-            format!("cannot be read: {}", describe_io_error(&error)),
-        )
-    })
 }
 
 /// Reads a case file.

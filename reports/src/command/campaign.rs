@@ -89,7 +89,11 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
         let is_hosted = is_script && registry.flink().is_some();
         let implied = faults.into_iter().chain(is_hosted.then_some(files::jar::VARIATIONS));
         let settings = implied.map(Into::into).chain(args.settings.clone());
-        let (scenario, files) = files::load_job(name, &settings.collect::<Vec<_>>(), registry)?;
+        let (scenario, files) = match whole_catalog && files::project::is_project(name) {
+            // A folder of the user has the name of this scenario.
+            true => (stormglass_scenarios::catalog::load(name, &args.settings)?, Files::Shipped),
+            false => files::load_job(name, &settings.collect::<Vec<_>>(), registry)?,
+        };
         scenario.topology(registry)?;
         let scenario = Arc::new(scenario);
         let job = Job { scenario, files, bugs: planted.clone(), registry: registry.clone() };

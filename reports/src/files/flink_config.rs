@@ -24,7 +24,7 @@ pub(crate) fn settings(
     let fallback = if path.is_dir() { path.join("config.yaml") } else { path.into() };
     let path = files.find(|file| file.is_file()).unwrap_or(fallback);
     let source = path.display().to_string();
-    let (overrides, notes) = convert(&super::read(&path)?, &source, version, script)?;
+    let (overrides, notes) = convert(&super::text::read(&path)?, &source, version, script)?;
     crate::stderr::write(format_args!("{notes}"));
     Ok(overrides)
 }

@@ -12,10 +12,10 @@ use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::placeholders::Variables;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::problem::source_map::STATELESS_MARK;
 use stormglass_format::scenario::{
     Override, Scenario, ScenarioScript, flink_version, folder_of, is_jar, is_script,
 };
-use stormglass_format::source_map::STATELESS_MARK;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::catalog;
 use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
@@ -51,7 +51,12 @@ pub(crate) fn content(name: &str) -> FileContent {
 /// Whether [`Project::open`] takes a name on the command line.
 pub(crate) fn is_project(name: &str) -> bool {
     use FileContent::{DbtManifest, DbtProject, Manifest, ProjectFile, Sql};
-    Path::new(name).is_dir() && catalog::find(name).is_none()
+    // The user's own job must not get the verdict of a shipped scenario with its name.
+    let has_job = || {
+        let paths = Checkout::default().walk(Path::new(name), &[]).unwrap_or_default();
+        paths.iter().any(|path| is_project(path) || content(path) == FileContent::Flux)
+    };
+    Path::new(name).is_dir() && (catalog::find(name).is_none() || has_job())
         || matches!(content(name), Sql | Manifest | DbtManifest | DbtProject | ProjectFile)
 }
 

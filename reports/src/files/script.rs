@@ -34,7 +34,7 @@ pub(super) fn implied_scenario(
 
 /// Returns the output of a script that has `EXPLAIN` or `DESCRIBE`, but nothing to run.
 pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<String> {
-    let text = redact_secrets(&super::read(file.as_ref()).ok().filter(|_| is_script(file))?);
+    let text = redact_secrets(&super::text::read(file.as_ref()).ok().filter(|_| is_script(file))?);
     let parsed =
         ScenarioScript::parse(file, &text, &FlinkOptions::new(version), Vec::new()).ok()?;
     let texts = explanations(parsed.script()).into_iter();

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use stormglass_flink_rules::script_hazards;
 use stormglass_flink_rules::starts_at_end;
+use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
-use stormglass_format::source_map::ScriptPlace;
 use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};

@@ -7,14 +7,13 @@
 //! * `outline` finds the names that each statement declares and needs.
 //! * `selection` tells the jobs of a folder from its other SQL.
 //! * `linker` puts the statements in order.
+//! * `join` takes these steps.
 
-use stormglass_format::problem::Diagnostic;
-use stormglass_format::source_map::LEFT_OUT_MARK;
-
-use self::placeholders::Variables;
+use stormglass_format::problem::source_map::LEFT_OUT_MARK;
 
 pub mod content;
 pub mod dbt;
+mod join;
 mod linker;
 pub mod manifest;
 mod outline;
@@ -56,34 +55,6 @@ pub struct JoinedScript {
 }
 
 impl JoinedScript {
-    /// Joins the files of the project `name`. A script that is the only file keeps its form.
-    ///
-    /// # Errors
-    /// If a placeholder outside an option has no value, or a named file is a template of dbt.
-    pub fn new(
-        name: &str,
-        mut files: Vec<SqlFile>,
-        variables: &mut Variables<'_>,
-    ) -> Result<JoinedScript, Diagnostic> {
-        for file in &mut files {
-            if file.role == SqlRole::Named && dbt::is_template(&file.text) {
-                return Err(Diagnostic::new(&file.path, "this seems to be a model of dbt")
-                    .help("run `dbt compile`, and name the folder that has dbt_project.yml"));
-            }
-            file.text = variables.fill(file.text.trim_start_matches('\u{feff}'));
-        }
-        let mut script = JoinedScript::default();
-        match &files[..] {
-            [only] if only.path == name && only.line == 1 => script.text.clone_from(&only.text),
-            _ => {
-                let selected = selection::select(outline::outlines(files), &mut script);
-                linker::link(&selected, &mut script);
-            }
-        }
-        script.notes.extend(variables.account(name, &script.text)?);
-        Ok(script)
-    }
-
     /// Records that a file does not run. The verdict then says so.
     pub fn leave_out(&mut self, path: &str, reason: &'static str) {
         self.mark(LEFT_OUT_MARK, path);

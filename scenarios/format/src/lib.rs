@@ -8,7 +8,6 @@
 //!
 //! * [`units`]: numbers with units.
 //! * [`problem`]: error messages.
-//! * [`source_map`]: the files and lines of a script that joins several files.
 //! * [`json`]: settings as JSON.
 //! * [`secrets`]: takes passwords and tokens out of settings.
 //! * [`scenario`]: the contents of a scenario.
@@ -37,7 +36,6 @@ pub mod sample;
 pub mod scenario;
 pub mod schema;
 pub mod secrets;
-pub mod source_map;
 pub mod storm_topology;
 pub mod units;
 mod unsimulated;

@@ -9,6 +9,8 @@
 //!    | ^^^^^^^^^
 //! help: did you mean `interval`?
 //! ```
+//!
+//! [`source_map`] finds the file and line in a script that joins several files.
 
 use std::fmt;
 use std::ops::Range;
@@ -16,6 +18,7 @@ use std::ops::Range;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use stormglass_sim::time::Span;
 
+pub mod source_map;
 #[cfg(test)]
 mod tests;
 

@@ -10,7 +10,8 @@ use stormglass_format::scenario::is_script;
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_scenarios::catalog;
 
-use crate::files::{describe_io_error, read};
+use crate::files::describe_io_error;
+use crate::files::text::read;
 
 pub(super) const PROJECT_FILE: &str = "stormglass.toml";
 /// Folders of tools, which are not searched.

@@ -57,7 +57,7 @@ fn each_way_to_name_the_files_gives_the_same_rows() {
         shows(&folder, &format!("run {job} {ROWS}"), 0, &[TWO_OF_A]);
     }
     let first = shows(&folder, "run p/a.sql --init p/ddl", 0, &["holds"]);
-    assert_eq!(shows(&folder, first.split_once("rerun stormglass ").unwrap().1, 0, &[]), first);
+    assert_eq!(shows(&folder, first.split_once("rerun cargo run -- ").unwrap().1, 0, &[]), first);
     shows(&folder, "campaign p --seeds 1", 0, &["holds"]);
     shows(&folder, "run p --case p.json", 0, &[]);
     std::fs::remove_dir_all(folder.path("p")).unwrap();

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use stormglass_format::source_map::LINE_MARK;
+use stormglass_format::problem::source_map::LINE_MARK;
 use stormglass_sql_syntax::{Definition, ObjectKind, Statement};
 
 use super::outline::{FileStatement, Outline, PartialName, StatementKind};
@@ -317,8 +317,10 @@ impl<'a> Linker<'a> {
         let rank = |id: StatementId| {
             let open_parts = self.fits(id, self.statement(id).created()?, name)?;
             let file = &self.files[id.0];
-            let folders = path_of(file).iter().zip(path_of(&self.files[reader]));
-            let nearness = folders.take_while(|(ours, theirs)| ours == theirs).count();
+            let nearness = [self.running, reader].map(|user| {
+                let folders = path_of(file).iter().zip(path_of(&self.files[user]));
+                folders.take_while(|(ours, theirs)| ours == theirs).count()
+            });
             let rank = (Reverse(open_parts), id.0 == reader, nearness, !file.is_job());
             Some((rank, Reverse(id.0), id))
         };

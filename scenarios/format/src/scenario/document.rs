@@ -27,9 +27,9 @@ use super::script::{ScenarioScript, flink_version};
 use super::topology::component::FunctionSpec;
 use super::topology::jar::first_topic;
 use crate::jar::stand_in;
+use crate::problem::source_map::project_marks;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
-use crate::source_map::project_marks;
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
 /// scenarios are compared by content only.

@@ -20,7 +20,7 @@ use stormglass_sql::{
 use super::document::{add_script, parse_shipped};
 use super::topology::jar::is_jar;
 use crate::problem::Diagnostic;
-use crate::source_map::{LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, marked};
+use crate::problem::source_map::{LEFT_OUT_MARK, STATELESS_MARK, ScriptPlace, marked};
 
 /// Default number of generated rows per table.
 pub(super) const GENERATED_ROWS: u64 = 200;

@@ -11,8 +11,8 @@ use stormglass_flink::hazard_search::{
     OperatorSize, SinkCheck, StepEffects, judge, recorded_case, search_gap, text_of,
 };
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
+use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
-use stormglass_format::source_map::ScriptPlace;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
 use stormglass_sql_reference::schedule::{StepEnd, StepRecord};

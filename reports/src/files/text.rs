@@ -1,0 +1,19 @@
+//! Reads files of text.
+
+use std::path::Path;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_harness::output::describe_io_error;
+
+/// Reads a text file that an argument names. Line ends of Windows become `\n`.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read(path: &Path) -> Result<String, Diagnostic> {
+    std::fs::read_to_string(path).map(|text| text.replace("\r\n", "\n")).map_err(|error| {
+        Diagnostic::new(
+            &path.display().to_string(),
+            format!("cannot be read: {}", describe_io_error(&error)),
+        )
+    })
+}
