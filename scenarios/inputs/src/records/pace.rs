@@ -188,7 +188,7 @@ impl<'a> Sample<'a> {
         let rate = self.even_rate();
         let arrival = |old: Instant| match order.partition_point(|other| *other < old) {
             number if is_at_start => Instant::ZERO + MIN_GAP * (number as u64 + 1),
-            number if others.is_empty() => super::arrival(rate, number as u64),
+            number if others.is_empty() => Instant::ZERO + rate.time_for(number as u64 + 1),
             number => others[number * others.len() / order.len()],
         };
         self.arrivals = self.logs.iter().map(|log| log.arrivals().map(arrival).collect()).collect();

@@ -39,7 +39,7 @@ fn unknown_keys_and_values() {
       |
     5 | rain = true
       | ^^^^
-    help: keys are storm, lull
+    help: keys are storm, lull, skip-quiet
     "#);
     assert!(
         wrong("[weather]\nrain = true").contains("keys are name, summary, guarantee, topology")
