@@ -111,6 +111,7 @@ pub(crate) struct Metrics {
     latency: Histogram,
     checkpoint_time: Histogram,
     last_checkpoint_time: Span,
+    empty_checkpoint_time: Span,
     checkpoints: CheckpointFacts,
     last_trigger: Instant,
     /// Number of checkpoint aborts since the last completed checkpoint, by reason.
@@ -180,6 +181,7 @@ impl Metrics {
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
             last_checkpoint_time: Span::ZERO,
+            empty_checkpoint_time: Span::ZERO,
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
             aborted: SortedMap::new(),
@@ -567,11 +569,16 @@ impl Metrics {
         self.restarts.on_sample(now, &self.positions, lag <= normal_lag);
     }
 
-    /// Counts the samples and the empty checkpoints that a skip leaves out, each like the last one.
+    /// Takes the duration of the last checkpoint as that of the skipped ones.
+    pub(crate) fn on_empty_checkpoint(&mut self) {
+        self.empty_checkpoint_time = self.last_checkpoint_time;
+    }
+
+    /// Counts the samples and the empty checkpoints that a skip leaves out.
     pub(crate) fn on_skip(&mut self, now: Instant, skip: QuietSkip, checkpoints: u64) {
         self.checkpoints.triggered += checkpoints;
         self.checkpoints.completed += checkpoints;
-        self.checkpoint_time.add_times(self.last_checkpoint_time.as_nanos(), checkpoints);
+        self.checkpoint_time.add_times(self.empty_checkpoint_time.as_nanos(), checkpoints);
         self.last_trigger += skip.checkpoint_delay;
         let samples = self.faults_start.since(now).min(skip.length).as_nanos()
             / series::SAMPLE_INTERVAL.as_nanos();

@@ -89,6 +89,8 @@ pub struct Run {
     /// Remaining points at which the run reseeds its random numbers.
     forks: Vec<Fork>,
     next_sample: Instant,
+    /// Time between two samples at which a skip is tried again, because messages were in flight.
+    skip_retry: Option<Instant>,
     /// Cached result of `is_over` from the driver's last action.
     has_ended: bool,
     /// Time at which the run without faults will branch off.
@@ -199,6 +201,7 @@ impl Run {
             limits,
             forks,
             next_sample,
+            skip_retry: None,
             has_ended,
             baseline_at: None,
             origin: None,
@@ -217,6 +220,7 @@ impl Run {
             submitted: SubmittedRuns::default(),
             forks: Vec::new(),
             next_sample: now + SAMPLE_INTERVAL,
+            skip_retry: None,
             has_ended: false,
             baseline_at: None,
             origin: None,
@@ -280,7 +284,7 @@ impl Run {
 
     /// Runs until the driver next has something to do, at most until `until`.
     fn run_slice(&mut self, until: Instant) {
-        let others = [self.first.faults.next_due(), self.submitted.next_due()];
+        let others = [self.first.faults.next_due(), self.submitted.next_due(), self.skip_retry];
         let due = others.into_iter().flatten().fold(self.next_sample, Instant::min);
         // A fork triggers no other action, so that a planned fork equals a call of `Run::fork`.
         let fork = self.forks.first().copied().filter(|fork| fork.at <= until);
@@ -322,6 +326,7 @@ impl Run {
         self.submitted.inject_due(&mut self.first.cluster);
         self.submitted.share_faults(&mut self.first);
         let is_sample = now >= self.next_sample;
+        let is_retry = self.skip_retry.take().is_some();
         if is_sample {
             self.next_sample += SAMPLE_INTERVAL;
             self.limits.sample(&mut self.first.cluster, now);
@@ -332,7 +337,7 @@ impl Run {
         if self.first.is_hand_over_due() {
             let outcome = self.check_all().unwrap_or_else(|panic| self.cut_short(Some(*panic)));
             self.first.hand_over(outcome);
-        } else if is_sample && self.first.quiet.is_on {
+        } else if (is_sample || is_retry) && self.first.quiet.is_on {
             self.skip_quiet_time();
         }
     }
@@ -346,7 +351,10 @@ impl Run {
             period = run.quiet_period().zip(period).map(|(own, all)| all.shared_with(own))
         });
         let Some(mut end) = period.and_then(|period| period.end(now)) else { return };
-        let Some(timers) = self.first.cluster.world.idle_timers() else { return };
+        let Some(timers) = self.first.cluster.world.idle_timers() else {
+            self.skip_retry = quiet::retry_time(now);
+            return;
+        };
         self.for_each_job(&mut |run| end = end.min(run.quiet.next_deadline(&timers, &run.cluster)));
         let Some(length) = quiet::skip_length(now, end).filter(|_| !self.is_over()) else { return };
         self.for_each_job(&mut |run| run.skip_until(now + length, &timers));

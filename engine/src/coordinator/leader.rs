@@ -133,14 +133,7 @@ impl Leader {
         let settings = CheckpointSettings { interval: job.interval, ..log.cluster.checkpoint };
         match token & !u64::from(u32::MAX) {
             MONITOR => TimerRole::Heartbeat,
-            kind => match self.recovery.timer_role(kind, &settings) {
-                // Below its maximum, an adaptive interval can grow with each checkpoint.
-                role @ TimerRole::Checkpoint { .. } => role.only_if(
-                    job.stage == Stage::Running
-                        && settings.adaptive.is_none_or(|adaptive| adaptive.max == job.interval),
-                ),
-                role => role,
-            },
+            kind => self.recovery.timer_role(kind, &settings).only_if(job.stage == Stage::Running),
         }
     }
 

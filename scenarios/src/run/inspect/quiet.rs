@@ -35,6 +35,8 @@ const MIN_CALM: Span = Span::mins(1);
 /// Minimum time until the next record or fault.
 const MIN_GAP: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
+/// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
+const GAPS_PER_EMPTY_CHECKPOINT: u64 = 16;
 /// Time for a record to be readable after its arrival, and for a fetch to be repeated.
 const FETCH_TIME: Span = Span::millis(50);
 /// Time for a source to read all that it can: two held fetches, and a round of alignment.
@@ -66,8 +68,16 @@ impl QuietPeriod {
 
 /// Returns the time until the last sample before `limit`, if that is worth a skip.
 pub(crate) fn skip_length(now: Instant, limit: Instant) -> Option<Span> {
-    let samples = limit.since(now).as_nanos().saturating_sub(1) / SAMPLE_INTERVAL.as_nanos();
-    Some(SAMPLE_INTERVAL * samples).filter(|length| *length >= MIN_SKIP)
+    let sample = limit.nanos().saturating_sub(1) / SAMPLE_INTERVAL.as_nanos();
+    Some((Instant::ZERO + SAMPLE_INTERVAL * sample).since(now)).filter(|length| *length >= MIN_SKIP)
+}
+
+/// Returns a time before the next sample, if one is taken now. Heartbeats can be in step with the
+/// samples, so these times go through all phases.
+pub(crate) fn retry_time(now: Instant) -> Option<Instant> {
+    let (sample, rest) =
+        (now.nanos() / SAMPLE_INTERVAL.as_nanos(), now.nanos() % SAMPLE_INTERVAL.as_nanos());
+    (rest == 0).then(|| now + SAMPLE_INTERVAL.scale(1 + sample * 37 % 97, 100))
 }
 
 /// A time after which a `filesystem` table closes a file or commits a partition, at a checkpoint.
@@ -88,6 +98,10 @@ pub(crate) struct QuietTime {
     poll_time: Span,
     /// Number of checkpoints after the last work from which on further ones change nothing.
     needed_checkpoints: u64,
+    /// Number of skips that have left out checkpoints.
+    gaps: u64,
+    /// Time of the next checkpoint that an adaptive interval needs to follow the running time.
+    next_adaptation: Instant,
     file_timeouts: Vec<FileTimeout>,
     file_deadlines: BinaryHeap<Reverse<Instant>>,
     /// The world's count of process starts and ends at the last sample.
@@ -99,18 +113,19 @@ pub(crate) struct QuietTime {
 impl QuietTime {
     pub(crate) fn new(setup: &Setup) -> Self {
         let Setup { scenario, topology, plan, .. } = setup;
-        let Scenario { cluster, network, .. } = &**scenario;
+        let Scenario { cluster, network, raft, .. } = &**scenario;
         let latency = network.latency.max + network.between_zones;
         // Such a network can fail an idle cluster at any time.
         let is_unreliable = network.loss.0 > 0
             || cluster.heartbeat_interval + latency >= cluster.heartbeat_timeout
-            || latency * 4 >= scenario.raft.election_timeout.min;
+            || cluster.coordinators.min > 1
+                && raft.heartbeat + latency * 2 >= raft.election_timeout.min;
         // A scaled record stands for many, and a spout's program can emit at any poll.
         let is_never_idle =
             scenario.effective_scale() > 1 || topology.spouts().any(|spout| spout.is_external);
         let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
             || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
-        let older = if uses_older_checkpoints { scenario.checkpoint.retained } else { 1 };
+        let older = if uses_older_checkpoints { scenario.checkpoint.retained } else { 0 };
         let timeouts = [
             cluster.heartbeat_timeout * 2,
             network.keepalive + network.patience,
@@ -122,6 +137,8 @@ impl QuietTime {
             calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
             poll_time: FETCH_TIME + scenario.simulated_flow().poll + latency * 4,
             needed_checkpoints: scenario.checkpoints_per_record() + u64::from(older),
+            gaps: 0,
+            next_adaptation: scenario.checkpoint.adaptive.map_or(Instant::FAR, |_| Instant::ZERO),
             file_timeouts: file_timeouts(scenario),
             file_deadlines: BinaryHeap::new(),
             turnover: 0,
@@ -151,6 +168,10 @@ impl QuietTime {
             activity.on_work(now);
             self.next_arrival = now;
         }
+        if self.next_adaptation <= now {
+            activity.on_work(now);
+            self.next_adaptation = now + now.since(Instant::ZERO).scale(1, 16);
+        }
         let calm_at = activity.disturbed_at.max(faults.healed_at) + self.calm_time;
         let mut active_at = activity.worked_at;
         if !self.is_on || now < calm_at.max(Instant::ZERO + WARM_UP).max(active_at + self.poll_time)
@@ -158,22 +179,26 @@ impl QuietTime {
             return None;
         }
         if self.next_arrival <= now {
-            // A micro-batch reads the record only with a later checkpoint.
-            activity.on_work(now);
-            active_at = now;
+            if may_lag(cluster) {
+                // A micro-batch reads the record only with a later checkpoint.
+                cluster.world.watcher_mut().activity.on_work(now);
+                active_at = now;
+            }
             self.next_arrival = next_arrival(cluster);
         }
         let phases = cluster.world.watcher().protocols.phases(now, None);
         if now < active_at + settling_time(cluster) || !phases.contains(Phase::Serving) {
             return None;
         }
-        let awaited = [faults.next_due(), next_deployment(cluster, progress)];
-        let awaited = awaited.into_iter().flatten().fold(self.next_arrival, Ord::min);
+        // The last record can be done before it arrives by a slower clock.
+        let arrival = progress.complete_at.is_none().then_some(self.next_arrival);
+        let awaited = [arrival, faults.next_due(), next_deployment(cluster, progress)];
+        let awaited = awaited.into_iter().flatten().fold(Instant::FAR, Ord::min);
         let file_deadline = self.file_deadlines.peek().map_or(Instant::FAR, |first| first.0);
         let own = cluster.setup.plan.faults.iter().zip(&faults.states).take(cluster.own_faults);
         let waiting = own.filter(|(_, state)| state.resolved.is_none());
         let triggers = waiting.filter_map(|(fault, _)| may_fire_at(fault, active_at, cluster));
-        let limit = triggers.fold(awaited.min(file_deadline), Ord::min);
+        let limit = triggers.fold(awaited.min(file_deadline).min(self.next_adaptation), Ord::min);
         Some(QuietPeriod { awaited, limit: limit.max(now + self.poll_time) - self.poll_time })
     }
 
@@ -218,8 +243,10 @@ impl QuietTime {
         cluster: &SimulatedCluster,
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
+        let needed = self.needed_checkpoints
+            + u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
         let mut unpublished = observer.protocols.transactions.unpublished();
-        let are_checkpoints_empty = observer.activity.idle_checkpoints >= self.needed_checkpoints
+        let are_checkpoints_empty = observer.activity.idle_checkpoints >= needed
             && !unpublished.any(|(task, generation, _)| {
                 observer.protocols.generations.is_current(task, generation)
             });
@@ -276,6 +303,10 @@ impl QuietTime {
         }
         let observer = world.watcher_mut();
         observer.checkers.on_skip(skip);
+        if observer.activity.idle_checkpoints > self.needed_checkpoints {
+            observer.metrics.on_empty_checkpoint();
+        }
+        self.gaps += u64::from(checkpoints > 0);
         observer.metrics.on_skip(now, skip, checkpoints);
         self.facts.skipped += skip.length;
         self.facts.checkpoints += checkpoints;
@@ -339,24 +370,25 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
     first
 }
 
+/// Whether a record that no source has read may have arrived.
+fn may_lag(cluster: &SimulatedCluster) -> bool {
+    let SimulatedCluster { world, setup, .. } = cluster;
+    let clocks = (0..world.machine_count()).map(|machine| world.clock(MachineId(machine as u16)));
+    let fastest = clocks.map(|clock| clock.elapsed(world.now())).fold(world.now(), Ord::max);
+    let mut sources = setup.topology.spouts().flat_map(|spout| spout.tasks());
+    setup.upstream.is_some()
+        || sources.any(|task| world.watcher().metrics.lag_of(task, fastest, 1) > 0)
+}
+
 /// Returns the time after work or an arrival within which polls and heartbeats can still lead to
 /// more work.
 fn settling_time(cluster: &SimulatedCluster) -> Span {
-    let Setup { scenario, topology, upstream, .. } = &*cluster.setup;
-    let (world, now) = (&cluster.world, cluster.world.now());
-    let fastest = cluster
-        .layout
-        .used_machines()
-        .map(|machine| world.clock(machine).elapsed(now))
-        .fold(now, Ord::max);
-    let mut sources = topology.spouts().flat_map(|spout| spout.tasks());
-    let may_lag = upstream.is_some()
-        || sources.any(|task| world.watcher().metrics.lag_of(task, fastest, 1) > 0);
+    let scenario = &cluster.setup.scenario;
     let reading = SLOW_FETCH_TIME + scenario.simulated_flow().poll * 2;
     let balancing = LoadSettings::DEFAULT.window
         + scenario.cluster.heartbeat_interval
         + scenario.cluster.monitor_interval;
-    reading * u64::from(may_lag)
+    reading * u64::from(may_lag(cluster))
         + balancing * u64::from(scenario.cluster.scheduler == Scheduler::Load)
 }
 

@@ -1,4 +1,4 @@
-//! A run that skips quiet time has the results of one that simulates it. `QUIET_JOBS=20..200`
+//! A run that skips quiet time has the results of one that simulates it. `QUIET_JOBS=30..200`
 //! compares the generated jobs of other seeds.
 
 use std::sync::Arc;
@@ -68,6 +68,9 @@ fn each_mechanism_and_poller_skips() {
         "recovery = 'micro-batches'",
         "recovery = 'changelog'",
         acking,
+        "guarantee = 'at-least-once'\nrecovery = 'stateful-bolts'",
+        "checkpoint.adaptive = { min = '2s', max = '20s' }",
+        "cluster.coordinators = 3\nnetwork.latency = '20ms'",
         &group,
         "cluster = { brokers = 3, coordinators = 3, detector = 'phi' }",
         "clock.drift = '1%'",
@@ -118,24 +121,28 @@ fn a_network_that_loses_heartbeats_is_never_quiet() {
     assert!(setup_of(&text, 1, true).run().quiet.is_empty());
 }
 
-/// Turns each second of a job's input into a burst, and five minutes with single records.
+/// Slows the input of a job from records per second to records per hour, and cuts it short.
 fn stretched(job: &GeneratedJob) -> String {
-    const BURST: &str = "burst = { times = 1000, every = '5min', for = '3s' }";
+    const LENGTH: &str = "for = '20min'";
     let stretch = |line: &str| match line.split_once("rate = '") {
-        _ if line.starts_with("input.burst") => String::new(),
-        Some((table, _)) if table.contains('{') => line.replace("/s'", &format!("/h', {BURST}")),
-        Some((table, _)) => line.replace("/s'", &format!("/h'\n{table}{BURST}")),
+        _ if line.starts_with("input.burst") || line.starts_with("input.for") => String::new(),
+        Some((table, _)) if table.contains('{') => line.replace("/s'", &format!("/h', {LENGTH}")),
+        Some((table, _)) => line.replace("/s'", &format!("/h'\n{table}{LENGTH}")),
         None => line.replace("input.rate=30/s", "input.rate=4/min"),
     };
-    Vec::from_iter(job.text().lines().map(stretch)).join("\n")
+    Vec::from_iter(job.text().replace(", for = '6s' }\n", " }\n").lines().map(stretch)).join("\n")
 }
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn stretched_generated_jobs_have_the_same_results() {
     let (mut jobs, mut skipping, mut equal) = (0, 0, 0);
-    for seed in range_from_env("QUIET_JOBS", 0..20) {
+    for seed in range_from_env("QUIET_JOBS", 0..30) {
         let text = stretched(&GeneratedJob::draw(seed));
+        // These clusters are never idle and healthy.
+        if ["clients", "queries.", "network.loss"].iter().any(|key| text.contains(key)) {
+            continue;
+        }
         let (fast, start) =
             (setup_of(&text, seed, true).run(), Run::new(setup_of(&text, seed, false)));
         jobs += 1;
@@ -153,6 +160,7 @@ fn stretched_generated_jobs_have_the_same_results() {
                 fast.verdict
             );
         }
+        println!("seed {seed}: {} % skipped, equal: {}", skipped_percent(&fast), found == expected);
         skipping += u64::from(skipped_percent(&fast) >= 20);
         equal += u64::from(found == expected);
     }
