@@ -125,7 +125,11 @@ impl QuietTime {
             scenario.effective_scale() > 1 || topology.spouts().any(|spout| spout.is_external);
         let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
             || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
-        let older = if uses_older_checkpoints { scenario.checkpoint.retained } else { 0 };
+        let file_timeouts = file_timeouts(scenario);
+        // The next checkpoint repeats a notification, and commits a partition by its watermark.
+        let needs_next = !plan.rare_events.is_empty() || !file_timeouts.is_empty();
+        let further =
+            if uses_older_checkpoints { scenario.checkpoint.retained } else { needs_next.into() };
         let timeouts = [
             cluster.heartbeat_timeout * 2,
             network.keepalive + network.patience,
@@ -136,10 +140,10 @@ impl QuietTime {
             facts: QuietFacts::default(),
             calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
             poll_time: FETCH_TIME + scenario.simulated_flow().poll + latency * 4,
-            needed_checkpoints: scenario.checkpoints_per_record() + u64::from(older),
+            needed_checkpoints: scenario.checkpoints_per_record() + u64::from(further),
             gaps: 0,
             next_adaptation: scenario.checkpoint.adaptive.map_or(Instant::FAR, |_| Instant::ZERO),
-            file_timeouts: file_timeouts(scenario),
+            file_timeouts,
             file_deadlines: BinaryHeap::new(),
             turnover: 0,
             next_arrival: Instant::ZERO,
