@@ -8,7 +8,8 @@ use apache_avro::types::Value;
 use flate2::read::DeflateDecoder;
 use stormglass_inputs::decoding::{MAX_SAMPLE_BYTES, RowConsumer, SampleValue, take_varint};
 
-use crate::{Fallible, compression, guarded};
+use crate::compression;
+use crate::errors::{Fallible, guarded};
 
 const MARKER_BYTES: usize = 16;
 const CUT: &str = "the file ends within it";

@@ -6,7 +6,7 @@ use std::io::Read;
 use ruzstd::decoding::StreamingDecoder;
 use stormglass_inputs::decoding::too_large;
 
-use crate::Fallible;
+use crate::errors::Fallible;
 
 fn check(size: usize, limit: usize) -> Fallible<()> {
     if size > limit { Err(too_large("the uncompressed data").into()) } else { Ok(()) }

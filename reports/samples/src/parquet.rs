@@ -8,7 +8,7 @@ use parquet::record::{Field, Row};
 use parquet::schema::types::Type;
 use stormglass_inputs::decoding::{RowConsumer, SampleValue};
 
-use crate::guarded;
+use crate::errors::guarded;
 
 mod pages;
 

@@ -7,7 +7,7 @@ use prost_reflect::{
 };
 use stormglass_inputs::decoding::{MessageDecoder, MessageType, SampleValue};
 
-use crate::{Fallible, guarded};
+use crate::errors::{Fallible, guarded};
 
 /// Maximum size of a message: four times the default limit of a Kafka broker.
 const MAX_MESSAGE_BYTES: usize = 4 << 20;

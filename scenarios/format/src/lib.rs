@@ -15,7 +15,6 @@
 //! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
 //! * [`vertices`]: the topology of a job without code.
 //! * `jar`: the topology of a Java job of Flink, and the keys that it implies.
-//! * [`sample`]: the keys that input files imply.
 //! * [`plan`]: the faults of one run.
 //! * `unsimulated`: the inputs that bear on the result, and have no effect here.
 //! * `validation`: parses and validates a scenario.
@@ -32,7 +31,6 @@ mod jar;
 pub mod json;
 pub mod plan;
 pub mod problem;
-pub mod sample;
 pub mod scenario;
 pub mod schema;
 pub mod secrets;
@@ -44,3 +42,4 @@ pub mod vertices;
 pub mod yaml;
 
 pub use validation::PlanCache;
+pub use validation::sample::{SampleMeter, SampleSize};

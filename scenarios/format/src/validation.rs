@@ -3,7 +3,8 @@
 //! Suggested reading order: this file (counts, sizes and durations), `control` (Raft, clocks,
 //! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `service`,
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
-//! combination that a seed may draw) and `topology` (per-component settings).
+//! combination that a seed may draw) and `topology` (per-component settings). `sample` adds the
+//! keys that input files imply.
 
 use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
 use stormglass_flink_rules::{DefectKind, HazardKind};
@@ -13,7 +14,6 @@ use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
-use crate::sample::{self, SampleMeter};
 use crate::scenario::{
     FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, RecoveryMechanism,
     Scenario, SourceText, StateBackend,
@@ -34,6 +34,7 @@ mod plan;
 mod queue;
 mod recovery;
 mod restart;
+pub(crate) mod sample;
 mod service;
 mod source;
 mod table;
@@ -140,15 +141,6 @@ impl Scenario {
     ) -> Result<Scenario, Diagnostic> {
         let source = SourceText::from_tree(tree, source_name, settings)?;
         Scenario::checked(crate::jar::implied::add_keys(source, registry)?)
-    }
-
-    /// Adds the keys that the input files imply. A case keeps them in its text.
-    ///
-    /// # Errors
-    /// If they contradict other keys.
-    pub fn with_samples(self, measure: &SampleMeter<'_>) -> Result<Scenario, Diagnostic> {
-        let keys = sample::implied_keys(&self, measure);
-        self.origin.with_keys_of_samples(keys)?.map_or(Ok(self), Scenario::checked)
     }
 
     /// Reads a text that a test has validated. This saves the validation of each combination of

@@ -34,8 +34,9 @@ use crate::file::{FileRecords, RecordParser};
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 pub use pace::keep_pace;
+use sample::Sample;
 pub use sample::measure;
-use sample::{Sample, SampleReader};
+use sample::reader::SampleReader;
 use tables::{TableCsvParser, TopicTable};
 pub use zipf::{Zipf, word};
 

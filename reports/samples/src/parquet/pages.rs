@@ -17,7 +17,8 @@ use parquet::record::reader::RowIter;
 use parquet::schema::types::{ColumnDescriptor, Type};
 use stormglass_inputs::decoding::{MAX_SAMPLE_BYTES, take_varint, too_large};
 
-use crate::{Fallible, compression};
+use crate::compression;
+use crate::errors::Fallible;
 
 pub(super) struct RowGroup<'a> {
     metadata: &'a RowGroupMetaData,

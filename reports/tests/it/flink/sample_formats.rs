@@ -142,7 +142,7 @@ fn a_sample_gives_one_run_wherever_it_is_named_and_its_case_replays() {
         let output = folder.run(&Vec::from_iter(command.split(' ').chain(["--json"])));
         assert_shows(&output, 0, &[]);
         let json: serde_json::Value = serde_json::from_str(&output.out).unwrap();
-        json["digest"].as_str().unwrap().to_string()
+        json.get("outcome").unwrap_or(&json)["digest"].as_str().unwrap().to_string()
     };
     for file in ["json.kcat", "deflate.avro"] {
         let keys = format!("topology.script = 'job.sql'\ntopics.t.jsonl.file = '{file}'\n");

@@ -40,7 +40,7 @@ fn scenario(settings: &[&str]) -> Result<Scenario, Diagnostic> {
     };
     let measured = reread(&implied)?.with_samples(&|file, _| {
         let partitions = file.contains("records").then_some(5);
-        Some(crate::sample::SampleSize { records: 60, partitions })
+        Some(crate::SampleSize { records: 60, partitions })
     })?;
     reread(&measured.origin)
 }

@@ -1,15 +1,15 @@
 //! Samples that are not one value per line, recognised by their content.
 //!
 //! `dump` parses the lines of Kafka's tools, and `reader` turns them and decoded rows into records.
-//! `json` writes a decoded row for the columns of its table.
+//! `json` writes a decoded row for the columns of its table, and `options` reads its formats.
 
 use stormglass_api::component::Record;
+use stormglass_format::SampleSize;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
-use stormglass_format::sample::SampleSize;
 use stormglass_sql::{TableDescription, is_hidden};
 
 use self::dump::DumpFormat;
-pub(super) use self::reader::SampleReader;
+use self::options::{declares, option};
 use crate::decoding::{
     Decoders, MAX_SAMPLE_BYTES, MessageDecoder, MessageType, SampleValue, take_varint, too_large,
 };
@@ -17,7 +17,8 @@ use crate::file::{ByteLines, InputFile, Loader};
 
 mod dump;
 mod json;
-mod reader;
+mod options;
+pub(super) mod reader;
 
 /// A record, and its partition if the sample names one.
 type PlacedRecord = (Record, Option<u16>);
@@ -26,7 +27,7 @@ const DAMAGED_HELP: &str = "if the file is cut or damaged, export it again";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum BinaryFormat {
+pub(crate) enum BinaryFormat {
     Avro,
     Parquet,
     /// Messages, each after its length.
@@ -34,26 +35,17 @@ pub(super) enum BinaryFormat {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum SampleFormat {
+pub(crate) enum SampleFormat {
     Dump(DumpFormat),
     Binary(BinaryFormat),
 }
 
 /// A file, with what is needed to decode it.
 #[derive(Clone, Copy)]
-pub(super) struct Sample<'a> {
+pub(crate) struct Sample<'a> {
     pub(super) name: &'a str,
     pub(super) table: Option<&'a TableDescription>,
     pub(super) loader: &'a Loader<'a>,
-}
-
-/// Whether the format that a table declares for its `key` or `value` has this word in its name.
-fn declares(table: Option<&TableDescription>, side: &str, word: &str) -> bool {
-    option(table, side, "format").is_some_and(|name| name.to_ascii_lowercase().contains(word))
-}
-
-fn option<'a>(table: Option<&'a TableDescription>, side: &str, key: &str) -> Option<&'a str> {
-    table?.option(&format!("{side}.{key}")).or(table?.option(key).filter(|_| side == "value"))
 }
 
 impl Sample<'_> {

@@ -7,7 +7,8 @@ use stormglass_sql::{TableCodec, TableConnector};
 
 use super::dump::DumpFormat;
 use super::json::{JsonWriter, from_json};
-use super::{COLUMNS_HELP, PlacedRecord, Sample, SampleFormat, declares};
+use super::options::declares;
+use super::{COLUMNS_HELP, PlacedRecord, Sample, SampleFormat};
 use crate::decoding::{Decoders, MessageDecoder, SampleValue};
 use crate::file::fields::RecordFields;
 use crate::file::whole_record::WholeRecord;
@@ -17,7 +18,7 @@ type PlacedRecords<'a> = Box<dyn Iterator<Item = Result<PlacedRecord, Diagnostic
 
 #[derive(Clone, Copy)]
 pub(crate) struct SampleReader<'a> {
-    pub(in crate::records) sample: Sample<'a>,
+    pub(crate) sample: Sample<'a>,
     pub(crate) codec: Option<TableCodec<'a>>,
     pub(crate) readers: &'a [&'a dyn Spout],
     pub(crate) named: RecordFields<'a>,
@@ -64,7 +65,7 @@ impl<'a> Transcoder<'a> {
 }
 
 impl<'a> SampleReader<'a> {
-    pub(in crate::records) fn records(
+    pub(crate) fn records(
         self,
         format: SampleFormat,
         file: InputFile,

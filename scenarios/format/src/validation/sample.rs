@@ -6,6 +6,7 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sql::{TableConnector, TableDescription};
 
 use crate::jar::implied::rate_for;
+use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Scenario, first_topic};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -19,8 +20,19 @@ pub struct SampleSize {
 /// Measures a file for a table. Returns `None` if it is missing, or can be read only once.
 pub type SampleMeter<'a> = dyn Fn(&str, Option<&TableDescription>) -> Option<SampleSize> + 'a;
 
+impl Scenario {
+    /// Adds the keys that the input files imply. A case keeps them in its text.
+    ///
+    /// # Errors
+    /// If they contradict other keys.
+    pub fn with_samples(self, measure: &SampleMeter<'_>) -> Result<Scenario, Diagnostic> {
+        let keys = implied_keys(&self, measure);
+        self.origin.with_keys_of_samples(keys)?.map_or(Ok(self), Scenario::checked)
+    }
+}
+
 /// Returns the keys of each topic that has a sample, under its name.
-pub(crate) fn implied_keys(scenario: &Scenario, measure: &SampleMeter<'_>) -> TreeNode {
+fn implied_keys(scenario: &Scenario, measure: &SampleMeter<'_>) -> TreeNode {
     let mut keys = TreeNode::default();
     if scenario.origin.script().is_some() {
         for (table, topic) in scenario.script_topics() {
