@@ -81,6 +81,15 @@ fn an_unfit_flink_or_jdk_is_named() {
 }
 
 #[test]
+fn an_exception_of_main_shows_no_secret() {
+    let Some(project) = Project::new("secret", &FLINK_2) else { return };
+    let options = format!("{} -- password=c4n4ry", project.kafka_options());
+    let output = project.run("right.KafkaCounts", &options);
+    assert_says(&output, 64, "password=__SECRET_JAR_ARGUMENTS_1__");
+    assert!(!output.err.contains("c4n4ry"), "{}", output.err);
+}
+
+#[test]
 fn counts_from_kafka_to_kafka_survive_a_crash() {
     for project in Project::on_both("kafka") {
         project.folder.shell("seq 0 299 > numbers.txt");

@@ -115,8 +115,8 @@ fn no_command_shows_a_secret() {
         ("check ../old --json", 1),
         ("fault-plan ../old", 0),
         ("upgrade ../old ../new --junit upgrade.xml --case upgrade.json", 1),
-        ("review ../old ../new --markdown a.md --sarif a.sarif --junit review.xml", 1),
-        ("review ../old ../new --json", 1),
+        ("review ../old ../new --markdown a.md --sarif a.sarif --junit review.xml", 0),
+        ("review ../old ../new --json", 0),
     ] {
         assert_keeps_secrets(&folder, &format!("{command} {VARIABLES} -v"), code, "");
     }

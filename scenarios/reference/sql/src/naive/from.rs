@@ -2,6 +2,7 @@
 
 use stormglass_sql::binder::Scope;
 use stormglass_sql::job::WrittenSource;
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{
@@ -133,7 +134,14 @@ impl Context<'_> {
         time: &Expr,
     ) -> Evaluated<Grid> {
         let column = left.scope.binder().bind_expr(time).ok().and_then(|time| time.as_column());
-        let Some(time) = column.filter(|at| left.column(*at).role != Role::Proctime) else {
+        // The `MAX` of a time has no role here, so only the plan says which kind of time it is.
+        let condition = clause.on.as_ref().map_or(&clause.source.location, |on| &on.location);
+        let is_look_up = |part: &Relation| matches!(&part.operator, Operator::LookupJoin { location, .. } if location == condition);
+        let is_event_time = |at: &usize| match left.column(*at).role {
+            Role::Plain => !self.insert.is_some_and(|insert| insert.relation.any(&is_look_up)),
+            role => role != Role::Proctime,
+        };
+        let Some(time) = column.filter(is_event_time) else {
             return self.look_up(left, clause, &self.reader(name)?);
         };
         let versions = Context { moment: Moment::Versions, ..*self }.source(&clause.source)?;
