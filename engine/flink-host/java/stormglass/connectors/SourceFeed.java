@@ -26,6 +26,10 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
         decoder.open();
     }
 
+    public boolean hasIdleTimeout() {
+        return strategy.getClass().getSimpleName().equals("WatermarkStrategyWithIdleness");
+    }
+
     /** Takes the splits that have records left, and forgets all watermarks. */
     public void assign(List<Split> assigned) {
         if (watermarks != null) {

@@ -25,6 +25,7 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.util.function.ThrowingConsumer;
 import stormglass.host.Chain.Edge;
 import stormglass.sandbox.Reflection;
+import stormglass.sandbox.Sandbox;
 
 /** The receiving ends of a task's channels, with Flink's valve for each input of its head. */
 final class Inputs {
@@ -32,6 +33,8 @@ final class Inputs {
 
     private final Task task;
     private final List<HeadInput> inputs = new ArrayList<>();
+    /** The channels whose last watermark is held back. */
+    private final Set<Channel> drained = new HashSet<>();
 
     Inputs(Task task, Deployment deployment) {
         this.task = task;
@@ -104,10 +107,35 @@ final class Inputs {
                     task.head().process(element.asRecord(), processor);
                 }
             } else if (element.isWatermark() && !task.hasEnded()) {
-                valve.inputWatermark(element.asWatermark(), channels.indexOf(channel), afterValve);
+                takeWatermark(channel, element.asWatermark());
             } else if (element.isWatermarkStatus() && !task.hasEnded()) {
                 WatermarkStatus status = element.asWatermarkStatus();
                 valve.inputWatermarkStatus(status, channels.indexOf(channel), afterValve);
+            }
+        }
+
+        /**
+         * A channel with the last watermark counts as idle until all have it. Topics end only in a
+         * run, and event time would jump to that end once the others are idle (FLINK-38477).
+         */
+        private void takeWatermark(Channel channel, Watermark watermark) throws Exception {
+            int number = channels.indexOf(channel);
+            if (watermark.getTimestamp() < Long.MAX_VALUE
+                    || !task.setup.job().hasIdleTables || Sandbox.isStepped()) {
+                valve.inputWatermark(watermark, number, afterValve);
+                return;
+            }
+            drained.add(channel);
+            if (!inputs.stream().allMatch(input -> drained.containsAll(input.channels))) {
+                valve.inputWatermarkStatus(WatermarkStatus.IDLE, number, afterValve);
+                return;
+            }
+            for (HeadInput input : inputs) {
+                for (int each = 0; each < input.channels.size(); each++) {
+                    input.valve.inputWatermarkStatus(
+                            WatermarkStatus.ACTIVE, each, input.afterValve);
+                    input.valve.inputWatermark(watermark, each, input.afterValve);
+                }
             }
         }
 

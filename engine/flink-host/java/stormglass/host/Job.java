@@ -18,9 +18,11 @@ import org.apache.flink.streaming.api.environment.CheckpointConfig;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.graph.StreamEdge;
 import org.apache.flink.streaming.api.graph.StreamGraph;
+import org.apache.flink.streaming.api.operators.SimpleOperatorFactory;
 import stormglass.connectors.Connectors;
 import stormglass.connectors.JobSink;
 import stormglass.connectors.JobSource;
+import stormglass.connectors.SourceFeed;
 import stormglass.host.Chain.Edge;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Operator;
@@ -33,6 +35,8 @@ final class Job {
     final JobCode code;
     final Connectors connectors;
     final JobGraph graph;
+    /** Whether it is a script with a source that can become idle. */
+    final boolean hasIdleTables;
     final List<Chain> chains = new ArrayList<>();
     private final JsonNode spec;
     private final StreamGraph streams;
@@ -57,6 +61,10 @@ final class Job {
         connectors = Connectors.replace(streams, new Connectors.Spec(
                 spec.get("max_records").asLong(), GraphCapture.strings(spec.get("replaced"))));
         notes.addAll(connectors.notes);
+        hasIdleTables = spec.hasNonNull("script") && streams.getStreamNodes().stream().anyMatch(
+                node -> node.getOperatorFactory() instanceof SimpleOperatorFactory<?> factory
+                        && factory.getOperator() instanceof SourceFeed feed
+                        && feed.hasIdleTimeout());
         streams.getStreamNodes().forEach(Settings::refuseCoordinator);
         Settings.override(streams);
         graph = streams.getJobGraph(code.mainLoader(), ID);

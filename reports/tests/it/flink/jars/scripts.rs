@@ -69,6 +69,16 @@ fn late_rows_and_expiry_are_told_from_defects() {
 }
 
 #[test]
+#[ignore = "slow: runs Flink"]
+fn a_source_task_without_records_does_not_end_the_event_time_of_an_idle_one() {
+    let Some(project) = Project::new("ended-and-idle", &FLINK_2) else { return };
+    let query = "SET 'table.exec.source.idle-timeout' = '2s';
+        SELECT SUM(v) FROM a GROUP BY k, TUMBLE(ts, INTERVAL '1' MINUTE)";
+    write_job(&project.folder, query, &[(1, 1), (2, 20), (4, 40)]);
+    assert_names(&project.stormglass(RUN), 0, &["holds"]);
+}
+
+#[test]
 #[ignore = "slow: twelve runs on Flink"]
 fn scripts_hold_with_both_backends_and_a_rescale() {
     for project in Project::on_both("scripts") {
