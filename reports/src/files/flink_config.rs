@@ -24,7 +24,8 @@ pub(crate) fn settings(
     let fallback = if path.is_dir() { path.join("config.yaml") } else { path.into() };
     let path = files.find(|file| file.is_file()).unwrap_or(fallback);
     let source = path.display().to_string();
-    let (overrides, notes) = convert(&super::text::read(&path)?, &source, version, script)?;
+    let (overrides, notes) =
+        convert(&super::text::read(&path)?, &source, version, script, FlinkOption::acts_on_script)?;
     crate::stderr::write(format_args!("{notes}"));
     Ok(overrides)
 }
@@ -35,10 +36,11 @@ pub(super) fn convert(
     source: &str,
     version: FlinkVersion,
     script: Option<ScriptSets<'_>>,
+    of_script: fn(&FlinkOption) -> bool,
 ) -> Result<(Vec<Override>, String), Diagnostic> {
     let config = FlinkConfig::parse(text, source, version)?;
     let is_script = script.is_some();
-    let is_used = if is_script { FlinkOption::acts_on_script } else { FlinkOption::sets_scenario };
+    let is_used = if is_script { of_script } else { FlinkOption::sets_scenario };
     let overrides = config.overrides(&config.options(is_used)?, is_script);
     // The effect of a key also depends on `SET`. The command reports the mistakes of the script.
     let sets = script.map(|sets| sets(&overrides));

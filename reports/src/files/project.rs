@@ -11,6 +11,7 @@ use stormglass_flink::project::JoinedScript;
 use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::placeholders::Variables;
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_flink_rules::options::table::FlinkOption;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::problem::source_map::STATELESS_MARK;
 use stormglass_format::scenario::{
@@ -116,6 +117,16 @@ impl Project {
     /// Reads a project, and starts no program. Paths are relative to `root`, which is empty for the
     /// working directory.
     pub(crate) fn open(root: &Path, name: &str, settings: &[Override]) -> Result<Self, Diagnostic> {
+        Self::open_with(root, name, settings, FlinkOption::acts_on_script)
+    }
+
+    /// As [`Self::open`], for a command that uses these options of the configuration.
+    pub(crate) fn open_with(
+        root: &Path,
+        name: &str,
+        settings: &[Override],
+        is_used: fn(&FlinkOption) -> bool,
+    ) -> Result<Self, Diagnostic> {
         let mut sources = ProjectSources::find(root, name, settings)?;
         let environment = |name: &str| std::env::var(name).ok();
         let mut variables = Variables::new(sources.file.values.clone(), &environment);
@@ -164,7 +175,7 @@ impl Project {
         for (path, text) in configs.iter().zip(texts) {
             let sets = |_: &[Override]| project.sets();
             let sets = project.sources.jar.is_none().then_some(&sets as _);
-            let (settings, notes) = flink_config::convert(&text, path, version, sets)?;
+            let (settings, notes) = flink_config::convert(&text, path, version, sets, is_used)?;
             project.configured.extend(settings);
             project.unused_keys += &notes;
         }

@@ -49,6 +49,8 @@ fn harmless_edits_pass() {
     edit(folder, [JOB, "a BIGINT,", "unused INT, a BIGINT,"], "", 0, "same results:");
     edit(folder, [JOB, "a + 1", "a + 2"], "", 0, "changed in p");
     edit(folder, [JOB, "b > 0", "b > 50"], "--accept x", 0, "--accept x has no finding");
+    let chain = JOB.replace("'print'", "'filesystem', 'path' = 's3://o', 'format' = 'json'");
+    edit(folder, [&(chain + "SELECT p FROM o"), "a + 1", "a + 2"], "", 0, "over an edited table");
     let batch = format!("SET 'execution.runtime-mode' = 'batch'; {}", sums());
     let batch = batch.replace("'format'", "'scan.bounded.mode' = 'latest-offset', 'format'");
     edit(folder, [&batch, "SUM", "MAX"], "", 0, "a batch job has no savepoints");
@@ -66,6 +68,8 @@ fn edits_that_rows_hide_do_not_pass() {
     let computed = JOB.replace("b BIGINT", "b AS IF(MD5(k) <> 'abc', 1, 0)");
     edit(folder, [&computed, "abc", "abd"], "", 2, "unshown:o");
     edit(folder, [JOB, "a + 1", "CAST(k AS BIGINT)"], "", 1, "the new one fails");
+    let guard = "CASE WHEN b = 7 THEN 0 ELSE CAST(k AS BIGINT) END";
+    edit(folder, [&JOB.replace("a + 1", guard), guard, "CAST(k AS BIGINT)"], "", 2, "text of k");
     edit(folder, [&JOB.replace("json", "avro"), "b BIGINT", "b BIGINT, c INT"], "", 2, "fields:t");
     edit(folder, [JOB, "earliest", "latest"], "", 2, "options:t");
     edit(folder, [JOB, "p BIGINT", "q BIGINT"], "", 1, "o loses p; gains q");
@@ -91,7 +95,7 @@ fn savepoint_hazards_and_state_are_compared() {
 #[test]
 fn files_show_values_of_a_sample_only_if_asked() {
     let folder = &Folder::new("review-values");
-    folder.write("t.csv", "k,a,b\nprivate```,1,1\n");
+    folder.write("t.csv", "k,a,b\nprivate```,1,1\nprivate```,5,1\n");
     let options = "--input t=t.csv --markdown r.md --sarif r.sarif --junit r.xml";
     for (to, code) in [("CAST(k AS BIGINT)", 1), ("a + 2", 0)] {
         for flag in ["", "--show-values"] {

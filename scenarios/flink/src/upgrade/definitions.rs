@@ -1,11 +1,15 @@
 //! The proof that two versions of a script define the same rows for a sink. Equal rows in a run
 //! prove nothing: the input may have missed the edit.
 
+use std::collections::BTreeSet;
+
 use stormglass_sql::job::{Insert, WrittenQuery, WrittenSource};
+use stormglass_sql::relation::upsert_keys::{columns_read, projection};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql::{Script, ScriptSettings};
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{ParsedStatement, parse, spelling};
 
 /// A script with the user's text.
@@ -152,4 +156,29 @@ pub(super) fn is_same_insert([old, new]: [&ScriptVersion<'_>; 2], [was, is]: [&I
             let tables = [&jobs[0].tables[before], &jobs[1].tables[after]];
             is_same_scan(tables, [&read[0][before], &read[1][after]])
         })
+}
+
+/// Returns the columns whose text is cast outside the branches of any `CASE`. Generated rows have
+/// only texts that a cast accepts, so they miss one that has lost its guard.
+pub(super) fn unguarded_casts(relation: &Relation) -> BTreeSet<String> {
+    let mut names = BTreeSet::from_iter(relation.inputs.iter().flat_map(unguarded_casts));
+    let mut unvisited = match &relation.operator {
+        Operator::Step(Step::Filter(condition)) => vec![condition.clone()],
+        Operator::Step(_) => projection(relation).unwrap_or_default(),
+        _ => Vec::new(),
+    };
+    while let Some(Expression { node, ty }) = unvisited.pop() {
+        let Node::Call(operation, mut args) = node else { continue };
+        match operation {
+            Operation::Case => args.truncate(1),
+            Operation::Cast { is_try: false } if args[0].ty.is_text() && !ty.is_text() => {
+                let read = columns_read(&args[0]).into_iter();
+                let columns = read.filter_map(|at| relation.inputs[0].columns.get(at));
+                names.extend(columns.map(|column| column.name.clone()));
+            }
+            _ => {}
+        }
+        unvisited.extend(args);
+    }
+    names
 }

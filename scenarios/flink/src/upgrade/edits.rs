@@ -9,7 +9,7 @@ use stormglass_sql_formats::table::description::{ColumnOrigin, TableDescription}
 use stormglass_sql_syntax::{Definition, ParsedStatement, Statement};
 
 pub use super::definitions::ScriptVersion;
-use super::definitions::{all_pairs, is_same_insert};
+use super::definitions::{all_pairs, is_same_insert, unguarded_casts};
 
 /// Beginnings of the options of tables that change only speed or access.
 const TUNING: [&str; 12] = [
@@ -35,6 +35,10 @@ pub struct SinkPair {
     pub location: Range<usize>,
     /// Whether any input gives the same final rows in both versions.
     pub has_same_definition: bool,
+    /// Whether it reads, also indirectly, a table that an edited or new insert writes.
+    pub has_edited_input: bool,
+    /// The columns whose text only the new version casts in every row.
+    pub new_casts: Vec<String>,
     pub added_columns: Vec<String>,
     pub removed_columns: Vec<String>,
     pub retyped_columns: Vec<(String, [SqlType; 2])>,
@@ -139,7 +143,16 @@ impl SinkPair {
             table.map(|table| Vec::from_iter(table.columns.iter().filter(|it| it.is_written())))
         });
         let inserts = [versions[0].inserts(&was.sink), versions[1].inserts(&is.sink)];
+        let [before, after] = inserts.each_ref().map(|all| {
+            BTreeSet::from_iter(all.iter().flat_map(|insert| unguarded_casts(&insert.relation)))
+        });
         SinkPair {
+            has_edited_input: false,
+            // A column that is only renamed is no new risk.
+            new_casts: (&after - &before)
+                .into_iter()
+                .filter(|_| after.len() > before.len())
+                .collect(),
             names: [was.sink.clone(), is.sink.clone()],
             location: is.location.clone(),
             has_same_definition: keys[0] == keys[1]
@@ -165,6 +178,22 @@ fn is_unsimulated(parsed: &ParsedStatement) -> bool {
 }
 
 impl ScriptEdits {
+    fn mark_edited_inputs(&mut self, new: &ScriptVersion<'_>) {
+        let storage = |at: usize| &new.script.job.tables[at].description.storage;
+        let edited = self.sinks.iter().filter(|pair| !pair.has_same_definition);
+        let mut unvisited = Vec::from_iter(edited.map(|pair| pair.names[1].clone()));
+        unvisited.extend(self.added_sinks.iter().map(|(sink, _)| sink.clone()));
+        while let Some(sink) = unvisited.pop() {
+            let Some(written) = new.inserts(&sink)[0].target.map(storage) else { continue };
+            for pair in self.sinks.iter_mut().filter(|pair| !pair.has_edited_input) {
+                let inserts = new.inserts(&pair.names[1]).into_iter();
+                let mut read = inserts.flat_map(|insert| insert.relation.scanned_tables());
+                pair.has_edited_input = read.any(|at| storage(at) == written);
+                unvisited.extend(pair.has_edited_input.then(|| pair.names[1].clone()));
+            }
+        }
+    }
+
     pub fn new(versions @ [old, new]: [&ScriptVersion<'_>; 2]) -> ScriptEdits {
         let mut edits = ScriptEdits::default();
         let mut tables = source_pairs([old.script, new.script]);
@@ -183,6 +212,7 @@ impl ScriptEdits {
             tables.extend(before.1.zip(table).map(<[_; 2]>::from));
             edits.sinks.push(SinkPair::new(versions, [before, writer]));
         }
+        edits.mark_edited_inputs(new);
         edits.removed_sinks = earlier.iter().map(|(insert, _)| insert.sink.clone()).collect();
         let mut seen = BTreeSet::new();
         tables.retain(|both| seen.insert(both.map(|table| &table.name)));

@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::value::Value;
 use stormglass_sql::Script;
 use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql::relation::upsert_keys::{projection, source_column};
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_reference::meaning::RowCounts;
 
 use super::edits::{SinkPair, source_pairs};
@@ -20,7 +23,7 @@ pub struct RowChanges {
     pub totals: [usize; 2],
     pub gone: Vec<Vec<Value>>,
     pub added: Vec<Vec<Value>>,
-    /// Old and new rows that agree in the key of the sink, or else in the unchanged columns.
+    /// Old and new rows that agree in the key of the sink or group, or else in the unchanged columns.
     pub changed: Vec<[Vec<Value>; 2]>,
 }
 
@@ -101,6 +104,21 @@ impl RowChanges {
     }
 }
 
+/// Returns the columns of a sink that repeat keys of its last aggregation.
+fn group_key(script: &Script, sink: &str) -> Option<Vec<usize>> {
+    fn is_key(relation: &Relation, at: usize) -> bool {
+        let below = match &relation.operator {
+            Operator::Group { keys, .. } => return at < keys.len(),
+            Operator::Step(Step::Filter(_)) => Some(at),
+            _ => projection(relation).and_then(|row| source_column(row.get(at)?)),
+        };
+        relation.inputs.first().zip(below).is_some_and(|(input, at)| is_key(input, at))
+    }
+    let query = &script.job.inserts.iter().find(|insert| insert.sink == sink)?.relation;
+    Some(Vec::from_iter((0..query.width()).filter(|at| is_key(query, *at))))
+        .filter(|key| !key.is_empty())
+}
+
 /// Gives a table that has moved to another place the same records in both places.
 fn with_moved_tables(scripts: [&Script; 2], input: &UpgradeInput) -> UpgradeInput {
     let read = scripts.map(|it| BTreeSet::from_iter(it.sources().into_iter().flat_map(places)));
@@ -152,10 +170,11 @@ pub fn compare_rows(
             let sink = planned.iter().find(|sink| sink.name == pair.names[side])?;
             let output = scripts[side].outputs().into_iter().find(|it| it.sink == sink.name)?;
             let names = Vec::from_iter(output.columns.into_iter().map(|(name, _)| name));
-            Some((names, sink.upsert_key.as_deref(), final_table(sink, &[changes])?))
+            let key = sink.upsert_key.clone().or_else(|| group_key(scripts[side], &sink.name));
+            Some((names, key, final_table(sink, &[changes])?))
         };
         let ((old_names, _, old), (new_names, key, new)) = (table(0)?, table(1)?);
-        Some(RowChanges::new([old_names, new_names], key, [old, new]))
+        Some(RowChanges::new([old_names, new_names], key.as_deref(), [old, new]))
     };
     let tables = sinks.iter().map(|pair| {
         compare(pair).ok_or_else(|| format!("rows of `{}` do not fit its columns", pair.names[1]))

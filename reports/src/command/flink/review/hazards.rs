@@ -17,6 +17,8 @@ use crate::command::flink::check::{Examined, saved};
 use crate::plot::quantity;
 use crate::text::words::plural;
 
+/// Share within which two estimates of state count as equal: each has its own generated rows.
+const SIZE_NOISE: f64 = 0.05;
 const UNJUDGED: &str = "hazards are not judged";
 
 /// Reports a new version that `check` refuses, as for a sample that it can no longer read.
@@ -74,8 +76,14 @@ fn state(old: Option<&CheckReport>, new: &CheckReport) -> ReviewFinding {
     let (before, after) = (old.map(words), words(new));
     let load = format!(" (30 days of {})", new.load);
     let load = if new.state.is_empty() || bytes(new).is_none() { "" } else { &load };
+    let is_alike = old.is_some_and(|old| {
+        let sizes = bytes(old).zip(bytes(new));
+        unbounded(old) == unbounded(new)
+            && sizes.is_some_and(|(was, is)| (is - was).abs() <= was * SIZE_NOISE)
+    });
     let text = match before {
         Some(before) if before == after => format!("as before: {after}{load}"),
+        Some(_) if is_alike => format!("about as before: {after}{load}"),
         Some(before) => format!("was {before}; is {after}{load}"),
         None => format!("{after}{load}"),
     };

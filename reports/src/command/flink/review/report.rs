@@ -142,7 +142,7 @@ impl ReviewReport {
         }
         let mut parts = Vec::new();
         for ReviewFinding { severity, headline, .. } in &self.findings {
-            let decides = severity.exit() == self.severity().exit();
+            let decides = *severity == self.severity();
             if decides && !headline.is_empty() && !parts.contains(headline) {
                 parts.push(*headline);
             }

@@ -1,6 +1,6 @@
 //! The findings on rows and tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::value::Value;
 use stormglass_flink::upgrade::edits::{ScriptEdits, SinkPair, TableEdit};
@@ -48,7 +48,7 @@ impl RowSearch<'_> {
         let inputs = self.sample.map(|input| (true, Ok(input.clone()))).into_iter();
         let (mut tables, mut failure, mut remark) = (Vec::new(), None, None);
         for (is_sample, input) in inputs.chain(generated) {
-            let origin = if is_sample { "the sample" } else { "generated rows" };
+            let origin = if is_sample { "the sample" } else { "generated input" };
             match input.and_then(|it| compare_rows(scripts, &edits.sinks, &it, self.hosted)) {
                 Ok(RowComparison::Tables(rows)) => tables.push((origin, rows)),
                 Ok(RowComparison::Failed([before, Some(error)]))
@@ -78,29 +78,45 @@ impl RowSearch<'_> {
                 }
             }
         }
+        let casts = BTreeSet::from_iter(edits.sinks.iter().flat_map(|pair| &pair.new_casts));
+        if failure.is_none() && !casts.is_empty() {
+            let text =
+                format!("a CAST now gets each text of {}, and can fail the job", list(casts));
+            let finding = ReviewFinding::note(Rows, text).with_id("fails");
+            failure = Some(finding.rated(Unjudged, "a cast may fail"));
+        }
         let edited = edits.sinks.iter().find(|pair| !pair.has_same_definition);
         let mut findings =
             Vec::from_iter(failure.into_iter().chain(remark).map(|it| match edited {
                 Some(pair) => it.at(self.scripts[1], &pair.location),
                 None => it,
             }));
-        let mut same = Vec::new();
+        let (mut same, mut downstream) = (Vec::new(), Vec::new());
         for (at, pair) in edits.sinks.iter().enumerate() {
             let title = sink_title(self.scripts[1], &pair.names[1]);
             let runs = tables.iter().map(|(origin, rows)| (*origin, &rows[at]));
             let finding = match runs.clone().find(|(_, rows)| !rows.is_empty()) {
                 Some((origin, rows)) => changed_rows(&title, origin, rows),
                 None if pair.has_same_definition => {
-                    same.push(title);
+                    let titles = if pair.has_edited_input { &mut downstream } else { &mut same };
+                    titles.push(title);
                     continue;
                 }
                 None => unshown(&title, pair, runs.map(|(_, rows)| rows.totals[1]).sum()),
             };
             findings.push(finding.at(self.scripts[1], &pair.location));
         }
+        let named = |titles: Vec<String>| match titles.len() {
+            ..=2 => list(titles),
+            many => plural(many as u64, "sink"),
+        };
+        if !downstream.is_empty() {
+            let text = format!("{}: the same query, but over an edited table", named(downstream));
+            findings.push(ReviewFinding::note(Rows, text).rated(Change, "later tables can change"));
+        }
         if !same.is_empty() {
             let is_alone = findings.is_empty() && edits.removed_sinks.is_empty();
-            let text = format!("{}: the query is the same", list(same));
+            let text = format!("{}: the query is the same", named(same));
             let headline =
                 if is_alone && edits.added_sinks.is_empty() { "same queries" } else { "" };
             findings.push(ReviewFinding::note(Rows, text).rated(Note, headline));

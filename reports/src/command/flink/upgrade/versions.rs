@@ -50,7 +50,7 @@ impl ProjectVersion {
             Ok::<_, Diagnostic>(all)
         };
         let settings = settings_for(Vec::new())?;
-        let project = Project::open(root, name, &settings)?;
+        let project = Project::open_with(root, name, &settings, |_| true)?;
         if project.script.text.is_empty() || project.has_jar() {
             let help = "name a project of SQL; `upgrade` also takes two jars";
             return Err(Diagnostic::new(name, "this is not a script").help(help));
