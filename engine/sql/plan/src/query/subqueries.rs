@@ -43,9 +43,14 @@ impl ScalarSubqueries {
         if !subquery.is_single_row {
             let is_user_call =
                 |it: &Expression| matches!(it.node, Node::Call(Operation::StandIn(_), _));
-            let help = match subquery.relation.any(&|part| matches!(&part.operator, Operator::Step(Step::Project(all)) if all.iter().any(is_user_call))) {
-true => "a user-defined aggregate needs its code: add --flink DIR --class-path JAR",
-false => "select one aggregate, such as MAX(...), or add LIMIT 1", };
+            let has_user_call = |part: &Relation| match &part.operator {
+                Operator::Step(Step::Project(all)) => all.iter().any(is_user_call),
+                _ => false,
+            };
+            let help = match subquery.relation.any(&has_user_call) {
+                true => "a user-defined aggregate needs its code: add --flink DIR --class-path JAR",
+                false => "select one aggregate, such as MAX(...), or add LIMIT 1",
+            };
             return fail_at(location, "this query can have several rows", help);
         }
         let columns = &subquery.relation.columns;

@@ -136,7 +136,10 @@ impl Context<'_> {
         let column = left.scope.binder().bind_expr(time).ok().and_then(|time| time.as_column());
         // The `MAX` of a time has no role here, so only the plan says which kind of time it is.
         let condition = clause.on.as_ref().map_or(&clause.source.location, |on| &on.location);
-        let is_look_up = |part: &Relation| matches!(&part.operator, Operator::LookupJoin { location, .. } if location == condition);
+        let is_look_up = |part: &Relation| match &part.operator {
+            Operator::LookupJoin { location, .. } => location == condition,
+            _ => false,
+        };
         let is_event_time = |at: &usize| match left.column(*at).role {
             Role::Plain => !self.insert.is_some_and(|insert| insert.relation.any(&is_look_up)),
             role => role != Role::Proctime,
