@@ -32,7 +32,7 @@ pub(super) struct ProjectSources {
 }
 
 /// Says what a file that is no job seems to be.
-pub(in crate::files) fn refusal(path: &str, content: FileContent) -> Diagnostic {
+pub(crate) fn refusal(path: &str, content: FileContent) -> Diagnostic {
     let (what, help) = match content {
         FileContent::Flux => ("a Flux file of Storm", "name it alone, with `run` or `campaign`"),
         FileContent::FlinkConfig => {
