@@ -2,6 +2,7 @@
 //! because its reader takes an empty block or a cut count for the end of the file.
 
 use apache_avro::Schema;
+use apache_avro::error::Details;
 use apache_avro::reader::datum::GenericDatumReader;
 use apache_avro::schema::{NamesRef, ResolvedSchema};
 use apache_avro::types::Value;
@@ -11,15 +12,22 @@ use stormglass_inputs::decoding::{MAX_SAMPLE_BYTES, RowConsumer, SampleValue, ta
 use crate::compression;
 use crate::errors::{Fallible, guarded};
 
+/// Maximum memory of a decoded row.
+const MAX_ROW_BYTES: usize = 32 << 20;
 const MARKER_BYTES: usize = 16;
 const CUT: &str = "the file ends within it";
 
 pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(), String> {
+    // The library has one limit per process, which the first call sets.
+    apache_avro::util::max_allocation_bytes(MAX_ROW_BYTES);
     guarded(|place| {
         *place = "header".into();
         let mut rest = file.strip_prefix(b"Obj\x01").ok_or("it does not begin with `Obj`")?;
         let header = Schema::map(Schema::Bytes).build();
-        let header = GenericDatumReader::builder(&header).build()?.read_value(&mut rest)?;
+        let header = GenericDatumReader::builder(&header)
+            .build()?
+            .read_value(&mut rest)
+            .map_err(describe)?;
         let entry = |name: &str| match &header {
             Value::Map(entries) if let Some(Value::Bytes(bytes)) = entries.get(name) => {
                 Some(String::from_utf8_lossy(bytes))
@@ -41,7 +49,7 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
             let block = decompress(&codec, block)?;
             let mut rows = &block[..];
             for _ in 0..count {
-                let row = reader.read_value(&mut rows)?;
+                let row = reader.read_value(&mut rows).map_err(describe)?;
                 if !consume(convert(row, &schema, resolved.get_names())?) {
                     return Ok(());
                 }
@@ -52,6 +60,18 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
         }
         Ok(())
     })
+}
+
+fn describe(error: apache_avro::Error) -> String {
+    match error.details() {
+        Details::MemoryAllocation { maximum, .. } => {
+            format!("a value exceeds the limit of {} MiB", maximum >> 20)
+        }
+        Details::DecodeRecursionLimit { maximum } => {
+            format!("a value exceeds the limit of {maximum} levels")
+        }
+        _ => error.to_string(),
+    }
 }
 
 fn take_count(bytes: &mut &[u8]) -> Fallible<usize> {

@@ -55,6 +55,13 @@ fn an_empty_block_does_not_end_avro_and_a_wrong_count_is_refused() {
 }
 
 #[test]
+fn a_declared_size_is_compared_with_the_limit() {
+    let name_of_64_mib = b"Obj\x01\x02\x80\x80\x80\x40";
+    let error = counter("null.avro", DECODERS)(name_of_64_mib).unwrap_err();
+    assert_eq!(error.message, "Avro, header: a value exceeds the limit of 32 MiB");
+}
+
+#[test]
 fn a_dump_ends_only_after_a_line() {
     let first = bytes_of("orders.kcat").iter().position(|byte| *byte == b'\n').unwrap();
     assert_eq!(valid_prefixes("orders.kcat", first, &[]), [1, 1, 2, 2, 3, 3]);

@@ -23,7 +23,8 @@ pub(super) mod reader;
 /// A record, and its partition if the sample names one.
 type PlacedRecord = (Record, Option<u16>);
 
-const DAMAGED_HELP: &str = "if the file is cut or damaged, export it again";
+const DAMAGED_HELP: &str =
+    "export a cut or damaged file again; beyond a limit, export less, or JSON lines";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
 
 #[derive(Clone, Copy, Debug)]

@@ -217,14 +217,16 @@ impl ConsoleLayout {
         }
         // A single field such as `user:7` can be the headers or the key.
         let unlabelled = || lines.iter().filter_map(|line| line.split(is_tab).nth(labels));
-        let reads_only_headers = table.is_some_and(|table| table.key_format.is_none()) && columns().any(|column| {
+        let reads_key = table.is_some_and(|table| table.key_format.is_some());
+        let reads_headers = columns().any(|column| {
             matches!(&column.origin, ColumnOrigin::Metadata { key, .. } if key == "headers")
         });
         let count = before.len() - labels;
         let has_headers = count > 0
             && (unlabelled().any(|field| field == NO_HEADERS)
                 || count > 1
-                || reads_only_headers
+                || reads_headers
+                    && !reads_key
                     && unlabelled().all(|field| console_headers(field).is_some()));
         Some(ConsoleLayout { labels, has_headers, has_key: count > usize::from(has_headers) })
     }
