@@ -185,10 +185,14 @@ impl Report<'_> {
         let sources = distinct(input.pace.values().map(describe)).join("; ");
         let [recorded, simulated] =
             [input.recorded, input.duration].map(|span| duration_text(span.as_millis()));
-        let is_slower = input.duration > input.recorded * 2 + RecordedPace::FIRST_ARRIVAL;
-        let slower = is_slower.then(|| format!(", in {simulated}"));
-        (!sources.is_empty())
-            .then(|| format!("{recorded} of samples{}: {sources}", slower.unwrap_or_default()))
+        let is_scaled = input.duration < input.recorded
+            || input.duration.scale(1, 2) > input.recorded.max(RecordedPace::FIRST_ARRIVAL);
+        let length = match input.recorded.is_zero() {
+            true => format!("the samples have no rising times, and pass in {simulated}"),
+            false if is_scaled => format!("{recorded} of samples, in {simulated}"),
+            false => format!("{recorded} of samples"),
+        };
+        (!sources.is_empty()).then(|| format!("{length}: {sources}"))
     }
 
     fn late_records(&self) -> Option<String> {

@@ -812,6 +812,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             records: 3,
             disorder: name("20 s"),
         },
+        Warning::UnusedTimes { table: name("orders"), records: 3 },
         Warning::ParseErrorsIgnored {
             table: name("orders"),
             dropped: 1,

@@ -394,6 +394,7 @@ fn lasting_subject(warning: &Warning) -> Option<&str> {
         | Warning::NothingToLookUp { bolt: name, .. }
         | Warning::EmptyColumn { table: name, .. }
         | Warning::MisreadTime { table: name, .. }
+        | Warning::UnusedTimes { table: name, .. }
         | Warning::TightWatermark { table: name, .. } => Some(&name.0),
         Warning::SettingAssumed { condition } => Some(&condition.0),
         _ => None,

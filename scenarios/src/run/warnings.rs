@@ -186,7 +186,10 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
 impl Setup {
     /// Returns the warnings about input records that do not fit their tables.
     pub fn sample_warnings(&self) -> Vec<Warning> {
-        [empty_columns(self), misread_times(self), ignored_input(self)].concat()
+        let unused = self.scenario.pace.unused_times.iter().cloned();
+        let unused =
+            unused.map(|(table, records)| Warning::UnusedTimes { table: Name(table), records });
+        [empty_columns(self), unused.collect(), misread_times(self), ignored_input(self)].concat()
     }
 }
 

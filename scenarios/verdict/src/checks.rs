@@ -189,6 +189,10 @@ named! {
     TightWatermark { table: Name, delay: Name, records: u64, disorder: Name } = "tight-watermark":
         "the WATERMARK of table {table} waits {delay}, too little for {records:record}; raise it \
         above their disorder of {disorder}",
+    /// Records of a sample do not arrive at their times.
+    UnusedTimes { table: Name, records: u64 } = "unused-times":
+        "no time passes for {records:record} of {table} with a placeholder or a time far out of \
+        order, so state may not expire; sort the file by time, oldest first",
     /// `ignore-parse-errors` hides mistakes in the file of a table.
     ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
         = "parse-errors-ignored":
@@ -284,6 +288,7 @@ impl Warning {
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::EmptyColumn { table: name, .. }
         | Warning::MisreadTime { table: name, .. }
+        | Warning::UnusedTimes { table: name, .. }
         | Warning::TightWatermark { table: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self

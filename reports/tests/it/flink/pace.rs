@@ -65,7 +65,23 @@ fn an_upgrade_keeps_the_pace_also_in_its_case() {
 fn a_late_time_a_wrong_clock_and_a_placeholder_make_no_pause() {
     let seconds = [-START_MS / 1_000, 0, 1, 2, -9 * DAY, 3, 4, 9 * DAY, 5, 6, 7, 8, 30_000 * DAY];
     let output = job("outliers", EXPIRING, &seconds).shell(RUN);
-    assert_says(&output, 0, &["holds", "8 s of samples"]);
+    assert_says(&output, 0, &["holds", "8 s of samples", "no time passes for 3 records"]);
+}
+
+#[test]
+fn old_rows_and_placeholders_hide_no_pause() {
+    for old in [-5_000 * DAY, -START_MS / 1_000] {
+        let seconds = Vec::from_iter((old..old + 6).chain([0, 60 * DAY]));
+        assert_says(&job("old", EXPIRING, &seconds).shell(RUN), 1, &["hazard: ttl"]);
+    }
+}
+
+#[test]
+fn a_file_that_runs_backwards_is_named() {
+    let folder = job("backwards", EXPIRING, &[8, 6, 4, 2, 0].map(|days| days * DAY));
+    assert_says(&folder.shell(RUN), 0, &["the samples have no rising times"]);
+    let output = folder.shell(&format!("{RUN} --set topics.t.jsonl.timestamp=ms"));
+    assert_says(&output, 0, &["no time passes for 4 records of t", "sort the file"]);
 }
 
 #[test]

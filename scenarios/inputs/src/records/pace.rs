@@ -12,13 +12,17 @@ use stormglass_format::scenario::{
 };
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Rate, Text};
+use stormglass_sql::job::{Insert, Job};
 use stormglass_sql::{TableConnector, TableDescription, is_plausible_time};
 
 use super::irregularities;
 
 const HOUR_MS: i64 = 3_600_000;
-/// Distance from the median beyond which a time is a placeholder or a mistake: five years.
-const MAX_DISTANCE_MS: u64 = 5 * 365 * 24 * HOUR_MS as u64;
+const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
+/// The times that are no placeholders such as 0 or the year 9999.
+const REAL_TIMES: std::ops::Range<i64> = YEAR_MS..131 * YEAR_MS;
+/// Longest input. References take ten years for a time to live that never passes.
+const MAX_LENGTH_MS: u64 = 9 * YEAR_MS as u64;
 /// Longest time in which a tool copies a file into a topic.
 const BULK_LOAD_MS: u64 = 20_000;
 /// Gap between records that arrive at once.
@@ -45,23 +49,32 @@ impl Times {
         Some(self.known().max()?.abs_diff(self.known().min()?))
     }
 
-    /// Keeps only the times that advance the clock of their partition.
-    fn keep_advances(&mut self, median: i64) {
+    /// Keeps only the times that advance the clock of their partition. Returns the number of those
+    /// that are no real times or far out of order, apart from a minority of late ones.
+    fn keep_advances(&mut self, has_dates: bool) -> u64 {
+        let all = self.known().count() as u64;
+        for time in self.0.iter_mut().flatten() {
+            time.take_if(|time| has_dates && !REAL_TIMES.contains(&*time));
+        }
+        let (mut unused, mut late) = (all - self.known().count() as u64, 0);
+        let far = self.span_ms().unwrap_or(0) / 10;
         for times in &mut self.0 {
             let mut newest = i64::MIN;
             for at in 0..times.len() {
-                // One time far ahead comes from a wrong clock, if the next ones are as before.
-                let is_spike = |time: i64| {
-                    let usual = newest.saturating_sub(HOUR_MS)..time.saturating_sub(HOUR_MS);
-                    let is_usual = |next: &Option<i64>| next.is_some_and(|it| usual.contains(&it));
-                    times.get(at + 1..at + 4).is_some_and(|next| next.iter().all(is_usual))
-                };
-                let advance = times[at].filter(|time| {
-                    *time > newest && time.abs_diff(median) <= MAX_DISTANCE_MS && !is_spike(*time)
-                });
-                (times[at], newest) = (advance, advance.unwrap_or(newest));
+                let Some(time) = times[at].take() else { continue };
+                let usual = newest.saturating_sub(HOUR_MS)..time.saturating_sub(HOUR_MS);
+                let is_usual = |next: &Option<i64>| next.is_some_and(|it| usual.contains(&it));
+                if time <= newest {
+                    late += u64::from(newest.abs_diff(time) > far);
+                } else if times.get(at + 1..at + 4).is_some_and(|next| next.iter().all(is_usual)) {
+                    // One time far ahead comes from a wrong clock.
+                    unused += 1;
+                } else {
+                    (times[at], newest) = (Some(time), time);
+                }
             }
         }
+        if (unused + late) * 2 >= all { unused + late } else { unused }
     }
 }
 
@@ -73,6 +86,8 @@ struct Sample<'a> {
     logs: &'a [PartitionLog],
     source: PaceSource,
     times: Times,
+    /// The result of [`Times::keep_advances`].
+    unused_times: u64,
     /// The new arrivals, by partition and offset.
     arrivals: Vec<Vec<Instant>>,
 }
@@ -85,7 +100,8 @@ impl<'a> Sample<'a> {
         let logs =
             &log.partitions[usize::from(place.partitions.start)..usize::from(place.partitions.end)];
         let (source, times) = (PaceSource::Timestamps, Times::default());
-        let mut sample = Sample { place, table, logs, source, times, arrivals: Vec::new() };
+        let mut sample =
+            Sample { place, table, logs, source, times, unused_times: 0, arrivals: Vec::new() };
         if !sample.is_scanned() {
             let codec = table.and_then(|(parsed, table)| parsed.script().codec(&table.name));
             sample.times = Times::read(logs, &|record| {
@@ -221,8 +237,8 @@ fn sorted(arrivals: &mut dyn Iterator<Item = Instant>) -> Vec<Instant> {
     all
 }
 
-/// Chooses the times of each sample. Returns the first and the last of all, if they differ.
-fn choose_times(samples: &mut [Sample<'_>]) -> Option<(i64, i64)> {
+/// Chooses the times of each sample. Returns all different ones, sorted.
+fn choose_times(samples: &mut [Sample<'_>]) -> Vec<i64> {
     let is_brief = |sample: &Sample<'_>| sample.times.span_ms() < Some(BULK_LOAD_MS);
     let columns = samples.iter().map(|sample| is_brief(sample).then(|| sample.column_times())?);
     let columns = Vec::from_iter(columns);
@@ -237,12 +253,29 @@ fn choose_times(samples: &mut [Sample<'_>]) -> Option<(i64, i64)> {
             (sample.source, sample.times) = (PaceSource::Column(name), times);
         }
     }
+    let has_dates = samples.iter().any(|sample| sample.times.known().any(is_plausible_time));
+    for sample in samples.iter_mut() {
+        sample.unused_times = sample.times.keep_advances(has_dates);
+    }
     let mut all = Vec::from_iter(samples.iter().flat_map(|sample| sample.times.known()));
-    let middle = all.len().checked_sub(1)?.div_ceil(2);
-    let median = *all.select_nth_unstable(middle).1;
-    samples.iter_mut().for_each(|sample| sample.times.keep_advances(median));
-    let known = || samples.iter().flat_map(|sample| sample.times.known());
-    known().min().zip(known().max()).filter(|(first, last)| first < last)
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// Returns the milliseconds from the first of the sorted times to each. The longest pauses are
+/// shortened until all fit into a run.
+fn offsets(times: &[i64]) -> Vec<u64> {
+    let gaps = |max: u64| times.windows(2).map(move |pair| pair[1].abs_diff(pair[0]).min(max));
+    let mut max_gap = MAX_LENGTH_MS;
+    while gaps(max_gap).sum::<u64>() > MAX_LENGTH_MS {
+        max_gap /= 2;
+    }
+    let mut offsets = vec![0];
+    for gap in gaps(max_gap) {
+        offsets.push(offsets[offsets.len() - 1] + gap);
+    }
+    offsets
 }
 
 /// Moves the records of all topics with [`Pace::Recorded`] to their times of arrival. `log` has the
@@ -263,19 +296,21 @@ pub fn keep_pace(
         None => sample.even_rate().time_for(sample.len()),
     });
     let Some(min_length) = lengths.max() else { return Ok((log.clone(), pace)) };
-    if let Some((first, last)) = choose_times(&mut samples) {
+    let times = choose_times(&mut samples);
+    if let [first, .., last] = times[..] {
         let script = samples.iter().find_map(Sample::script_of_file).map(ScenarioScript::script);
         // Faults and checkpoints need room between the records of a short input.
         let may_slow_down = match script {
             Some(script) => !script.job.depends_on_pace() && script.processing_window().is_none(),
             None => samples.iter().all(|sample| sample.place.settings.source.file().is_none()),
         };
-        pace.recorded = Span::millis(last.abs_diff(first));
-        let length = if may_slow_down { pace.recorded.max(min_length) } else { pace.recorded };
+        pace.recorded = Span::nanos(last.abs_diff(first).saturating_mul(1_000_000));
+        let offsets = offsets(&times);
+        let total = offsets[offsets.len() - 1];
+        let length = Span::millis(total).max(if may_slow_down { min_length } else { Span::ZERO });
         let arrival_of = |time: i64| {
-            Instant::ZERO
-                + RecordedPace::FIRST_ARRIVAL
-                + length.scale(time.abs_diff(first), last.abs_diff(first))
+            let offset = offsets[times.partition_point(|other| *other < time)];
+            Instant::ZERO + RecordedPace::FIRST_ARRIVAL + length.scale(offset, total)
         };
         samples.iter_mut().filter(|it| it.has_times()).for_each(|it| it.follow(&arrival_of));
         pace.epoch = Some(match is_plausible_time(first) {
@@ -305,9 +340,13 @@ pub fn keep_pace(
             repeats.splice(first..first + logs.len(), own);
         }
         partitions.splice(first..first + logs.len(), logs);
-        if !timed.is_empty() {
-            let name = sample.table.map_or(sample.place.name(), |(_, table)| &table.name);
+        let name = sample.table.map_or(sample.place.name(), |(_, table)| &table.name);
+        let job = sample.script_of_file().map(|parsed| &parsed.script().job);
+        if !timed.is_empty() || job.is_some_and(|job| job.inserts.iter().any(Insert::has_ttl)) {
             pace.sources.push((name.to_string(), sample.source.clone()));
+        }
+        if sample.unused_times > 0 && job.is_none_or(Job::depends_on_pace) {
+            pace.unused_times.push((name.to_string(), sample.unused_times));
         }
     }
     // A job with a backlog is busy without new records.

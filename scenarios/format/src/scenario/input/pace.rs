@@ -32,11 +32,13 @@ pub enum PaceSource {
 /// Facts about an input that arrives at its recorded times. Empty for any other input.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct RecordedPace {
-    /// Each table or topic with [`Pace::Recorded`].
+    /// Each table or topic with [`Pace::Recorded`], if one has times or state can expire.
     pub sources: Vec<(String, PaceSource)>,
+    /// By table: the number of times that set no arrival, if that can change a result.
+    pub unused_times: Vec<(String, u64)>,
     /// Time since 1970 at the start of the run, on the clock of the samples.
     pub epoch: Option<Span>,
-    /// Time from the first recorded time to the last. The input can be slower.
+    /// Time from the first recorded time to the last. The input can have another length.
     pub recorded: Span,
     pub busy: BusyTime,
 }
