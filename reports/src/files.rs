@@ -159,7 +159,7 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     let is_external =
         folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
     let is_scenario = |entry: std::fs::DirEntry| {
-        entry.path().extension().is_some_and(|e| e == "toml" || e == "yaml")
+        entry.path().extension().is_some_and(|e| e == "toml" || e == "yaml" || e == "flux")
     };
     let has_scenario = || root.read_dir().is_ok_and(|entries| entries.flatten().any(is_scenario));
     if escapes || (is_external && !has_scenario()) {
@@ -202,7 +202,8 @@ pub fn load_job(
     if project::is_project(name) {
         let project = Project::open(Path::new(""), name, &settings)?;
         project.print_notes();
-        return project.load(&settings, registry);
+        let loaded = project.load(&settings, registry)?;
+        return project.pass_over_facts(&loaded.0).map(|()| loaded);
     }
     if project::has_settings(&settings) && !names_script(name, &[]) {
         let problem = Diagnostic::new(name, "this job has no script of SQL");

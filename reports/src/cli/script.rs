@@ -123,7 +123,8 @@ impl ScriptArgs {
         }
         let mut add =
             |argument: &str, setting: Override| settings.push(setting.with_origin(argument));
-        let folder = scenario.map_or(Path::new(""), |name| files::folder_of(name));
+        let source = scenario.map(|name| files::project::source_name(Path::new(""), name));
+        let folder = source.as_deref().map_or(Path::new(""), files::folder_of);
         let relative = |file: &PathBuf| {
             let path = match file.strip_prefix(folder) {
                 Ok(inside) => inside.to_path_buf(),

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 
+use stormglass_flink::hazard_search::{StatedFact, UserData};
 use stormglass_flink::project::JoinedScript;
 use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::placeholders::Variables;
@@ -59,6 +60,19 @@ pub(crate) fn is_project(name: &str) -> bool {
     };
     Path::new(name).is_dir() && (catalog::find(name).is_none() || has_job())
         || matches!(content(name), Sql | Manifest | DbtManifest | DbtProject | ProjectFile)
+}
+
+/// Returns the name by which `folder_of` finds the rows of a project: beside its project file, or
+/// else in the working directory, as for a script.
+pub(crate) fn source_name(root: &Path, name: &str) -> String {
+    let (checkout, file) = (Checkout(root.into()), join(name, checkout::PROJECT_FILE));
+    if checkout.real(&file).is_file() && !join(name, "").is_empty() {
+        file
+    } else if checkout.real(name).is_dir() && folder_of(name) != Path::new("") {
+        format!("{name}/")
+    } else {
+        name.into()
+    }
 }
 
 fn sources_of(name: &str) -> Option<ProjectSources> {
@@ -164,7 +178,7 @@ impl Project {
         let facts = std::mem::take(&mut sources.file.located_facts);
         let (configured, unused_keys) = Default::default();
         let mut project = Project {
-            name: name.into(),
+            name: source_name(root, name),
             sources,
             script,
             configured,
@@ -191,6 +205,21 @@ impl Project {
             Vec::new(),
         )
         .map_or(Vec::new(), |parsed| parsed.script().settings().sets.clone())
+    }
+
+    /// Validates the facts for a command that does not rely on them, and says so.
+    pub(super) fn pass_over_facts(&self, scenario: &Scenario) -> Result<(), Diagnostic> {
+        for (place, text) in &self.facts {
+            let Some(parsed) = scenario.origin.script() else { break };
+            StatedFact::parse(text)
+                .and_then(|fact| UserData::default().add_fact(&parsed.script().job, &fact))
+                .map_err(|error| Diagnostic::new(place, error.message).help(error.help))?;
+        }
+        if !self.facts.is_empty() {
+            let text = "only `check` and `review` use `facts`, and compare them with the samples";
+            crate::stderr::write(format_args!("{}", Terminal::of_stdout().line("note", text)));
+        }
+        Ok(())
     }
 
     pub(crate) fn has_jar(&self) -> bool {

@@ -131,6 +131,9 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     } else {
         (files::load_job(&args.file, &settings, registry)?, Vec::new())
     };
+    if !scenario.expected_rows.is_empty() && args.script.expected.is_empty() {
+        crate::stderr::note!("note: only `run` and `campaign` compare the expected rows");
+    }
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::project::is_only_sql(&args.file, &settings);
     let programs = if is_script { &Programs::Allowed } else { registry.programs() };

@@ -18,6 +18,9 @@ pub(super) const PROJECT_FILE: &str = "stormglass.toml";
 const SKIPPED: [&str; 4] = ["node_modules", "venv", "dbt_packages", RUNS_FOLDER];
 /// Folders with copies of the sources, which are searched only for jars.
 pub(super) const BUILD_FOLDERS: [&str; 2] = ["target", "build"];
+/// Files beside which these folders are those of a build.
+const BUILD_FILES: [&str; 6] =
+    ["pom.xml", "build.gradle", "build.gradle.kts", "build.sbt", "dbt_project.yml", "Cargo.toml"];
 const MAX_ENTRIES: usize = 200_000;
 /// Number of bytes by which a file is known.
 const HEAD_BYTES: u64 = 32 * 1024;
@@ -40,6 +43,26 @@ pub(super) fn parent(path: &str) -> &Path {
 impl Checkout {
     pub(super) fn real(&self, path: impl AsRef<Path>) -> PathBuf {
         Path::new(".").join(&self.0).join(path)
+    }
+
+    /// Refuses a path that the project in `folder` names or holds, unless it is a file or folder of
+    /// its repository. A change from anybody could name a device, or link to a private file.
+    pub(super) fn confine(&self, folder: &Path, path: &str) -> Result<(), Diagnostic> {
+        let [Ok(top), Ok(own), Ok(real)] =
+            [Path::new(""), folder, Path::new(path)].map(|it| self.real(it).canonicalize())
+        else {
+            return Ok(());
+        };
+        let repository = own.ancestors().find(|it| it.join(".git").exists());
+        let bound = repository.unwrap_or(if own.starts_with(&top) { &top } else { &own });
+        if real.starts_with(bound) && (real.is_file() || real.is_dir()) {
+            let inside = real.strip_prefix(bound).unwrap_or(&real);
+            if !inside.iter().any(|part| part == ".git") {
+                return Ok(());
+            }
+        }
+        Err(Diagnostic::new(path, "this is no file of the project's repository")
+            .help("copy it there, or name it on the command line"))
     }
 
     /// Reads a text, or the shipped one of this name.
@@ -87,6 +110,8 @@ impl Checkout {
             if !seen.insert(self.real(&folder).canonicalize().map_err(unreadable)?) {
                 continue;
             }
+            let is_built = BUILD_FILES.iter().any(|file| self.real(&folder).join(file).exists());
+            let skipped = if is_built { skipped } else { &[] };
             for entry in self.real(&folder).read_dir().map_err(unreadable)? {
                 let name = entry.map_err(unreadable)?.file_name().to_string_lossy().into_owned();
                 let path = join(&folder, &name);

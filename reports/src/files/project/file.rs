@@ -82,6 +82,13 @@ impl ProjectFile {
         Ok(ProjectFile { path: path.into(), ..file })
     }
 
+    /// Returns the paths that are read.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
+        let lists =
+            [&self.scripts, &self.init, &self.catalog, &self.functions].into_iter().flatten();
+        lists.chain(&self.config).chain(self.samples.values()).chain(self.expected.values())
+    }
+
     /// Applies the settings under `project`. Each one for a list adds an entry.
     pub(super) fn apply(&mut self, settings: &[Override]) -> Result<(), Diagnostic> {
         for setting in settings {

@@ -58,7 +58,18 @@ impl ProjectSources {
         let path = if checkout.real(&inside).is_file() { inside.as_str() } else { name };
         let mut file = ProjectFile::default();
         match checkout.content(path) {
-            FileContent::ProjectFile => file = ProjectFile::parse(&checkout.read(path)?, path)?,
+            FileContent::ProjectFile => {
+                checkout.confine(parent(path), path)?;
+                file = ProjectFile::parse(&checkout.read(path)?, path)?;
+                for named in file.paths() {
+                    checkout.confine(parent(path), named)?;
+                    if root.as_os_str().is_empty() && !checkout.real(named).exists() {
+                        checkout.read(named).map_err(|it| it.help(format!("correct {path}")))?;
+                    }
+                }
+                let rows = file.samples.values().flat_map(|it| checkout.walk(Path::new(it), &[]));
+                rows.flatten().try_for_each(|inner| checkout.confine(parent(path), &inner))?;
+            }
             _ => file.scripts.push(name.into()),
         }
         file.apply(settings)?;
@@ -122,8 +133,20 @@ impl ProjectSources {
 
     fn add_folder(&mut self, folder: &str, role: SqlRole) -> Result<(), Diagnostic> {
         let mut paths = self.checkout.walk(Path::new(folder), &BUILD_FOLDERS)?;
+        let is_other_project = |path: &&String| {
+            Path::new(path).ends_with(PROJECT_FILE)
+                && **path != join("", &self.file.path)
+                && !is_within(path, &self.file.exclude)
+        };
+        if let Some(nested) = paths.iter().find(is_other_project).filter(|_| role == SqlRole::Named)
+        {
+            let problem = Diagnostic::new(nested, "this is a project within the named folder");
+            return Err(problem.help("name its own folder, or --exclude that"));
+        }
         let is_examined = |path: &str| EXAMINED.contains(&path.rsplit('.').next().unwrap_or(""));
         paths.retain(|it| is_script(it) || is_examined(it) && !is_within(it, &self.file.exclude));
+        let mut taken = paths.iter().filter(|path| !is_within(path, &self.file.exclude));
+        taken.try_for_each(|path| self.checkout.confine(Path::new(folder), path))?;
         let known = Vec::from_iter(paths.iter().map(|path| (path, self.checkout.content(path))));
         let all = |wanted: FileContent| {
             Vec::from_iter(known.iter().filter(|it| it.1 == wanted).map(|it| it.0.clone()))
@@ -268,6 +291,7 @@ impl ProjectSources {
                 let message = format!("`{name}` can be {}", paths.join(" or "));
                 return Err(Diagnostic::new(manifest, message).help("--exclude all but one"));
             } else if !paths.is_empty() || has(".git") {
+                paths.iter().try_for_each(|path| self.checkout.confine(folder, path))?;
                 return Ok(paths.pop());
             }
         }
@@ -276,5 +300,9 @@ impl ProjectSources {
 }
 
 pub(super) fn is_within(path: &str, folders: &[String]) -> bool {
-    folders.iter().any(|folder| Path::new(&join("", path)).starts_with(folder))
+    let real = |path: &str| Path::new(path).canonicalize().ok();
+    folders.iter().any(|folder| {
+        Path::new(&join("", path)).starts_with(folder)
+            || real(path).zip(real(folder)).is_some_and(|(path, folder)| path.starts_with(folder))
+    })
 }

@@ -243,6 +243,7 @@ streams: [{ from: s, to: out, grouping: { type: SHUFFLE } }]";
         shows(&folder, command, 64, &["--allow-programs"]);
     }
     shows(&folder, "run storm", 64, &["storm/job.yaml"]);
+    shows(&folder, "run storm/job.yaml", 64, &["--allow-programs"]);
     shows(&folder, "check storm/job.yaml", 64, &[]);
     assert_eq!(folder.shell("find . -name started").out, "");
 }
@@ -264,4 +265,34 @@ fn another_file_is_refused_as_what_it_seems_to_be() {
         folder.write(name, text);
         shows(&folder, &format!("run {name}"), 64, &[seen]);
     }
+}
+
+#[test]
+fn no_part_of_a_project_is_dropped_and_none_lies_outside() {
+    let table = "CREATE TABLE clicks (page STRING)
+        WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');";
+    let files = [
+        ("p/stormglass.toml", ""),
+        ("p/.git/HEAD", ""),
+        ("p/in.json", "{\"page\":\"a\"}\n{\"page\":\"a\"}\n"),
+        ("p/source/clicks.sql", table),
+        ("p/target/counts.sql", &format!("{COUNTS}{COUNT}")),
+    ];
+    let folder = project("bounds", &files);
+    for job in ["p", "p/stormglass.toml"] {
+        shows(&folder, &format!("run {job} --rows - --final"), 0, &[TWO_OF_A]);
+    }
+    shows(&folder, "run .", 64, &["a project within"]);
+    shows(&folder, "run p --exclude \"$PWD/p/target\"", 64, &["nothing to run"]);
+    for (keys, code, said) in [
+        ("samples.clicks = '../clicks.jsonl'", 64, "no file of the project's repository"),
+        ("expected.counts = 'missing.jsonl'", 64, "correct p/stormglass.toml"),
+        ("facts = ['views: never deleted']", 64, "stormglass.toml:1"),
+        ("facts = ['clicks: never deleted']", 0, "only `check` and `review` use `facts`"),
+    ] {
+        folder.write("p/stormglass.toml", keys);
+        shows(&folder, "run p", code, &[said]);
+    }
+    folder.shell("ln -s ../clicks.jsonl p/link.sql");
+    shows(&folder, "run p", 64, &["p/link.sql: this is no file"]);
 }

@@ -251,7 +251,12 @@ impl ScenarioScript {
         {
             keys.set("topology.jar.backend", "heap");
         }
-        let last = self.file.rsplit(['/', '\\']).find(|part| !part.is_empty()).unwrap_or_default();
+        let last = self
+            .file
+            .trim_end_matches("stormglass.toml")
+            .rsplit(['/', '\\'])
+            .find(|part| !part.is_empty())
+            .unwrap_or_default();
         let name = Path::new(last).file_stem().and_then(|stem| stem.to_str()).unwrap_or("project");
         keys.set("name", name);
         keys.set("topology.name", name);
@@ -370,8 +375,8 @@ pub fn is_script(name: &str) -> bool {
 }
 
 /// Returns the folder to which the files of a scenario are relative. For a script or a jar that is
-/// the working directory.
+/// the working directory, and so it is for a folder, whose name ends with `/`.
 pub fn folder_of(scenario: &str) -> &Path {
-    let is_job = is_script(scenario) || is_jar(scenario);
+    let is_job = is_script(scenario) || is_jar(scenario) || scenario.ends_with('/');
     Path::new(scenario).parent().filter(|_| !is_job).unwrap_or(Path::new(""))
 }
