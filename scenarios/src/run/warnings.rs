@@ -12,7 +12,7 @@ use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_flink_rules::{fine_times_of, flink_defects};
+use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of, flink_defects};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
@@ -79,7 +79,8 @@ pub(super) fn of_run(
         warnings.push(Warning::BacklogReported { setting });
     }
     warnings.extend(coarse_scale(&setup.scenario, outcome));
-    warnings.extend(known_defects(setup));
+    warnings.extend(known_defects(setup, outcome));
+    warnings.extend(unknown_allowed_sinks(&setup.scenario));
     let count = cluster.world.probe_hits(Probe::TransactionExpired);
     if count > 0 && setup.scenario.recovery.uses_changelogs() {
         let timeout = setup.scenario.sink.transaction_timeout;
@@ -103,7 +104,10 @@ fn coarse_scale(scenario: &Scenario, outcome: &RunOutcome) -> Option<Warning> {
 
 /// Warns of the defects of Flink that the files of a script can set off. With generated rows or
 /// large files, the shape of the script is enough.
-fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
+fn known_defects(
+    Setup { scenario, topology, log, .. }: &Setup,
+    outcome: &RunOutcome,
+) -> Vec<Warning> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
     let (script, mut records, mut is_known) = (parsed.script(), Vec::new(), true);
     let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));
@@ -132,6 +136,10 @@ fn known_defects(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         defects.extend(defects_on(script, &steps));
     }
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
+    // A run shows whether a race has happened. Hosted Flink does not report late records.
+    let differs = outcome.verdict != Verdict::Holds || outcome.deviations().next().is_some();
+    let may_be_late = outcome.flow.late > 0 || scenario.is_hosted_script() && differs;
+    defects.retain(|defect| may_be_late || defect.kind.effect != DefectEffect::LateRows);
     let texts = defects.iter().map(|found| (parsed.place(&found.location), found.kind.to_string()));
     let warning = |(place, text)| Warning::FlinkDefect {
         place: Name(format!("{place}")),
@@ -326,6 +334,21 @@ fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
             condition: Name(condition.into()),
         }
     })
+}
+
+/// Warns of hazards that are allowed in a sink that the job lacks. That is no error, because one
+/// list serves all jobs and versions of a project.
+fn unknown_allowed_sinks(scenario: &Scenario) -> Vec<Warning> {
+    let Some(parsed) = scenario.origin.script() else { return Vec::new() };
+    let warning = |id: &String| {
+        let (_, sink) = HazardKind::of_id(id).and(id.split_once(':'))?;
+        let is_unknown = parsed.script().job.inserts.iter().all(|insert| insert.sink != sink);
+        is_unknown.then(|| Warning::SettingInapplicable {
+            setting: Name(format!("allow {id}")),
+            condition: Name(format!("a sink named `{sink}`")),
+        })
+    };
+    scenario.allow_hazards.iter().filter_map(warning).collect()
 }
 
 fn sets_rewrite_after(scenario: &Scenario) -> bool {

@@ -187,7 +187,7 @@ pub(super) fn examine_job(
         None => "the job cannot have this hazard",
     };
     let stale = stale_allowances(parsed, &sinks, allowed).into_iter();
-    let stale = stale.map(|name| format!("`{name}` is allowed, but no case has it: remove it"));
+    let stale = stale.map(|name| format!("`{name}` is allowed, but no case of these seeds has it"));
     for text in untried.map(|name| format!("--try {name}: {reason}")).chain(stale) {
         report.brief.push((NoteKind::Warning, text.clone()));
         report.notes.push(("passed over", text));

@@ -127,6 +127,7 @@ fn a_hazard_is_accepted_in_one_sink() {
     folder.write("t.jsonl", &(event(1, 1, "01 10:00:00") + &event(2, 2, "03 10:00:00")));
     assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl:a"), 1, "wrong in b");
     assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl:a,ttl:b"), 0, "holds");
+    assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl,ttl:c"), 0, "named `c`");
 }
 
 #[test]

@@ -80,3 +80,26 @@ fn a_run_names_each_mistake_with_its_cause() {
         assert_says(&run("mistakes-named", &JOB.replace(right, wrong)), code, &[cause]);
     }
 }
+
+#[test]
+fn rows_that_are_lost_after_idleness_have_a_cause_and_remedies_that_work() {
+    const RUN: &str = "stormglass run job.sql --input t=t.jsonl --set fault=[]";
+    let job = "SET 'parallelism.default' = '2'; SET 'table.exec.source.idle-timeout' = '1 min';
+        CREATE TABLE t (id INT, ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3),
+            WATERMARK FOR ts AS ts - INTERVAL '30' SECOND)
+        WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json');
+        SELECT SUM(n) FROM (SELECT TUMBLE_ROWTIME(ts, INTERVAL '1' MINUTE) AS w, COUNT(*) AS n
+            FROM t GROUP BY id, TUMBLE(ts, INTERVAL '1' MINUTE))
+        GROUP BY TUMBLE(w, INTERVAL '5' MINUTE)";
+    let folder = Folder::new("mistakes-idle-race");
+    write_lines(&folder, "t", (0..8).map(|id| json!({"id": id, "ms": START_MS + id * 3_600_000})));
+    folder.write("job.sql", job);
+    assert_says(&folder.shell(RUN), 0, &["late record", "idle-race"]);
+    assert_says(&folder.shell("stormglass check job.sql -s 3"), 0, &["idle-race"]);
+    for (wrong, right) in [("'2'", "'1'"), ("'1 min'", "'2 h'")] {
+        folder.write("job.sql", &job.replace(wrong, right));
+        let output = folder.shell(RUN);
+        assert_says(&output, 0, &["8 rows of"]);
+        assert!(!output.out.contains("idle-race"), "{}", output.out);
+    }
+}

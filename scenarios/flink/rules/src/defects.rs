@@ -1,4 +1,5 @@
 //! Known defects of Flink. Stormglass keeps the right result, and warns of their shapes.
+//! Only races between tasks happen in its engine too.
 //!
 //! Each `kind` of defect is tested at each operator of a query, its `site`. The test looks at the
 //! plan first. If the `input` is known, it also asks whether the operator's rows can set it off.

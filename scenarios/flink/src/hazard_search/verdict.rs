@@ -1,6 +1,6 @@
 //! The verdict on a script, from the checks of its sinks.
 
-use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
+use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, script_hazards};
 use stormglass_format::scenario::ScenarioScript;
 
 use super::{CheckTrial, CommitFinding, SinkCheck};
@@ -117,17 +117,19 @@ pub fn search_gap(sinks: &[SinkCheck], allowed: &[String]) -> Option<CheckVerdic
     }
 }
 
-/// Returns the accepted hazards that were looked for, and that no sink has.
+/// Returns the accepted hazards that were looked for, and that neither a case nor the plan has.
 pub fn stale_allowances<'a>(
     script: &ScenarioScript,
     sinks: &[SinkCheck],
     allowed: &'a [String],
 ) -> Vec<&'a str> {
+    let planned = script_hazards(script.script());
     let may_have = |check: &SinkCheck, kind: HazardKind| {
         let empty = check.tried.iter().filter(|(_, cases)| *cases == 0).map(|(trial, _)| trial);
         let mut untried = check.assumed.iter().chain(&check.untried).chain(empty);
         untried.any(|trial| trial.hazard().is_none_or(|own| own == kind))
             || check.obstacle.is_some()
+            || planned.iter().any(|hazard| hazard.kind == kind && hazard.sink == check.sink)
             || check.findings.iter().any(|finding| finding.kind() == Some(kind))
             || check.unshown.iter().chain(&check.unconfirmed).any(|hazard| hazard.kind == kind)
             || kind == HazardKind::Recovery && script.options.is_at_least_once()

@@ -214,7 +214,9 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         if number > 0 && steps[number - 1].end == StepEnd::CrashAhead {
             lines.push(event("the job restarts, and reads sources or partitions in another order"));
         }
-        if finding.case.is_paced && number > 1 && !step.records.is_empty() {
+        // The rows that exist at the start age too.
+        let follows_rows = number > 1 || number == 1 && !steps[0].records.is_empty();
+        if finding.case.is_paced && follows_rows && !step.records.is_empty() {
             let pause = duration_text(step.clock - steps[number - 1].clock);
             lines.push(event(&format!("{pause} later")));
         }

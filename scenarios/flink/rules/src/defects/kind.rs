@@ -12,6 +12,8 @@ pub enum DefectEffect {
     Failure,
     /// Rows are wrong, which can also fail the job.
     Rows,
+    /// A race between tasks makes rows late, also in our engine. This excuses no difference.
+    LateRows,
     /// Flink is right, and Stormglass can give another value. This excuses no difference.
     OwnLimit,
 }

@@ -88,6 +88,20 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         ..WRONG_ROWS
     },
     DefectKind {
+        name: "idle-race",
+        effect: DefectEffect::LateRows,
+        message: "when idle sources resume, the first task of the previous operator to wake moves \
+                  the watermark alone, and punctual rows of its other tasks are lost as late",
+        remedy: "remove the idle timeout of the busiest table, raise it above that table's \
+                 longest pause, or use a parallelism of 1",
+        is_at: |site| {
+            site.insert.settings.parallelism != Some(1)
+                && awaits_watermark(site)
+                && reads_waking_tasks(site)
+        },
+        ..WRONG_ROWS
+    },
+    DefectKind {
         name: "window-of-null-time",
         effect: DefectEffect::Failure,
         message: "a time that an outer join can set to null counts as event time, and the first \
@@ -264,6 +278,41 @@ fn ends_event_time(site: &Site<'_>) -> bool {
         && !others.is_empty()
         && others.iter().all(|side| all_tables(*side, |table| table.idle_timeout.is_some()))
         && follows_watermark(site)
+}
+
+/// Whether the operator keeps rows until the watermark passes them.
+fn awaits_watermark(site: &Site<'_>) -> bool {
+    let is_rowtime = |at: usize| site.part.inputs[0].columns[at].role == Role::Rowtime;
+    let can_wait = match &site.part.operator {
+        Operator::Join { .. } | Operator::Group { .. } | Operator::Match(..) => true,
+        Operator::Over { order, .. } | Operator::Rank { order, .. } | Operator::Sort(order) => {
+            site.part.windowing(&site.script.job.tables).is_some()
+                || order.first().is_some_and(|by| is_rowtime(by.column)) && site.only_inserts()
+        }
+        _ => false,
+    };
+    can_wait && follows_watermark(site)
+}
+
+/// Whether an operator below keeps rows in several tasks that can all be idle.
+/// `StatusWatermarkValve` does not wait for a channel whose status `ACTIVE` is still on its way.
+fn reads_waking_tasks(site: &Site<'_>) -> bool {
+    (0..site.part.inputs.len()).map(|side| site.input(side)).any(|input| {
+        let is_keyed = match &input.part.operator {
+            Operator::Group { keys, .. }
+            | Operator::Over { partition: keys, .. }
+            | Operator::Rank { partition: keys, .. } => {
+                keys.iter().any(|at| input.part.inputs[0].columns[*at].role == Role::Plain)
+            }
+            Operator::Match(pattern, _) => !pattern.partition.is_empty(),
+            operator => matches!(operator, Operator::Join { .. }),
+        };
+        let scanned = input.part.scanned_tables();
+        let tables = scanned.iter().map(|at| &site.script.job.tables[*at]);
+        let mut timed = tables.filter(|table| table.watermark.is_some()).peekable();
+        let can_idle = timed.peek().is_some() && timed.all(|table| table.idle_timeout.is_some());
+        is_keyed && can_idle && awaits_watermark(&input) || reads_waking_tasks(&input)
+    })
 }
 
 fn reads_padded_time(site: &Site<'_>) -> bool {
