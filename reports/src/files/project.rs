@@ -18,6 +18,7 @@ use stormglass_format::problem::source_map::STATELESS_MARK;
 use stormglass_format::scenario::{
     Override, Scenario, ScenarioScript, flink_version, folder_of, is_jar, is_script,
 };
+use stormglass_format::secrets::Secrets;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::catalog;
 use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
@@ -125,6 +126,10 @@ pub(crate) struct Project {
     pub(crate) facts: Vec<(String, String)>,
     /// Names of the placeholders that fill only passwords.
     pub(crate) passwords: Vec<String>,
+    /// The secrets of the other placeholders, which can bear on the real result.
+    pub(crate) shown_secrets: Secrets,
+    /// The variables of the environment whose values a report can show.
+    pub(crate) exposed: BTreeSet<String>,
 }
 
 impl Project {
@@ -184,6 +189,8 @@ impl Project {
             configured,
             unused_keys,
             passwords: variables.passwords(),
+            exposed: variables.exposed(),
+            shown_secrets: variables.shown_secrets,
             facts,
         };
         for (path, text) in configs.iter().zip(texts) {

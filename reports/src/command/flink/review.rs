@@ -169,11 +169,22 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
         return Err(problem.help("`run` and `campaign` compare with expected rows").into());
     }
     let name = check.more.first().unwrap_or(&check.file);
-    let new = ProjectVersion::load(here, name, &check.script, check.settings(), registry)?;
-    new.project.print_notes();
     let mut earlier = check.clone();
     let copy = args.base.as_ref().map(|base| check_out(base, &mut earlier)).transpose()?;
     let root = copy.as_ref().map_or(here, |copy| &copy.root);
+    let exposed = |root: &Path, name: &str, args: &CheckArgs| {
+        let project = files::project::Project::open(root, name, &args.script.project.settings());
+        project.map(|project| project.exposed).unwrap_or_default()
+    };
+    // A change can come from anybody, so it must not choose which variables a report shows.
+    let (shown, trusted) = (exposed(here, name, check), exposed(root, &earlier.file, &earlier));
+    if let Some(variable) = shown.difference(&trusted).next() {
+        let message = format!("only the new version reads ${{{variable}}} from the environment");
+        let help = format!("add --var {variable}=VALUE if the review may show its value");
+        return Err(Diagnostic::new(name, message).help(help).into());
+    }
+    let new = ProjectVersion::load(here, name, &check.script, check.settings(), registry)?;
+    new.project.print_notes();
     let old = match ProjectVersion::load(
         root,
         &earlier.file,
@@ -213,7 +224,9 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
         let moved = check.out.as_ref().zip(path.file_name()).map(|(out, file)| out.join(file));
         write_case(&moved.unwrap_or(path), &case, &mut result);
     }
-    if !args.show_values && (new.has_samples() || !old.is_ok_and(|old| !old.has_samples())) {
+    if !args.show_values
+        && (!trusted.is_empty() || new.has_samples() || !old.is_ok_and(|old| !old.has_samples()))
+    {
         report = report.without_evidence();
     }
     write_files(args, &report, &mut result);

@@ -65,7 +65,8 @@ send("log", msg=str(got)); emit(got[0], "root"); ack()
 #[track_caller]
 fn assert_keeps_secrets(folder: &Folder, command: &str, code: i32, words: &str) -> String {
     let output = folder.shell(&format!(
-        "mkdir -p out; cd out; export API_TOKEN=c4n4ry-environment\nstormglass {command}"
+        "mkdir -p out; cd out; export API_TOKEN=c4n4ry-environment OTHER=c4n4ry GH_PAT=c4n4ry
+        stormglass {command}"
     ));
     assert_says(&output, code, words);
     let in_files = folder.shell(&format!("grep -rao '{CANARY}.*' out")).out;
@@ -126,10 +127,22 @@ fn no_command_shows_a_secret() {
 }
 
 #[test]
+fn a_review_misses_no_changed_secret_and_opens_no_variable() {
+    let folder = Folder::new("secrets-review");
+    for name in ["a", "b"] {
+        folder.write(&format!("{name}.sql"), &format!("SELECT '${{SALT_SECRET:-c4n4ry-{name}}}'"));
+    }
+    assert_keeps_secrets(&folder, "review ../a.sql ../a.sql", 0, "no change");
+    assert_keeps_secrets(&folder, "review ../a.sql ../b.sql -s 1", 2, "secret placeholder changes");
+    folder.write("b.sql", "SELECT '${OTHER}' FROM nowhere");
+    assert_keeps_secrets(&folder, "review ../a.sql ../b.sql", 64, "--var OTHER=VALUE");
+}
+
+#[test]
 fn an_error_quotes_no_secret() {
     let folder = Folder::new("secrets-errors");
     for (file, text) in [
-        ("a.sql", "SELECT '${API_TOKEN}' FROM nowhere"),
+        ("a.sql", "SELECT '${API_TOKEN} ${GH_PAT}' FROM nowhere"),
         ("a.sql", "CREATE USER me WITH PASSWORD 'c4n4ry'; SELEC 1"),
         ("a.sql", r#"CREATE TABLE t (a IN) WITH ('json' = '{"token": "c4n4ry"}'); SELECT 1"#),
         ("a.toml", "topology.storm.conf.password = \"c4n4ry"),

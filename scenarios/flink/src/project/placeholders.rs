@@ -19,6 +19,16 @@ const TOKEN: &str = concat!(
     r"(?P<option>(?:'[\w.-]+'\s*=|(?i:\bJAR))\s*'(?:[^']|'')*')|'[^']*'|`[^`]*`|\$\{[^}]*\}",
 );
 
+/// Variables of the environment that end in `_KEY`, but name a column.
+const COLUMN_KEYS: [&str; 5] =
+    ["PARTITION_KEY", "PRIMARY_KEY", "SORT_KEY", "JOIN_KEY", "GROUP_KEY"];
+
+/// Whether a variable of the environment is named as the credentials of CI are.
+fn is_credential(name: &str) -> bool {
+    name.ends_with("_PAT")
+        || name.ends_with("_KEY") && !COLUMN_KEYS.iter().any(|key| name.ends_with(key))
+}
+
 /// The values of placeholders, and the record of their use.
 pub struct Variables<'a> {
     given: BTreeMap<String, String>,
@@ -28,6 +38,8 @@ pub struct Variables<'a> {
     from_environment: BTreeSet<String>,
     /// Names of the placeholders that were met elsewhere than in the place of a password.
     shown: BTreeSet<String>,
+    /// The values of their stand-ins, which can bear on the real result.
+    pub shown_secrets: Secrets,
 }
 
 impl<'a> Variables<'a> {
@@ -36,13 +48,19 @@ impl<'a> Variables<'a> {
         given: BTreeMap<String, String>,
         environment: &'a dyn Fn(&str) -> Option<String>,
     ) -> Self {
-        let (seen, from_environment, shown) = Default::default();
-        Variables { given, environment, seen, from_environment, shown }
+        let (seen, from_environment, shown, shown_secrets) = Default::default();
+        Variables { given, environment, seen, from_environment, shown, shown_secrets }
     }
 
     /// Returns the names of the placeholders that stand only in the places of passwords.
     pub fn passwords(&self) -> Vec<String> {
         self.seen.difference(&self.shown).cloned().collect()
+    }
+
+    /// Returns the variables of the environment whose values a report can show.
+    pub fn exposed(&self) -> BTreeSet<String> {
+        let shown = self.from_environment.intersection(&self.shown);
+        shown.filter(|name| !is_secret_name(name) && !is_credential(name)).cloned().collect()
     }
 
     /// Records the placeholders of a text from which the secrets have been removed.
@@ -67,7 +85,17 @@ impl<'a> Variables<'a> {
             }
             _ => value,
         };
-        value.map(|value| hide_value(name, &value, &mut Secrets::default()))
+        let hide = |secrets: &mut Secrets| {
+            let value = value.as_deref()?;
+            Some(match self.from_environment.contains(name) && is_credential(name) {
+                true => secrets.hide(name, value),
+                false => hide_value(name, value, secrets),
+            })
+        };
+        match self.shown.contains(name) {
+            true => hide(&mut self.shown_secrets),
+            false => hide(&mut Secrets::default()),
+        }
     }
 
     /// Fills the placeholders of SQL that have a value, except in comments.

@@ -10,15 +10,18 @@ const MARK: &str = concat!(
     r"(?i)(?P<list>\b(?:WITH|OPTIONS|SET|\w*PROPERTIES)\s*\()|(?P<ttl>\bSTATE_TTL\s*\([^)]*)|",
     r"(?P<end>\)\s*(?:;|\*/|AS\b|CREATE\b|INSERT\b))|(?P<jar>\bJAR\s+)|",
     r#"(?P<set>\bSET\s+)?(?P<quote>['"`?&;])?(?P<key>[\w.$-]+)"#,
-    r#"(?:['"`]?\s*:?=[=>]?|(?P<typo>'\s*:|'\s))\s*"#,
+    r#"(?:'GAP=[=>]?GAP|['"`]?\s*:?=[=>]?|(?P<typo>'\s*:|'\s))\s*"#,
 );
+/// White space and comments, in place of `GAP` in a pattern.
+const GAP: &str = r"(?:\s|--.*\n|/\*(?:[^*]|\*+[^*/])*\*+/)*";
 const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
 /// Parts of the names of secrets, in lower case. A space stands for an optional `.`, `_` or `-`.
 const SECRET_NAMES: &str = "passw|pwd|passphrase|secret|credential|jaas|user info|token|\
     authorization|connection string|access key|api key|account key|private key|sas key|\
-    keystore key|encryption key|signing key|license key|auth key|app key|auth payload|auth params";
+    keystore key|encryption key|signing key|license key|auth key|app key|auth payload|auth params|\
+    azure sas|subscription key|functions key|deploy key|ssh key|master key|shared key";
 /// Last words of the names of secrets, which are too short to be searched within words.
-const SECRET_ENDINGS: &str = "pass pw auth cookie";
+const SECRET_ENDINGS: &str = "pass pw auth cookie sas";
 /// Last words of names that only describe a secret, as in `token.ttl`.
 const HARMLESS_ENDINGS: &str = "ttl length size count limit timeout interval ms secs seconds \
     minutes hours days enabled type format mode file path dir provider class field column table \
@@ -26,7 +29,7 @@ const HARMLESS_ENDINGS: &str = "ttl length size count limit timeout interval ms 
 /// A password within an address, a header, JAAS or JSON. `NAME` stands for `SECRET_NAMES`.
 const IN_VALUE: &str = concat!(
     r"(?i)://[^/:\s]*:(\S+)@|https?://([^/:\s]+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
-    r"\b(?:bearer|authorization:\s*\w+)\s+([\w.~+/=-]+)|",
+    r"\b(?:bearer|authorization:\s*\w+)\s+([\w.~+/=-]+)|^basic\s+([\w+/=]{8,})$|",
     r"(?:(?:NAME)(?:or)?d?s?(?:[._-]?key)?|signature|\bsig|\bpass|[?&]key)",
     r#"(?:"\s*:\s*"([^"]+)|\s*=\s*"([^"]+)|=\{([^}]+)|=([^&;\s]+))"#,
 );
@@ -36,7 +39,7 @@ const LOGIN: &str = concat!(
     r"(?:PASSWORD|IDENTIFIED(?:\s+WITH\s+\w+)?\s+BY)\s+'([^';]+)'",
 );
 /// Each match of `IN_VALUE` and `LOGIN` has one of these, or a part of the name of a secret.
-const VALUE_MARKS: [&str; 6] = ["@", "signature", "sig=", "key=", "bearer", "identified"];
+const VALUE_MARKS: [&str; 7] = ["@", "signature", "sig=", "key=", "bearer", "basic ", "identified"];
 /// A quoted text, a hint, or a comment, whose text is captured.
 const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
 /// A secret's name in a comment, and its value up to the end of the line.
@@ -70,7 +73,7 @@ pub fn is_secret_name(name: &str) -> bool {
 
 fn compile(pattern: &str) -> Regex {
     let pattern = pattern.replace("NAME", &SECRET_NAMES.replace(' ', "[._-]?"));
-    Regex::new(&pattern).expect("the pattern is valid")
+    Regex::new(&pattern.replace("GAP", GAP)).expect("the pattern is valid")
 }
 
 /// Returns the byte ranges of the passwords within a value, such as an address, in order.

@@ -37,6 +37,11 @@ pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewF
         let finding = first.fold(finding, |finding, set| finding.at(new.parsed(), &set.location));
         findings.push(finding.rated(Change, "settings change"));
     }
+    if versions[0].project.shown_secrets != new.project.shown_secrets {
+        let text = "a secret placeholder changes, and runs compute with its stand-in";
+        let finding = ReviewFinding::note(Project, text).with_id("secrets");
+        findings.push(finding.rated(Unjudged, "an edit is not simulated"));
+    }
     for part in changed_keys(versions.map(|version| version.project.parts())) {
         let mut unjudged = |id: &str, text: &str| {
             let finding = ReviewFinding::note(Project, text).with_id(id);
