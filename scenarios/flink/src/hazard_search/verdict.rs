@@ -1,6 +1,6 @@
 //! The verdict on a script, from the checks of its sinks.
 
-use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, script_hazards};
+use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, sink_hazards};
 use stormglass_format::scenario::ScenarioScript;
 
 use super::{CheckTrial, CommitFinding, SinkCheck};
@@ -123,7 +123,10 @@ pub fn stale_allowances<'a>(
     sinks: &[SinkCheck],
     allowed: &'a [String],
 ) -> Vec<&'a str> {
-    let planned = script_hazards(script.script());
+    let job = script.script().plan("job");
+    let planned =
+        job.iter().flat_map(|job| job.sinks.iter().flat_map(|sink| sink_hazards(job, sink)));
+    let planned = Vec::from_iter(planned);
     let may_have = |check: &SinkCheck, kind: HazardKind| {
         let empty = check.tried.iter().filter(|(_, cases)| *cases == 0).map(|(trial, _)| trial);
         let mut untried = check.assumed.iter().chain(&check.untried).chain(empty);
