@@ -109,7 +109,7 @@ pub enum CliCommand {
     /// whether Flink restores the state, and whether the results are right afterwards. No real job
     /// is changed. Of two jars, the states are matched, but the results are not compared.
     Upgrade(UpgradeArgs),
-    /// Show what a change does to rows, savepoint, hazards and state
+    /// Review a change: its rows, savepoint, hazards and state
     ///
     /// The old version is another script or project, or a revision of git. The command fails if the
     /// change can break the job, its state or its readers, or adds a hazard. Changed rows alone do

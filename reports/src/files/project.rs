@@ -105,6 +105,8 @@ pub(super) fn has_settings(settings: &[Override]) -> bool {
 pub(crate) enum ProjectPart {
     Configuration,
     Release,
+    /// The image, jar, class and arguments of a manifest.
+    Runner,
     Functions,
     Facts,
     Allowed,
@@ -233,6 +235,14 @@ impl Project {
         self.sources.jar.is_some()
     }
 
+    pub(crate) fn deploys_flink_1(&self) -> bool {
+        self.sources
+            .manifest
+            .iter()
+            .flat_map(|(_, job)| &job.release)
+            .any(|it| it.starts_with("v1_"))
+    }
+
     /// Returns a hash of each part, for the comparison with another version in this process.
     pub(crate) fn parts(&self) -> BTreeMap<ProjectPart, u64> {
         use ProjectPart::*;
@@ -242,16 +252,24 @@ impl Project {
         files.extend(file.functions.iter().map(|path| (Functions, path)));
         files.extend(file.samples.iter().map(|(table, path)| (Sample(table.clone()), path)));
         files.extend(file.expected.iter().map(|(sink, path)| (Expected(sink.clone()), path)));
+        let mut hashers = BTreeMap::<_, DefaultHasher>::new();
         for (path, _) in &self.script.left_out {
             let inside = Path::new(path).strip_prefix(join(folder_of(&self.name), ""));
             let inside = Path::new(path).strip_prefix(join(&self.name, "")).or(inside);
+            let part = LeftOut(inside.map_or(path.clone(), |it| join("", it)));
+            // Of an excluded file, only the exclusion counts.
+            hashers.entry(part.clone()).or_default();
             if !sources::is_within(path, &file.exclude) {
-                files.push((LeftOut(inside.map_or(path.clone(), |it| join("", it))), path));
+                files.push((part, path));
             }
         }
-        let mut hashers = BTreeMap::<_, DefaultHasher>::new();
         for (part, path) in files {
             checkout.hash_contents(path, hashers.entry(part).or_default());
+        }
+        if let Some((_, job)) = manifest {
+            job.release.hash(hashers.entry(Release).or_default());
+            (&job.image, &job.jar, &job.class, &job.arguments)
+                .hash(hashers.entry(Runner).or_default());
         }
         file.flink_version.hash(hashers.entry(Release).or_default());
         BTreeSet::from_iter(&file.allow).hash(hashers.entry(Allowed).or_default());

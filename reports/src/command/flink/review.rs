@@ -74,11 +74,7 @@ pub struct ReviewArgs {
 
 /// Copies a revision, and turns the paths of `args` into those that lead to its files.
 fn check_out(revision: &str, args: &mut CheckArgs) -> Result<RevisionCopy, Diagnostic> {
-    let (repository, script) = (Repository::find()?, &mut args.script);
-    if repository.inner_path(args.file.as_ref()).is_none() {
-        let problem = Diagnostic::new(&args.file, "this is not in the repository");
-        return Err(problem.help("run the command in the repository of the project"));
-    }
+    let (repository, script) = (Repository::of_project(&args.file)?, &mut args.script);
     let project = &mut script.project;
     let lists = [&mut project.init, &mut project.catalog, &mut project.exclude];
     for name in lists.into_iter().flatten().chain([&mut args.file]) {
@@ -87,7 +83,11 @@ fn check_out(revision: &str, args: &mut CheckArgs) -> Result<RevisionCopy, Diagn
     for path in script.functions.iter_mut().chain(&mut script.flink_config) {
         *path = repository.portable_path(path);
     }
-    repository.check_out(revision)
+    let copy = repository.check_out(revision)?;
+    for paths in [&mut project.init, &mut project.catalog] {
+        paths.retain(|path| copy.root.join(path).exists());
+    }
+    Ok(copy)
 }
 
 fn unknown_past(problem: &Diagnostic) -> ReviewFinding {
@@ -243,7 +243,7 @@ fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandRes
         write(path, render::junit(report));
     }
     if let Some(path) = &args.sarif {
-        let repository = Repository::find().ok();
+        let repository = Repository::of_project(&report.new).ok();
         let path_of = |file: &str| {
             let inner = repository.as_ref().and_then(|it| it.inner_path(file.as_ref()));
             inner.unwrap_or(file.into()).display().to_string().replace('\\', "/")

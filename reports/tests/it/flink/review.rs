@@ -77,6 +77,9 @@ fn edits_that_rows_hide_do_not_pass() {
     edit(folder, [&format!("{JOB}SELECT a FROM t"), "SELECT a FROM t", ""], "", 1, "no longer");
     edit(folder, [&JOB.replace("a + 1", "zz"), "zz", "a"], "", 2, "old version does not open");
     edit(folder, [JOB, "a + 1", "zz"], "", 64, "new.sql");
+    let second = "INSERT INTO o SELECT k, b FROM t;";
+    let set = JOB.replace("INSERT", "BEGIN STATEMENT SET; INSERT") + "END;" + second;
+    edit(folder, [&set, &format!("END;{second}"), &format!("{second}END;")], "", 2, "statements");
     review(folder, "absent.sql old.sql", 64, "absent.sql");
 }
 
@@ -89,6 +92,8 @@ fn savepoint_hazards_and_state_are_compared() {
     assert_eq!(folder.shell("stormglass replay ttl/*ttl*").code, Some(1));
     review(folder, "new.sql old.sql", 2, "gone: ttl in o");
     review(folder, "new.sql old.sql", 2, "unbounded in 1 operator");
+    review(folder, "new.sql old.sql --flink-version 1.20", 2, "restore:unknown");
+    edit(folder, [&sums.replace("INSERT", TTL), "1 h", "1 min"], "--allow ttl", 1, "sooner");
     edit(folder, [&sums.replace("INSERT", TTL), "(a)", "(t.a)"], "", 0, "as before: ttl in o");
 }
 
@@ -122,6 +127,7 @@ fn a_revision_has_its_own_files() {
     folder.write("t.csv", "k,a,b\nx,1,10\nx,2,20\n");
     commit(folder);
     review(folder, ". --base HEAD", 0, "no change:");
+    review(&Folder::new("review-outside"), "../review-git --base HEAD", 0, "no change:");
     review(folder, ". --base=--output=x", 64, "is no commit");
     for (file, from, to, code, part) in [
         ("t.csv", "20", "21", 0, "edited: sample of t"),
@@ -150,6 +156,7 @@ fn each_job_of_a_folder_has_its_own_savepoint() {
     commit(folder);
     folder.write("a.sql", &plain);
     review(folder, ". --base HEAD", 0, "plain is a new sink");
+    review(folder, ". --base HEAD --exclude a.sql", 2, "left-out:a.sql");
     folder.write("b.sql", &sums().replace("SUM(a)", "SUM(b)"));
     review(folder, ". --base HEAD --out cases", 1, "b.sql: Flink reports no error");
     assert!(folder.shell("stormglass replay cases/*").out.starts_with("wrong:"));
@@ -164,4 +171,21 @@ fn the_programs_of_a_project_need_consent() {
     review(folder, "job.sql .", 64, "--allow-programs");
     review(folder, ". job.sql", 2, "would start programs");
     assert!(!std::path::Path::new(&folder.path("started")).exists());
+}
+
+#[test]
+fn a_manifest_is_part_of_the_change() {
+    let folder = &Folder::new("review-manifest");
+    let manifest = "apiVersion: flink.apache.org/v1beta1\nkind: FlinkDeployment\nspec:\n  \
+        flinkVersion: v2_0\n  job: { jarURI: a.jar, args: [job.sql], upgradeMode: savepoint }\n";
+    folder.write("job.sql", &sums());
+    folder.write("old.yaml", manifest);
+    for (from, to, code, id) in [
+        ("savepoint", "stateless", 1, "restore:stateless"),
+        ("v2_0", "v2_1", 2, "release"),
+        ("a.jar", "b.jar", 2, "runner"),
+    ] {
+        folder.write("new.yaml", &manifest.replace(from, to));
+        review(folder, "old.yaml new.yaml", code, &format!("--accept {id}"));
+    }
 }

@@ -20,6 +20,9 @@ pub struct ManifestJob {
     pub scripts: Vec<ManifestScript>,
     pub jar: Option<String>,
     pub class: Option<String>,
+    /// The `flinkVersion` of its cluster, such as `v1_20`.
+    pub release: Option<String>,
+    pub image: Option<String>,
     /// The arguments that give no SQL.
     pub arguments: Vec<String>,
     /// Whether an upgrade discards the state, which is the operator's default.
@@ -42,7 +45,10 @@ impl ManifestJob {
         let resources = flink_resources(&documents, path)?;
         let Some(resource) = resources.last() else { return Ok(ManifestJob::default()) };
         let field = |key: &str| resource.find(key).and_then(YamlNode::text);
+        let of_cluster = |key: &str| resources[0].find(key)?.text().map(String::from);
         let mut job = ManifestJob {
+            release: of_cluster("spec.flinkVersion"),
+            image: of_cluster("spec.image"),
             line: resource.find("spec.job").unwrap_or(resource).line,
             jar: field("spec.job.jarURI").map(String::from),
             class: field("spec.job.entryClass").map(String::from),

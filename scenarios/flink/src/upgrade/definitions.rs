@@ -10,7 +10,7 @@ use stormglass_sql::{Script, ScriptSettings};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_syntax::{ParsedStatement, parse, spelling};
+use stormglass_sql_syntax::{ParsedStatement, Statement, parse, spelling};
 
 /// A script with the user's text.
 #[derive(Debug)]
@@ -55,6 +55,15 @@ impl<'a> ScriptVersion<'a> {
             }
         }
         words
+    }
+
+    /// Returns a number that only the inserts of one statement set share.
+    pub(super) fn job_number(&self, insert: &Insert) -> usize {
+        let mut before = self.statements.iter().filter(|it| it.0.number < insert.statement);
+        let delimiter = before.rfind(|it| matches!(it.0.statement, Ok(Statement::Delimiter)));
+        delimiter
+            .filter(|(_, words)| !words.contains(&"END"))
+            .map_or(insert.statement, |it| it.0.number)
     }
 
     pub(super) fn inserts(&self, sink: &str) -> Vec<&'a Insert> {

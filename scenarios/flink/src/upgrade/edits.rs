@@ -223,6 +223,16 @@ impl ScriptEdits {
             });
             exclusive.map(|(parsed, _)| parsed.location.clone()).collect()
         });
+        let mut jobs = Vec::new();
+        for SinkPair { names, .. } in &edits.sinks {
+            for (was, is) in old.inserts(&names[0]).into_iter().zip(new.inserts(&names[1])) {
+                let (before, after) = (old.job_number(was), new.job_number(is));
+                if jobs.iter().any(|&(earlier, later)| (earlier == before) != (later == after)) {
+                    edits.statements[1].push(is.location.clone());
+                }
+                jobs.push((before, after));
+            }
+        }
         edits
     }
 }

@@ -23,7 +23,7 @@ pub struct RowChanges {
     pub totals: [usize; 2],
     pub gone: Vec<Vec<Value>>,
     pub added: Vec<Vec<Value>>,
-    /// Old and new rows that agree in the key of the sink or group, or else in the unchanged columns.
+    /// Old and new rows that agree in the key of the sink or group, or in the unchanged columns.
     pub changed: Vec<[Vec<Value>; 2]>,
 }
 

@@ -1,27 +1,31 @@
 //! The files of an earlier revision, from the user's own `git`.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use stormglass_format::problem::Diagnostic;
 use tempfile::TempDir;
 
-/// The repository of the working directory.
 pub(super) struct Repository {
     top: PathBuf,
-    /// The working directory, relative to `top`.
-    prefix: PathBuf,
+    /// The working directory, which can lie outside.
+    here: PathBuf,
 }
 
 /// A copy of a revision, which is removed when it is dropped.
 pub(super) struct RevisionCopy {
-    folder: TempDir,
+    _folder: TempDir,
+    tree: PathBuf,
     /// The counterpart of the working directory.
     pub(super) root: PathBuf,
 }
 
 fn problem(why: impl ToString) -> Diagnostic {
     Diagnostic::new("--base", why.to_string())
+}
+
+fn without_root(path: &Path) -> PathBuf {
+    path.components().filter(|part| matches!(part, Component::Normal(_))).collect()
 }
 
 fn output(git: &mut Command) -> Result<String, Diagnostic> {
@@ -34,14 +38,16 @@ fn output(git: &mut Command) -> Result<String, Diagnostic> {
 }
 
 impl Repository {
-    pub(super) fn find() -> Result<Repository, Diagnostic> {
-        let ask = |option| {
-            output(Command::new("git").args(["rev-parse", option])).map_err(|problem| {
-                problem.help("run this inside the repository, or name the old and the new project")
-            })
+    pub(super) fn of_project(name: &str) -> Result<Repository, Diagnostic> {
+        let real = |path: &str| {
+            Path::new(path).canonicalize().map_err(|error| problem(format!("{path}: {error}")))
         };
-        let top = Path::new(&ask("--show-toplevel")?).canonicalize().map_err(problem)?;
-        Ok(Repository { top, prefix: ask("--show-prefix")?.into() })
+        let project = real(name)?;
+        let folder = project.ancestors().find(|path| path.is_dir()).unwrap_or(&project);
+        let top =
+            output(Command::new("git").current_dir(folder).args(["rev-parse", "--show-toplevel"]));
+        let top = top.map_err(|problem| problem.help("name the old and the new project"))?;
+        Ok(Repository { top: real(&top)?, here: real(".")? })
     }
 
     /// Returns the path of a file from the top, if it lies in the repository.
@@ -54,10 +60,10 @@ impl Repository {
     pub(super) fn portable_path(&self, file: &Path) -> PathBuf {
         match self.inner_path(file) {
             None => std::path::absolute(file).unwrap_or_else(|_| file.into()),
-            Some(_) if file.is_relative() && !file.starts_with("..") => file.into(),
+            Some(_) if file.is_relative() => file.into(),
             Some(inner) => {
-                let up = PathBuf::from_iter(self.prefix.iter().map(|_| ".."));
-                Path::new(".").join(up).join(inner)
+                let up = PathBuf::from_iter(without_root(&self.here).iter().map(|_| ".."));
+                up.join(without_root(&self.top)).join(inner)
             }
         }
     }
@@ -65,11 +71,12 @@ impl Repository {
     /// Copies a revision through an index of its own, so the repository stays as it is.
     pub(super) fn check_out(&self, revision: &str) -> Result<RevisionCopy, Diagnostic> {
         let folder = tempfile::tempdir().map_err(problem)?;
-        let tree = folder.path().join("tree");
+        let [tree, root] =
+            [&self.top, &self.here].map(|path| folder.path().join("tree").join(without_root(path)));
         let git = |arguments: &[&str]| {
             let mut git = Command::new("git");
             git.current_dir(&self.top).env("GIT_INDEX_FILE", folder.path().join("index"));
-            output(git.args(["-c", "core.sparseRevisionCopy=false"]).args(arguments))
+            output(git.args(["-c", "core.sparseCheckout=false"]).args(arguments))
         };
         let commit = format!("{revision}^{{commit}}");
         let commit =
@@ -79,15 +86,17 @@ impl Repository {
             })?;
         git(&["read-tree", &commit])?;
         git(&["checkout-index", "--all", &format!("--prefix={}/", tree.display())])?;
-        let root = tree.join(&self.prefix);
+        // The loader knows the top of a repository by this entry.
+        std::fs::create_dir_all(tree.join(".git")).map_err(problem)?;
         std::fs::create_dir_all(&root).map_err(problem)?;
-        Ok(RevisionCopy { folder, root })
+        Ok(RevisionCopy { _folder: folder, tree, root })
     }
 }
 
 impl RevisionCopy {
     /// Removes the random name of the copy from a message.
     pub(super) fn without_folder(&self, text: &str) -> String {
-        text.replace(&format!("{}/", self.folder.path().join("tree").display()), "")
+        text.replace(&format!("{}/", self.tree.display()), "")
+            .replace(&format!("{}/", self.root.display()), "")
     }
 }

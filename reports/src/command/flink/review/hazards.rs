@@ -1,5 +1,7 @@
 //! The findings on hazards and state: the difference between two reports of `check`.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value as Json;
 use stormglass_flink::hazard_search::SinkCheck;
 use stormglass_flink::upgrade::edits::SinkPair;
@@ -26,6 +28,7 @@ pub(super) fn refusal(problem: &Diagnostic) -> ReviewFinding {
     ReviewFinding::note(Hazards, format!("`check` refuses {}", problem.source))
         .rated(Unjudged, UNJUDGED)
         .with_evidence(&problem.message)
+        .with_id("hazards:unknown")
 }
 
 fn parsed(checked: &Examined) -> &ScenarioScript {
@@ -105,13 +108,23 @@ pub(super) fn findings(
         (was.hazard, was.operator) == (is.hazard, is.operator)
             && (was.id == is.id || sinks.iter().any(is_pair))
     };
+    let expires_sooner = old.as_ref().is_some_and(|old| {
+        let [before, after] = [old, new].map(|checked| {
+            let expiring = checked.sizes.iter().filter(|size| size.growth.expires);
+            BTreeSet::from_iter(expiring.filter_map(|size| size.growth.horizon))
+        });
+        before.iter().zip(&after).any(|(was, is)| is < was)
+            || !after.is_empty() && after.last() < before.last()
+    });
     let mut gone = Vec::from_iter(old.iter().flat_map(|old| &old.report.findings));
     let mut searched = new.sinks.iter().flat_map(SinkCheck::serious_findings);
     let (mut findings, mut remaining) = (Vec::new(), Vec::new());
     for hazard in &new.report.findings {
         let before = gone.iter().position(|was| is_same(was, hazard)).map(|at| gone.remove(at));
         let case = searched.next();
+        let is_worse = expires_sooner && hazard.hazard == HazardKind::Ttl.name();
         let age = match before {
+            Some(_) if is_worse => "worse",
             Some(was) if hazard.allowed || !was.allowed => {
                 remaining.push(title(hazard));
                 continue;
@@ -120,7 +133,9 @@ pub(super) fn findings(
             None if old.is_none() => "perhaps new",
             None => "new",
         };
-        findings.push(new_hazard(hazard, &new.report.script, age));
+        let finding = new_hazard(hazard, &new.report.script, age);
+        // The hazard was allowed for the old time to live.
+        findings.push(if is_worse { finding.rated(Harm, "state expires sooner") } else { finding });
         let name = format!("{}-{}", hazard.sink, hazard.hazard);
         cases.extend(case.map(|case| (name, saved::case_json(&new.scenario, case, hazard))));
     }

@@ -52,6 +52,9 @@ pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewF
                 "functions",
                 "functions have other code, and the input may miss its effect",
             ),
+            ProjectPart::Runner => {
+                unjudged("runner", "image, jar, class or args of the manifest change")
+            }
             ProjectPart::Release => unjudged("release", "the release of Flink changes"),
             ProjectPart::LeftOut(path) => {
                 unjudged(&format!("left-out:{path}"), &format!("{path} changes, but is left out"))

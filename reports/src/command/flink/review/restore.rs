@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use stormglass_flink::upgrade::edits::SinkPair;
 use stormglass_format::problem::Diagnostic;
+use stormglass_sql::FlinkVersion;
 
 use super::report::ReviewFinding;
 use super::report::Severity::{Change, Harm, Note, Unjudged};
@@ -35,7 +36,45 @@ fn jobs(versions: [&ProjectVersion; 2], sinks: &[SinkPair]) -> BTreeSet<Option<[
     jobs
 }
 
-fn finding(report: &UpgradeReport, job: Option<&String>) -> ReviewFinding {
+/// Returns the only line of the new version that has the text of an old line.
+fn moved_line(versions: [&ProjectVersion; 2], file: &str, line: usize) -> Option<(String, usize)> {
+    let [mut old, new] = versions.map(|version| {
+        let parsed = version.parsed();
+        parsed.text().split_inclusive('\n').scan(0, move |end, text| {
+            *end += text.len();
+            Some((parsed.place(&(*end - text.len()..*end)), text.trim()))
+        })
+    });
+    let (_, text) = old.find(|(place, _)| place.file == file && place.line == line)?;
+    match &Vec::from_iter(new.filter(|(_, other)| *other == text))[..] {
+        [(place, _)] => Some((place.file.clone(), place.line)),
+        _ => None,
+    }
+}
+
+/// Says that the model has the rules of another release than the project's.
+fn other_release(versions @ [_, new]: [&ProjectVersion; 2]) -> Option<ReviewFinding> {
+    let is_older =
+        new.parsed().script().job.version == FlinkVersion::V1_20 || new.project.deploys_flink_1();
+    let [before, after] = versions.map(|version| {
+        version.parsed().script().job.inserts.iter().filter(|insert| insert.has_ttl()).count()
+    });
+    (is_older && new.registry.flink().is_none()).then(|| match before == after {
+        true => ReviewFinding::note(Limit, "the restore follows Flink 2.3; --flink tries yours"),
+        false => {
+            let text = "Flink 1, unlike 2.3, can refuse state that gains or loses a time to live";
+            ReviewFinding::note(Restore, text)
+                .rated(Unjudged, "the restore is not judged")
+                .with_id("restore:unknown")
+        }
+    })
+}
+
+fn finding(
+    report: &UpgradeReport,
+    versions: [&ProjectVersion; 2],
+    job: Option<&String>,
+) -> ReviewFinding {
     let start = &report.starts[0];
     let prefix = job.map_or(String::new(), |file| format!("{file}: "));
     let mut finding = ReviewFinding::note(Restore, prefix);
@@ -52,7 +91,10 @@ fn finding(report: &UpgradeReport, job: Option<&String>) -> ReviewFinding {
         let age = if state.is_new { "" } else { "old " };
         let place = (state.line > 0).then(|| format!(" ({age}{}:{})", state.file, state.line));
         finding.text += &format!("; {}{}: {}", state.part, place.unwrap_or_default(), effect.why);
-        finding.place = (state.is_new && state.line > 0).then(|| (state.file.clone(), state.line));
+        finding.place = match state.is_new {
+            true => (state.line > 0).then(|| (state.file.clone(), state.line)),
+            false => moved_line(versions, &state.file, state.line),
+        };
     }
     let names = Vec::from_iter(BTreeSet::from_iter(harms.map(|(_, effect)| effect.effect)));
     match start.exit {
@@ -63,7 +105,7 @@ fn finding(report: &UpgradeReport, job: Option<&String>) -> ReviewFinding {
         _ if start.phase.is_some() => {
             finding.rated(Harm, "the savepoint is refused").with_id("restore:refused")
         }
-        _ if names.is_empty() => finding.rated(Harm, "rows are wrong"),
+        _ if names.is_empty() => finding.rated(Harm, "rows are wrong").with_id("restore:broken"),
         _ => {
             let id = format!("restore:{}", names.join("+"));
             finding.rated(Harm, "the restored state is wrong").with_id(id)
@@ -74,7 +116,7 @@ fn finding(report: &UpgradeReport, job: Option<&String>) -> ReviewFinding {
 /// Tries the upgrade of each job, and adds those that fail to the `cases`.
 pub(super) fn findings(
     mut case: UpgradeCase,
-    versions @ [_, new]: [&ProjectVersion; 2],
+    versions @ [old, new]: [&ProjectVersion; 2],
     sinks: &[SinkPair],
     cases: &mut Vec<(String, Json)>,
 ) -> Result<Vec<ReviewFinding>, Diagnostic> {
@@ -83,14 +125,15 @@ pub(super) fn findings(
         return Ok(vec![ReviewFinding::note(Restore, "a batch job has no savepoints")]);
     }
     if let Some(text) = stateless_warning(&new.scenario) {
-        return Ok(vec![ReviewFinding::note(Restore, text).rated(Change, "all state is dropped")]);
+        let severity = if old.parsed().stateless_manifest().is_some() { Change } else { Harm };
+        let finding = ReviewFinding::note(Restore, text).with_id("restore:stateless");
+        return Ok(vec![finding.rated(severity, "all state is dropped")]);
     }
     let (mut findings, mut restored) = (Vec::new(), Vec::new());
     for (number, files) in (1..).zip(jobs(versions, sinks)) {
         case.files = files;
         let (report, job) = (case.run(&new.registry)?.with_samples(), case.files.as_ref());
-        let mut finding = finding(&report, job.map(|[_, file]| file));
-        // The line of an old operator means nothing in the new file.
+        let mut finding = finding(&report, versions, job.map(|[_, file]| file));
         let is_own = |pair: &&SinkPair| {
             job.is_none_or(|[_, file]| new.parsed().place(&pair.location).file == *file)
         };
@@ -113,6 +156,7 @@ pub(super) fn findings(
             format!("{} with the same queries restore", plural(others.len() as u64 + 1, "job"));
     }
     findings.extend(restored.into_iter().take(1));
+    findings.extend(other_release(versions));
     if case.files.is_none() && sinks.len() > 1 && findings.iter().any(|it| it.severity == Harm) {
         findings.push(ReviewFinding::note(Limit, "all INSERTs count as one job"));
     }

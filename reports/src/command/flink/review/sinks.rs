@@ -74,7 +74,12 @@ impl RowSearch<'_> {
                 }
                 Err(why) => {
                     let finding = ReviewFinding::note(Rows, format!("not compared on {origin}"));
-                    remark = Some(finding.rated(Unjudged, "rows are unknown").with_evidence(why));
+                    remark = Some(
+                        finding
+                            .rated(Unjudged, "rows are unknown")
+                            .with_id("rows:unknown")
+                            .with_evidence(why),
+                    );
                 }
             }
         }
