@@ -518,6 +518,8 @@ pub struct QuietFacts {
     pub skipped: Span,
     /// Number of empty checkpoints in that time. [`CheckpointFacts`] includes them.
     pub checkpoints: u64,
+    /// Whether the network could have lost or delayed enough heartbeats in that time to matter.
+    pub omits_lost_heartbeats: bool,
 }
 
 impl QuietFacts {

@@ -152,8 +152,16 @@ impl Report<'_> {
             + &self.note_lines(&notes)
             + &self.entries("input", self.generated_input())
             + &self.entries("pace", self.pace())
+            + &self.entries("untested", self.skipped_losses())
             + &self.entries("late", self.late_records())
             + &self.terminal.line("faults", &(self.fault_summary() + "; --verbose shows more"))
+    }
+
+    fn skipped_losses(&self) -> Vec<String> {
+        let quiet = self.outcome.quiet;
+        let time = words::span(quiet.skipped);
+        let text = format!("lost or late heartbeats in {time} of quiet time (`phases.skip-quiet`)");
+        Vec::from_iter((quiet.omits_lost_heartbeats && !quiet.is_empty()).then_some(text))
     }
 
     fn generated_input(&self) -> Option<String> {

@@ -137,7 +137,9 @@ impl Sweep {
         let scenario = &self.cells[cell];
         let mut setup = Setup::new(scenario, registry, load, seed)?;
         // The CPU time and traffic of a cell include those of its idle cluster.
-        Arc::make_mut(&mut setup.scenario).phases.skip_quiet = false;
+        if !setup.scenario.pace.is_long() {
+            Arc::make_mut(&mut setup.scenario).phases.skip_quiet = false;
+        }
         let outcome = setup.recording(|record| record.recovery_time = self.recovery_time).run();
         let facts = SweepFacts::of(&outcome, scenario);
         Ok(SweepRow { cell, at: self.grid.labels(cell), seed, facts })

@@ -36,7 +36,9 @@ const MIN_CALM: Span = Span::mins(1);
 const MIN_GAP: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
 /// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
-const GAPS_PER_EMPTY_CHECKPOINT: u64 = 16;
+const GAPS_PER_EMPTY_CHECKPOINT: u64 = 32;
+/// Checkpoints after the needed ones up to an empty one. The first can still remove files.
+const UNTIL_EMPTY: u64 = 2;
 /// Time for a record to be readable after its arrival, and for a fetch to be repeated.
 const FETCH_TIME: Span = Span::millis(50);
 /// Time for a source to read all that it can: two held fetches, and a round of alignment.
@@ -126,8 +128,10 @@ impl QuietTime {
         let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
             || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
         let file_timeouts = file_timeouts(scenario);
-        // The next checkpoint repeats a notification, and commits a partition by its watermark.
-        let needs_next = !plan.rare_events.is_empty() || !file_timeouts.is_empty();
+        // The next checkpoint drops committed transactions from the state, repeats a notification,
+        // and commits a partition by its watermark.
+        let may_restore = !plan.faults.is_empty() || !plan.operations.is_empty();
+        let needs_next = may_restore || !plan.rare_events.is_empty() || !file_timeouts.is_empty();
         let further =
             if uses_older_checkpoints { scenario.checkpoint.retained } else { needs_next.into() };
         let timeouts = [
@@ -136,8 +140,10 @@ impl QuietTime {
             scenario.store.lost_after * 3,
         ];
         QuietTime {
-            is_on: scenario.phases.skip_quiet && !is_unreliable && !is_never_idle,
-            facts: QuietFacts::default(),
+            is_on: scenario.phases.skip_quiet
+                && (!is_unreliable || scenario.pace.is_long())
+                && !is_never_idle,
+            facts: QuietFacts { omits_lost_heartbeats: is_unreliable, ..QuietFacts::default() },
             calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
             poll_time: FETCH_TIME + scenario.simulated_flow().poll + latency * 4,
             needed_checkpoints: scenario.checkpoints_per_record() + u64::from(further),
@@ -248,7 +254,7 @@ impl QuietTime {
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
         let needed = self.needed_checkpoints
-            + u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
+            + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
         let mut unpublished = observer.protocols.transactions.unpublished();
         let are_checkpoints_empty = observer.activity.idle_checkpoints >= needed
             && !unpublished.any(|(task, generation, _)| {
@@ -307,7 +313,7 @@ impl QuietTime {
         }
         let observer = world.watcher_mut();
         observer.checkers.on_skip(skip);
-        if observer.activity.idle_checkpoints > self.needed_checkpoints {
+        if observer.activity.idle_checkpoints >= self.needed_checkpoints + UNTIL_EMPTY {
             observer.metrics.on_empty_checkpoint();
         }
         self.gaps += u64::from(checkpoints > 0);

@@ -116,6 +116,21 @@ fn the_cost_of_a_record_does_not_depend_on_the_time_until_the_next() {
 }
 
 #[test]
+fn skipped_checkpoints_take_as_long_as_empty_ones() {
+    let [fast, full] = [true, false]
+        .map(|skips| setup_of(WORDS, 1, skips).run().checkpoints.duration.p50.as_nanos());
+    assert!(fast.abs_diff(full) * 4 < full, "{fast} ns instead of {full}");
+}
+
+#[test]
+fn a_long_sample_skips_despite_losses_and_says_so() {
+    let mut setup = setup_of(&format!("{WORDS}network.loss = '1%'"), 1, true);
+    Arc::make_mut(&mut setup.scenario).pace.recorded = Span::hours(2);
+    let quiet = setup.run().quiet;
+    assert!(!quiet.is_empty() && quiet.omits_lost_heartbeats);
+}
+
+#[test]
 fn a_network_that_loses_heartbeats_is_never_quiet() {
     let text = WORDS.replace("= 8", "= 3") + "network.loss = '1%'";
     assert!(setup_of(&text, 1, true).run().quiet.is_empty());
@@ -131,6 +146,25 @@ fn stretched(job: &GeneratedJob) -> String {
         None => line.replace("input.rate=30/s", "input.rate=4/min"),
     };
     Vec::from_iter(job.text().replace(", for = '6s' }\n", " }\n").lines().map(stretch)).join("\n")
+}
+
+/// Asserts for each sink what all full runs agree on: its table, else its distinct rows, else the
+/// rows that they share.
+fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
+    for (index, sink) in fast.rows.iter().enumerate() {
+        let tables = Vec::from_iter(full.iter().map(|run| run.rows[index].counts()));
+        let (found, first) = (sink.counts(), &tables[0]);
+        let is_right = if tables.iter().all(|table| table == first) {
+            found == *first
+        } else if tables.iter().all(|table| table.keys().eq(first.keys())) {
+            found.keys().eq(first.keys())
+        } else {
+            first.keys().all(|row| {
+                found.contains_key(row) || tables.iter().any(|table| !table.contains_key(row))
+            })
+        };
+        assert!(is_right, "seed {}, {}: {found:?} instead of {first:?}", fast.seed, sink.sink);
+    }
 }
 
 #[test]
@@ -149,20 +183,22 @@ fn stretched_generated_jobs_have_the_same_results() {
         if fast.quiet.is_empty() {
             continue;
         }
-        let (found, expected) = (results(&fast), results(&start.clone().finish()));
-        // A skip changes later random delays. Only a result that depends on these may differ.
-        for (part, name) in ["verdict", "restarts", "rows"].into_iter().enumerate() {
-            let is_random =
-                || (1..=8).any(|n| results(&start.fork(n).finish())[part] != expected[part]);
-            assert!(
-                found[part] == expected[part] || is_random(),
-                "other {name} with seed {seed}: {:?}\n{text}",
-                fast.verdict
-            );
+        // A skip changes later random delays, as a fork of the full run does.
+        let mut full = vec![start.clone().finish()];
+        equal += u64::from(results(&fast) == results(&full[0]));
+        let differs = |part: usize, full: &[RunOutcome]| {
+            full.iter().all(|run| results(run)[part] != results(&fast)[part])
+        };
+        while full.len() <= 8 && (0..3).any(|part| differs(part, &full)) {
+            full.push(start.fork(full.len() as u64).finish());
         }
-        println!("seed {seed}: {} % skipped, equal: {}", skipped_percent(&fast), found == expected);
+        println!("seed {seed}: {} % skipped, {} full runs", skipped_percent(&fast), full.len());
+        assert!(!differs(0, &full), "seed {seed}: {:?}\n{text}", fast.verdict);
+        assert!(!differs(1, &full), "seed {seed}: {} restarts\n{text}", fast.restarts.len());
+        if differs(2, &full) {
+            assert_only_random_rows_differ(&fast, &full);
+        }
         skipping += u64::from(skipped_percent(&fast) >= 20);
-        equal += u64::from(found == expected);
     }
     assert!(
         skipping * 2 > jobs && equal * 2 > jobs,

@@ -46,6 +46,11 @@ pub struct RecordedPace {
 impl RecordedPace {
     /// Arrival of the earliest recorded time. The job has started by then.
     pub const FIRST_ARRIVAL: Span = Span::secs(1);
+
+    /// Whether the samples span too much time to simulate an idle cluster for all of it.
+    pub fn is_long(&self) -> bool {
+        self.recorded > Span::hours(1)
+    }
 }
 
 /// The periods in which records arrive. Shares of the input refer to these, because a fault in a
