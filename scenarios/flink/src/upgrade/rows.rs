@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::value::Value;
 use stormglass_sql::Script;
 use stormglass_sql::physical::facts::PlannedSink;
-use stormglass_sql::relation::upsert_keys::{projection, source_column};
+use stormglass_sql::relation::upsert_keys::{columns_read, projection};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_reference::meaning::RowCounts;
@@ -69,6 +69,12 @@ impl RowChanges {
         }
         let key: Option<Vec<usize>> =
             key.and_then(|key| key.iter().map(|at| index(&rows.columns, &names[1][*at])).collect());
+        let is_unique = |key: &Vec<usize>| {
+            [&rows.gone, &rows.added].iter().all(|all| {
+                BTreeSet::from_iter(all.iter().map(|row| project(row, key))).len() == all.len()
+            })
+        };
+        let key = key.filter(is_unique);
         rows.pair_by(&key.unwrap_or_else(|| rows.unchanged_columns()));
         rows
     }
@@ -104,15 +110,18 @@ impl RowChanges {
     }
 }
 
-/// Returns the columns of a sink that repeat keys of its last aggregation.
+/// Returns the columns of a sink that follow from the keys of its last aggregation.
 fn group_key(script: &Script, sink: &str) -> Option<Vec<usize>> {
     fn is_key(relation: &Relation, at: usize) -> bool {
         let below = match &relation.operator {
             Operator::Group { keys, .. } => return at < keys.len(),
-            Operator::Step(Step::Filter(_)) => Some(at),
-            _ => projection(relation).and_then(|row| source_column(row.get(at)?)),
+            Operator::Step(Step::Filter(_)) => Some([at].into()),
+            _ => projection(relation).and_then(|row| row.get(at).map(columns_read)),
         };
-        relation.inputs.first().zip(below).is_some_and(|(input, at)| is_key(input, at))
+        let both = relation.inputs.first().zip(below);
+        both.is_some_and(|(input, read)| {
+            !read.is_empty() && read.iter().all(|at| is_key(input, *at))
+        })
     }
     let query = &script.job.inserts.iter().find(|insert| insert.sink == sink)?.relation;
     Some(Vec::from_iter((0..query.width()).filter(|at| is_key(query, *at))))
