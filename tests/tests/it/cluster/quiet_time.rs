@@ -174,7 +174,7 @@ fn stretched_generated_jobs_have_the_same_results() {
     for seed in range_from_env("QUIET_JOBS", 0..30) {
         let text = stretched(&GeneratedJob::draw(seed));
         // These clusters are never idle and healthy.
-        if ["clients", "queries.", "network.loss"].iter().any(|key| text.contains(key)) {
+        if ["chaos", "clients", "queries.", "network.loss"].iter().any(|key| text.contains(key)) {
             continue;
         }
         let (fast, start) =
