@@ -120,6 +120,20 @@ fn a_dump_without_its_beginning_or_with_two_topics_is_refused() {
 }
 
 #[test]
+fn offsets_are_not_renumbered_where_that_changes_the_records_that_are_read() {
+    let folder = samples("offsets");
+    let (dump, table) = (folder.read("console.txt"), kafka("id INT", "json"));
+    folder.write("twice", &dump.repeat(2));
+    assert_shows(&select(&folder, "*", &table, "twice"), 64, &["twice:4", "follows offset 1"]);
+    folder.write("later", &dump.replace("Offset:", "Offset:7"));
+    rows(select(&folder, "*", &table, "later"));
+    let format = "json', 'scan.startup.mode' = 'specific-offsets',
+        'scan.startup.specific-offsets' = 'partition:0,offset:71";
+    let output = select(&folder, "*", &kafka("id INT", format), "later");
+    assert_shows(&output, 64, &["later:1", "offset 70 is 0 in a run"]);
+}
+
+#[test]
 fn a_table_of_files_reads_its_own_path() {
     let folder = samples("path");
     std::fs::create_dir_all(folder.path("data/shop=north")).unwrap();

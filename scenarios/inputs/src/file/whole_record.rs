@@ -27,6 +27,7 @@ const MAX_PARTITIONS: u16 = 4_096;
 pub(crate) struct WholeRecord {
     pub(crate) topic: Option<String>,
     pub(crate) partition: Option<u16>,
+    pub(crate) offset: Option<u64>,
     pub(crate) timestamp: Option<i64>,
     pub(crate) headers: Vec<(String, Vec<u8>)>,
     pub(crate) key: Option<Vec<u8>>,

@@ -149,6 +149,7 @@ fn parse_kcat(line: &[u8]) -> Result<WholeRecord, String> {
     Ok(WholeRecord {
         topic: text("topic"),
         partition: text("partition").map(|text| whole_record::partition(&text)).transpose()?,
+        offset: text("offset").map(|text| offset(&text)).transpose()?,
         timestamp: time.map_or(Ok(None), |text| timestamp(&text))?,
         headers: headers.filter_map(|(name, value)| Some((name, bytes(value?)))).collect(),
         key: text("key").map(bytes),
@@ -169,6 +170,10 @@ fn kcat_headers(json: &str) -> Option<Vec<(String, Option<String>)>> {
 fn timestamp(text: &str) -> Result<Option<i64>, String> {
     let time = text.parse::<i64>().map_err(|_| format!("`{text}` is no time in milliseconds"))?;
     Ok((time != -1).then_some(time))
+}
+
+fn offset(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("`{text}` is no offset"))
 }
 
 fn labelled(field: &[u8]) -> Option<(&'static str, &str)> {
@@ -240,6 +245,7 @@ impl ConsoleLayout {
         for _ in 0..self.labels {
             match labelled(next()?).ok_or("this line lacks the labels of the first")? {
                 ("CreateTime:" | "LogAppendTime:", text) => record.timestamp = timestamp(text)?,
+                ("Offset:", text) => record.offset = Some(offset(text)?),
                 ("Partition:", text) => record.partition = Some(whole_record::partition(text)?),
                 _ => {}
             }

@@ -1,9 +1,11 @@
 //! Turns the lines and rows of a sample into the records of its topic.
 
+use std::collections::BTreeMap;
+
 use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{TableCodec, TableConnector};
+use stormglass_sql::{TableCodec, TableConnector, TableDescription};
 
 use super::dump::DumpFormat;
 use super::json::{JsonWriter, from_json};
@@ -64,6 +66,40 @@ impl<'a> Transcoder<'a> {
     }
 }
 
+/// The latest offset of each topic and partition in a dump.
+#[derive(Default)]
+struct Offsets(BTreeMap<(Option<String>, Option<u16>), u64>);
+
+impl Offsets {
+    /// Checks that a run, which counts offsets from 0, reads the records that Flink would. Returns
+    /// a message and a remedy.
+    fn check(
+        &mut self,
+        record: &WholeRecord,
+        table: Option<&TableDescription>,
+    ) -> Result<(), (String, &'static str)> {
+        let Some(offset) = record.offset else { return Ok(()) };
+        let previous = self.0.insert((record.topic.clone(), record.partition), offset);
+        if let Some(previous) = previous.filter(|it| record.partition.is_some() && *it >= offset) {
+            let message = format!("offset {offset} follows offset {previous} of its partition");
+            return Err((message, "keep each record once, in the order of its partition"));
+        }
+        let simulated = previous.map_or(0, |previous| previous.saturating_add(1));
+        let keys = ["scan.startup.mode", "scan.bounded.mode"].into_iter();
+        let mut modes = keys.filter_map(|key| table?.option(key));
+        if offset != simulated && modes.any(|mode| mode.eq_ignore_ascii_case("specific-offsets")) {
+            let message = format!(
+                "the table scans 'specific-offsets', but offset {offset} is {simulated} in a run"
+            );
+            return Err((
+                message,
+                "dump only the scanned records, and scan from 'earliest-offset'",
+            ));
+        }
+        Ok(())
+    }
+}
+
 impl<'a> SampleReader<'a> {
     pub(crate) fn records(
         self,
@@ -119,6 +155,7 @@ impl<'a> SampleReader<'a> {
         let sample = self.sample;
         let transcoders = ["key", "value"].map(|side| Transcoder::new(sample, file.decoders, side));
         let (mut lines, mut number, mut first_topic) = (ByteLines::new(file.reader), 0, None);
+        let mut offsets = Offsets::default();
         let has_one_topic = sample.table.is_none_or(|table| {
             table.option("topic-pattern").is_none() && !table.place.contains(';')
         });
@@ -145,6 +182,7 @@ impl<'a> SampleReader<'a> {
                     format!("partition {at} does not exist: the topic has `partitions = {count}`");
                 return Err(error(message, &format!("set `partitions` to {} or more", at + 1)));
             }
+            offsets.check(&whole, sample.table).map_err(|(why, help)| error(why, help))?;
             let record = self.of_line(dump, whole, &transcoders);
             return Ok(Some((record.map_err(|why| error(why, COLUMNS_HELP))?, partition)));
         };
