@@ -71,7 +71,8 @@ pub(super) fn of_run(
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(setup.sample_warnings());
-    if outcome.flow.late > 0 {
+    // Flink does not report its late records.
+    if outcome.flow.late > 0 || setup.scenario.is_hosted_script() {
         warnings.extend(tight_watermarks(setup));
     }
     if setup.scenario.interval_during_backlog().is_some() {

@@ -83,7 +83,7 @@ pub enum NoteTopic {
     TablePart(String),
     /// An insert that lacks `ON CONFLICT`.
     OnConflict,
-    /// A setting that is misspelt, or does not apply where it stands.
+    /// A setting that is misspelt, or does not apply where it stands; or swapped columns.
     LikelyMistake,
     Other,
 }

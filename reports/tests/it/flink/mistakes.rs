@@ -103,3 +103,32 @@ fn rows_that_are_lost_after_idleness_have_a_cause_and_remedies_that_work() {
         assert!(!output.out.contains("idle-race"), "{}", output.out);
     }
 }
+
+#[test]
+fn nested_fields_without_values_and_swapped_names_are_named() {
+    let folder = Folder::new("mistakes-names");
+    let script = "CREATE TABLE t (r ROW<city STRING, zip INT>, items ARRAY<ROW<price INT, n INT>>)
+        WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json');
+        CREATE TABLE o (city STRING, a INT, b INT) WITH ('connector' = 'print');
+        INSERT INTO o SELECT r.city, r.zip AS b, items[1].price AS a FROM t";
+    let run = |script: &str| {
+        folder.write("job.sql", script);
+        folder.shell("stormglass run job.sql --input t=t.jsonl")
+    };
+    let row = json!({"r": {"town": "x", "zip": 1}, "items": [{"prize": 1}, {"n": 2}]});
+    write_lines(&folder, "t", [row]);
+    assert_says(
+        &run(script),
+        0,
+        &[
+            "`r.city`",
+            "no column reads `town`",
+            "`items.price`",
+            "did you mean `prize`?",
+            "`b` is written to `a`",
+        ],
+    );
+    let right = script.replace("city", "town").replace("price", "prize");
+    let right = run(&right.replace("INTO o", "INTO o (town, b, a)"));
+    assert!(right.code == Some(0) && !right.out.contains("warning"), "{right:?}");
+}

@@ -2,22 +2,29 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value as Json;
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::nearest;
 use stormglass_sim::time::Instant;
+use stormglass_sql_functions::cast;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
-use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::types::{RowType, SqlType};
 
 use super::Table;
 use super::description::ColumnOrigin;
 use super::metadata::event_field;
 use crate::error;
+use crate::json::names_in;
 
 /// Maximum number of records whose names of fields or units of time are examined.
 const EXAMINED_RECORDS: usize = 200;
 const MAX_LISTED_FIELDS: usize = 5;
+const MAX_NESTED_FIELDS: usize = 3;
+const UNKNOWN_CAUSE: &str = "its field is null, or has another name or type";
+/// The step of a path that leads to all elements of an array.
+const ANY_ELEMENT: usize = usize::MAX;
 
 /// Multiplier and divisor that correct a number, and its mistake.
 const WRONG_UNITS: [(i64, i64, &str); 3] = [
@@ -55,6 +62,7 @@ impl Table {
     }
 
     /// Returns each column that the job needs and that is null in all rows, with the likely cause.
+    /// Of a column with nested rows, it returns the first few such fields.
     pub fn empty_columns(
         &self,
         records: &mut dyn Iterator<Item = Record>,
@@ -64,11 +72,22 @@ impl Table {
                 && self.used[*at]
                 && !self.irrelevant.contains(at)
         }));
+        let mut nested = Vec::new();
+        for at in &empty {
+            NestedField::collect(
+                self.columns[*at].ty,
+                &[*at],
+                &self.columns[*at].name,
+                &mut nested,
+            );
+        }
         let mut examined = Vec::new();
         for record in records {
             let Some(row) = self.added_row(&record) else { continue };
             empty.retain(|at| row[*at] == Value::Null);
-            if empty.is_empty() {
+            let row = cast::list(row);
+            nested.retain(|field| !has_value(&row, &field.path));
+            if empty.is_empty() && nested.is_empty() {
                 break;
             }
             if examined.len() < EXAMINED_RECORDS {
@@ -77,10 +96,19 @@ impl Table {
         }
         let explain = |at: &usize| {
             let cause = self.missing_field(*at, &examined);
-            let cause = cause.unwrap_or("its field is null, or has another name or type".into());
+            let cause = cause.unwrap_or(UNKNOWN_CAUSE.into());
             (self.columns[*at].name.clone(), cause)
         };
-        empty.iter().filter(|_| !examined.is_empty()).map(explain).collect()
+        let outermost = nested.iter().filter(|field| {
+            let is_above = |other: &NestedField| {
+                other.path != field.path && field.path.starts_with(&other.path)
+            };
+            !empty.contains(&field.path[0]) && !nested.iter().any(is_above)
+        });
+        let fields = outermost
+            .take(MAX_NESTED_FIELDS)
+            .map(|field| (field.name.clone(), field.cause(&examined)));
+        empty.iter().filter(|_| !examined.is_empty()).map(explain).chain(fields).collect()
     }
 
     /// Describes the fields that records have in place of a column; `None` if one has its field.
@@ -93,17 +121,7 @@ impl Table {
             return None;
         }
         fields.retain(|field| self.columns.iter().all(|column| column.name != *field));
-        let listed = fields.iter().take(MAX_LISTED_FIELDS).map(|field| format!("`{field}`"));
-        let listed = Vec::from_iter(listed).join(", ");
-        let hint = match nearest(name, fields.iter().map(String::as_str)) {
-            Some(field) if field.eq_ignore_ascii_case(name) => {
-                format!(", and names are case-sensitive; did you mean `{field}`?")
-            }
-            Some(field) => format!("; did you mean `{field}`?"),
-            None if fields.is_empty() => String::new(),
-            None => format!("; no column reads {listed}"),
-        };
-        Some(format!("there is no field `{name}`{hint}"))
+        Some(no_such_field(name, &fields))
     }
 
     /// Returns each column whose numbers become times in the wrong unit, with the mistake. Besides
@@ -165,6 +183,83 @@ impl Table {
             )),
         }
     }
+}
+
+/// A field of a `ROW` in a column.
+struct NestedField {
+    /// Positions, from that of the column on.
+    path: Vec<usize>,
+    /// The names along the path, with dots between them.
+    name: String,
+    row: &'static RowType,
+}
+
+impl NestedField {
+    fn collect(ty: SqlType, path: &[usize], name: &str, all: &mut Vec<NestedField>) {
+        match ty {
+            SqlType::Array(element) => {
+                Self::collect(*element, &[path, &[ANY_ELEMENT]].concat(), name, all)
+            }
+            SqlType::Row(row) => {
+                for (at, (field, ty)) in row.fields.iter().enumerate() {
+                    let (path, name) = ([path, &[at]].concat(), format!("{name}.{field}"));
+                    Self::collect(*ty, &path, &name, all);
+                    all.push(NestedField { path, name, row });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn cause(&self, records: &[Record]) -> String {
+        let mut names = self.name.rsplit('.');
+        let (name, parent) = names.next().zip(names.next()).unwrap_or_default();
+        let values = records.iter().flat_map(|record| serde_json::from_str::<Json>(&record.text));
+        let mut fields = BTreeSet::from_iter(values.flat_map(|json| names_below(&json, parent)));
+        if fields.is_empty() || fields.contains(name) {
+            return UNKNOWN_CAUSE.into();
+        }
+        fields.retain(|field| self.row.fields.iter().all(|(declared, _)| declared != field));
+        no_such_field(name, &fields)
+    }
+}
+
+fn has_value(value: &Value, path: &[usize]) -> bool {
+    match (value, path) {
+        (Value::List(items), [ANY_ELEMENT, rest @ ..]) => {
+            items.iter().any(|item| has_value(item, rest))
+        }
+        (Value::List(items), [at, rest @ ..]) => {
+            items.get(*at).is_some_and(|item| has_value(item, rest))
+        }
+        _ => *value != Value::Null,
+    }
+}
+
+/// Returns the names in the objects at the key `parent`, also inside an envelope.
+fn names_below(json: &Json, parent: &str) -> Vec<String> {
+    let below = |inner| names_below(inner, parent);
+    match json {
+        Json::Object(fields) => {
+            fields.values().flat_map(below).chain(names_in(&json[parent])).collect()
+        }
+        Json::Array(items) => items.iter().flat_map(below).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Describes a missing field by the `unread` ones beside it.
+fn no_such_field(name: &str, unread: &BTreeSet<String>) -> String {
+    let listed = unread.iter().take(MAX_LISTED_FIELDS).map(|field| format!("`{field}`"));
+    let hint = match nearest(name, unread.iter().map(String::as_str)) {
+        Some(field) if field.eq_ignore_ascii_case(name) => {
+            format!(", and names are case-sensitive; did you mean `{field}`?")
+        }
+        Some(field) => format!("; did you mean `{field}`?"),
+        None if unread.is_empty() => String::new(),
+        None => format!("; no column reads {}", Vec::from_iter(listed).join(", ")),
+    };
+    format!("there is no field `{name}`{hint}")
 }
 
 /// Whether an expression needs no clock, no random number and no function of the user.

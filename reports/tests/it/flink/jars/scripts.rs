@@ -65,7 +65,12 @@ fn late_rows_and_expiry_are_told_from_defects() {
         SELECT SUM(v) FROM a GROUP BY TUMBLE(ts, INTERVAL '5' SECOND)";
     write_job(&project.folder, queries, &[(1, 1), (2, 20), (4, 2), (8, 21)]);
     let output = project.stormglass(&format!("{RUN} --allow ttl --set 'fault=[]'"));
-    assert_names(&output, 0, &["ttl leaves 4 rows wrong", "late rows make 1 visible row"]);
+    // Only the pause after the first row outlasts the time to live.
+    assert_names(
+        &output,
+        0,
+        &["ttl leaves 2 rows wrong", "WATERMARK of table a", "late rows make 1 visible row"],
+    );
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::relation::totals::add_placeholders;
 use crate::relation::upsert_keys::UpsertKeys;
 use crate::relation::{Operator, Relation};
 use crate::script::namespace::SchemaObject;
-use crate::settings::{FlinkVersion, ScriptNoteKind};
+use crate::settings::{FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind};
 
 /// Name of the sink of a query without a target.
 const PUBLISH: &str = "publish";
@@ -59,6 +59,21 @@ fn is_assignable(from: SqlType, to: SqlType) -> bool {
         }
         _ => from == to,
     }
+}
+
+/// Returns a note if a query has the names of its `targets` in another order.
+fn swapped_columns(query: &Relation, targets: &[&str], location: &TextRange) -> Option<ScriptNote> {
+    let pairs = query.columns.iter().map(|column| &*column.name).zip(targets.iter().copied());
+    let moved = Vec::from_iter(pairs.filter(|(from, to)| from != to));
+    let (from, to) = moved.iter().find(|(from, to)| {
+        moved.iter().any(|(_, other)| other == from) && moved.iter().any(|(other, _)| other == to)
+    })?;
+    let text =
+        format!("the query's names: columns go by position, so `{from}` is written to `{to}`");
+    Some(ScriptNote {
+        topic: NoteTopic::LikelyMistake,
+        ..ScriptNoteKind::PassedOver.at(location, text)
+    })
 }
 
 fn cast_syntax(operand: Expr, to: SqlType) -> Expr {
@@ -133,7 +148,7 @@ impl ScriptReader<'_> {
     /// Returns a relation with the written columns of the target. `names` are the columns that the
     /// query fills; without names it fills all that `partition` gives no value.
     pub(super) fn fit_to_target(
-        &self,
+        &mut self,
         mut relation: Relation,
         target: usize,
         names: &[Ident],
@@ -163,6 +178,8 @@ impl ScriptReader<'_> {
                 format!("the query has {found} columns, and `{table_name}` takes {wanted}");
             return fail_at(location, message, format!("select {}", names.join(", ")));
         }
+        let targets = Vec::from_iter(filled.iter().map(|at| &*table.columns[*at].name));
+        self.notes.extend(swapped_columns(&relation, &targets, location));
         let (mut exprs, mut columns) = (Vec::new(), Vec::new());
         for at in written {
             let Column { name, ty, .. } = &table.columns[at];
