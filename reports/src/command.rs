@@ -20,6 +20,7 @@ pub mod studies;
 
 use std::fmt::Display;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
@@ -61,7 +62,15 @@ fn load_setup(
 pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diagnostic> {
     let files = Files::of_case(case);
     files::note_missing_secrets(&case.scenario()?, registry);
-    let setup = case.setup(registry, &|name| files.load(name))?;
+    let lacks_file = AtomicBool::new(false);
+    let load =
+        |name: &str| files.load(name).inspect_err(|_| lacks_file.store(true, Ordering::Relaxed));
+    let setup = case.setup(registry, &load);
+    let setup = setup.map_err(|problem| match lacks_file.load(Ordering::Relaxed) {
+        true if problem.source == "--set" => Diagnostic::new(&case.source, problem.message)
+            .help("a case holds no files of rows: use it in the working directory of its run"),
+        _ => problem,
+    })?;
     files::jar::complete_commands(&setup.scenario, registry);
     Ok(setup)
 }

@@ -202,8 +202,7 @@ pub fn load_job(
     if project::is_project(name) {
         let project = Project::open(Path::new(""), name, &settings)?;
         project.print_notes();
-        let loaded = project.load(&settings, registry)?;
-        return project.pass_over_facts(&loaded.0).map(|()| loaded);
+        return project.load(&settings, registry);
     }
     if project::has_settings(&settings) && !names_script(name, &[]) {
         let problem = Diagnostic::new(name, "this job has no script of SQL");

@@ -95,6 +95,8 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
             false => files::load_job(name, &settings.collect::<Vec<_>>(), registry)?,
         };
         scenario.topology(registry)?;
+        let facts = files::project::facts(name, &args.settings);
+        super::flink::check::verify_facts(&facts, &scenario, &files, registry)?;
         let scenario = Arc::new(scenario);
         let job = Job { scenario, files, bugs: planted.clone(), registry: registry.clone() };
         subjects.push(Box::new(job));

@@ -88,6 +88,8 @@ fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
 fn load_job(args: &RunArgs, registry: &Registry) -> Result<(Scenario, files::Files), Diagnostic> {
     let (scenario, files) = files::load_job(&args.scenario, &args.settings, registry)?;
     files::note_missing_secrets(&scenario, registry);
+    let facts = files::project::facts(&args.scenario, &args.settings);
+    super::flink::check::verify_facts(&facts, &scenario, &files, registry)?;
     if args.rescale.is_empty() {
         return Ok((scenario, files));
     }

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 
-use stormglass_flink::hazard_search::{StatedFact, UserData};
 use stormglass_flink::project::JoinedScript;
 use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::placeholders::Variables;
@@ -79,6 +78,13 @@ pub(crate) fn source_name(root: &Path, name: &str) -> String {
 fn sources_of(name: &str) -> Option<ProjectSources> {
     let has_others = !is_script(name) && is_project(name);
     has_others.then(|| ProjectSources::find(Path::new(""), name, &[]).ok())?
+}
+
+/// Returns the facts of a project, each after its place.
+pub(crate) fn facts(name: &str, settings: &[Override]) -> Vec<(String, String)> {
+    let sources = (!is_script(name) && is_project(name))
+        .then(|| ProjectSources::find(Path::new(""), name, settings));
+    sources.and_then(Result::ok).map_or(Vec::new(), |sources| sources.file.located_facts)
 }
 
 /// Whether a name is that of a project whose job is a jar.
@@ -214,21 +220,6 @@ impl Project {
             Vec::new(),
         )
         .map_or(Vec::new(), |parsed| parsed.script().settings().sets.clone())
-    }
-
-    /// Validates the facts for a command that does not rely on them, and says so.
-    pub(super) fn pass_over_facts(&self, scenario: &Scenario) -> Result<(), Diagnostic> {
-        for (place, text) in &self.facts {
-            let Some(parsed) = scenario.origin.script() else { break };
-            StatedFact::parse(text)
-                .and_then(|fact| UserData::default().add_fact(&parsed.script().job, &fact))
-                .map_err(|error| Diagnostic::new(place, error.message).help(error.help))?;
-        }
-        if !self.facts.is_empty() {
-            let text = "only `check` and `review` use `facts`, and compare them with the samples";
-            crate::stderr::write(format_args!("{}", Terminal::of_stdout().line("note", text)));
-        }
-        Ok(())
     }
 
     pub(crate) fn has_jar(&self) -> bool {

@@ -111,6 +111,27 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
     HazardKind::ALL.iter().copied().filter(is_named).collect()
 }
 
+/// Refuses the facts of a project that are invalid, or that its samples contradict.
+pub(crate) fn verify_facts(
+    facts: &[(String, String)],
+    scenario: &Scenario,
+    files: &Files,
+    registry: &Registry,
+) -> Result<(), Diagnostic> {
+    let (Some(parsed), Files::Folder(folder), [_, ..]) = (scenario.origin.script(), files, facts)
+    else {
+        return Ok(());
+    };
+    let mut given = GivenData::of_facts(parsed.script(), facts)?;
+    let topics = scenario.script_topics();
+    let mut paths = topics.iter().filter_map(|(_, topic)| Some(folder.join(topic.source.file()?)));
+    if paths.any(|path| path.exists() && !path.is_file() && !path.is_dir()) {
+        crate::stderr::note!("note: a pipe is read only once, so the facts are not verified");
+        return Ok(());
+    }
+    given.add_samples(parsed.script(), scenario, files, registry)
+}
+
 /// The results of a check.
 pub(super) struct Examined {
     pub(super) scenario: Scenario,

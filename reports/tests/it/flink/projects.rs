@@ -215,6 +215,8 @@ fn a_project_file_replaces_the_flags() {
         shows(&folder, &format!("run {job} --case p.json"), 0, &["holds"]);
         shows(&folder, "replay p.json", 0, &["holds"]);
     }
+    let elsewhere = folder.shell("mkdir q; cd q; stormglass replay ../p.json");
+    assert_shows(&elsewhere, 64, &["in.jsonl", "working directory"]);
     shows(&folder, "check p --seeds 40", 0, &["ttl"]);
     shows(&folder, "run p --input clicks=clicks.jsonl", 1, &["out.jsonl"]);
     folder.write("p/stormglass.toml", "\nsample.clicks = 'in.jsonl'");
@@ -288,11 +290,25 @@ fn no_part_of_a_project_is_dropped_and_none_lies_outside() {
         ("samples.clicks = '../clicks.jsonl'", 64, "no file of the project's repository"),
         ("expected.counts = 'missing.jsonl'", 64, "correct p/stormglass.toml"),
         ("facts = ['views: never deleted']", 64, "stormglass.toml:1"),
-        ("facts = ['clicks: never deleted']", 0, "only `check` and `review` use `facts`"),
+        ("facts = ['clicks: never deleted']", 0, "holds"),
     ] {
         folder.write("p/stormglass.toml", keys);
         shows(&folder, "run p", code, &[said]);
     }
     folder.shell("ln -s ../clicks.jsonl p/link.sql");
     shows(&folder, "run p", 64, &["p/link.sql: this is no file"]);
+}
+
+#[test]
+fn a_run_refuses_a_fact_that_its_sample_contradicts() {
+    let keys = "samples.clicks = 'in.jsonl'\nfacts = ['clicks: equal id are equal rows']";
+    let files = [
+        ("stormglass.toml", keys),
+        ("job.sql", &format!("{}{COUNTS}{COUNT}", CLICKS.replace("(page", "(id INT, page"))),
+        ("in.jsonl", "{\"id\":1,\"page\":\"a\"}\n{\"id\":1,\"page\":\"b\"}\n"),
+    ];
+    let folder = project("facts", &files);
+    for command in ["run .", "campaign . --seeds 1"] {
+        shows(&folder, command, 64, &["contradicts the fact"]);
+    }
 }
