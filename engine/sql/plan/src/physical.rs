@@ -90,6 +90,8 @@ struct PhysicalPlanner<'a> {
     sinks_change_events: bool,
     /// Whether the results depend on the arrival order of rows.
     is_order_sensitive: bool,
+    /// Whether the current operator gets one task.
+    is_single: bool,
     /// Whether an operator can receive late rows.
     can_be_late: bool,
 
@@ -159,6 +161,7 @@ impl<'a> PhysicalPlanner<'a> {
             untimed: BTreeSet::new(),
             sinks_change_events: false,
             is_order_sensitive: false,
+            is_single: false,
             can_be_late: false,
             emitters: Vec::new(),
             origins: Vec::new(),
@@ -267,7 +270,12 @@ impl<'a> PhysicalPlanner<'a> {
     fn plan_changes(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let is_step = matches!(relation.operator, Operator::Step(_));
         let line = if is_step { None } else { self.begin_line() };
-        let stream = self.plan_operator(relation, steps)?;
+        // More tasks than Flink has would race when they wake from idleness, and lose rows.
+        let is_single = relation.is_global_in_time() && relation.can_be_idle(self.tables);
+        let outer = std::mem::replace(&mut self.is_single, is_single);
+        let stream = self.plan_operator(relation, steps);
+        self.is_single = outer;
+        let stream = stream?;
         self.record_facts(relation, &stream, steps);
         self.record_operator_origins(&relation.operator);
         if let Some(line) = line {

@@ -80,7 +80,7 @@ pub(super) fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
 
 impl PhysicalPlanner<'_> {
     pub(super) fn parallelism(&self) -> u16 {
-        self.insert.settings.parallelism.unwrap_or(PARALLELISM)
+        if self.is_single { 1 } else { self.insert.settings.parallelism.unwrap_or(PARALLELISM) }
     }
 
     /// Returns `name`, with a numeric suffix if a component or table already has it.

@@ -189,6 +189,28 @@ impl Relation {
         })
     }
 
+    /// Whether this operator emits times, and has no key but a window. Flink gives it one task.
+    pub fn is_global_in_time(&self) -> bool {
+        let is_time = |at: &usize| self.inputs[0].columns[*at].role != Role::Plain;
+        let is_global = match &self.operator {
+            Operator::Group { keys, .. }
+            | Operator::Over { partition: keys, .. }
+            | Operator::Sessions { partition: keys, .. }
+            | Operator::Rank { partition: keys, .. } => keys.iter().all(is_time),
+            Operator::Match(pattern, _) => pattern.partition.is_empty(),
+            operator => matches!(operator, Operator::Sort(_)),
+        };
+        is_global && self.columns.iter().any(|column| column.role != Role::Plain)
+    }
+
+    /// Whether this gets watermarks, and only from tables with an idle timeout.
+    pub fn can_be_idle(&self, tables: &[Table]) -> bool {
+        let scanned = self.scanned_tables();
+        let scanned = scanned.iter().map(|at| &tables[*at]);
+        let mut timed = scanned.filter(|table| table.watermark.is_some()).peekable();
+        timed.peek().is_some() && timed.all(|table| table.idle_timeout.is_some())
+    }
+
     /// Whether this is a top-1 by one time attribute.
     pub fn is_deduplication(&self) -> bool {
         let Operator::Rank { order, from: 1, to: 1, is_limit: false, .. } = &self.operator else {

@@ -298,20 +298,10 @@ fn awaits_watermark(site: &Site<'_>) -> bool {
 /// `StatusWatermarkValve` does not wait for a channel whose status `ACTIVE` is still on its way.
 fn reads_waking_tasks(site: &Site<'_>) -> bool {
     (0..site.part.inputs.len()).map(|side| site.input(side)).any(|input| {
-        let is_keyed = match &input.part.operator {
-            Operator::Group { keys, .. }
-            | Operator::Over { partition: keys, .. }
-            | Operator::Rank { partition: keys, .. } => {
-                keys.iter().any(|at| input.part.inputs[0].columns[*at].role == Role::Plain)
-            }
-            Operator::Match(pattern, _) => !pattern.partition.is_empty(),
-            operator => matches!(operator, Operator::Join { .. }),
-        };
-        let scanned = input.part.scanned_tables();
-        let tables = scanned.iter().map(|at| &site.script.job.tables[*at]);
-        let mut timed = tables.filter(|table| table.watermark.is_some()).peekable();
-        let can_idle = timed.peek().is_some() && timed.all(|table| table.idle_timeout.is_some());
-        is_keyed && can_idle && awaits_watermark(&input) || reads_waking_tasks(&input)
+        input.part.can_be_idle(&site.script.job.tables)
+            && !input.part.is_global_in_time()
+            && awaits_watermark(&input)
+            || reads_waking_tasks(&input)
     })
 }
 
