@@ -133,20 +133,20 @@ fn a_hazard_is_accepted_in_one_sink() {
 #[test]
 fn a_project_states_facts_that_hold_in_each_partition() {
     let folder = Folder::new("facts-project");
-    let dumped = |partition: u32, second: u64| {
+    let dumped = |partition: u32, offset: u64, second: u64| {
         let payload = event(1, 1, &format!("01 10:00:{second}"));
         let line = serde_json::json!({
-            "topic": "t", "partition": partition, "offset": 0, "tstype": "create",
+            "topic": "t", "partition": partition, "offset": offset, "tstype": "create",
             "ts": 1_709_287_200_000 + second * 1_000, "key": null, "payload": payload.trim(),
         });
         format!("{line}\n")
     };
     folder.write("job.sql", &format!("{EVENTS} {HOURLY}"));
     folder.write("stormglass.toml", "samples.t = 't.json'\nfacts = ['t: at most 2s late']");
-    let punctual = dumped(1, 50) + &dumped(0, 20);
+    let punctual = dumped(1, 0, 50) + &dumped(0, 0, 20);
     folder.write("t.json", &punctual);
     assert_prints(&folder, "check . --seeds 20", 0, "assumed  t: at most 2s late");
-    folder.write("t.json", &(punctual + &dumped(0, 10)));
+    folder.write("t.json", &(punctual + &dumped(0, 1, 10)));
     assert_prints(&folder, "check . --seeds 20", 64, "line 3 is 10 s behind line 2");
 }
 
