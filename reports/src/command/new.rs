@@ -116,7 +116,7 @@ const SQL: PytestTemplate = PytestTemplate {
 };
 
 const PYTHON: PytestTemplate = PytestTemplate {
-    files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.flux",
+    files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.yaml",
         "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
         "resources/count.py"),
     contents: "a word count in Python, its Flux file, and a test",

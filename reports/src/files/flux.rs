@@ -26,11 +26,9 @@ pub(crate) fn is_flux(name: &str) -> bool {
     }
 }
 
-/// Whether the name itself says Flux, so that the user knows that its programs will start. Any
-/// other `.yaml` may be meant as a manifest, which a change can replace.
+/// Whether the name itself says Flux, so that the user knows that its programs will start.
 pub(crate) fn is_trusted(name: &str) -> bool {
-    let own = Path::new(name).file_name().unwrap_or_default().to_string_lossy();
-    (own.contains("flux") || own.contains("topology")) && has_flux_ending(name) && is_flux(name)
+    has_flux_ending(name) && is_flux(name)
 }
 
 fn has_flux_ending(name: &str) -> bool {

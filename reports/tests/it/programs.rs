@@ -30,7 +30,7 @@ const COUNT: &str = "k = values[0]; memory[k] = memory.get(k, 0) + 1; emit(k, me
 /// A crash of the worker that has only `work`.
 const CRASH: &str = r#"--set 'fault=[{at="8s",crash={who="worker-2"}}]'"#;
 
-/// Writes `job.flux` with the spout `numbers` and the bolt `work`.
+/// Writes `job.yaml` with the spout `numbers` and the bolt `work`.
 fn job(name: &str, [next, fail]: [&str; 2], bolt: &str) -> Option<Folder> {
     let folder = has_python("json").then(|| Folder::new(&format!("programs-{name}")))?;
     let child = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/child.py");
@@ -46,7 +46,7 @@ fn job(name: &str, [next, fail]: [&str; 2], bolt: &str) -> Option<Folder> {
         "bolts": component("work", "bolts.FluxShellBolt", &[bolt]),
         "streams": [{ "from": "numbers", "to": "work", "grouping": { "type": "SHUFFLE" } }],
     });
-    folder.write("job.flux", &flux.to_string());
+    folder.write("job.yaml", &flux.to_string());
     Some(folder)
 }
 
@@ -84,7 +84,7 @@ fn correct_jobs_hold_under_random_faults() {
     for (spout, bolt, more) in spouts.into_iter().chain([(RELIABLE, batches, ticks)]) {
         let Some(folder) = job("correct", spout, bolt) else { return };
         assert_says(
-            &folder.shell(&format!("stormglass campaign job.flux --seeds 4 {more}")),
+            &folder.shell(&format!("stormglass campaign job.yaml --seeds 4 {more}")),
             0,
             "",
         );
@@ -100,14 +100,14 @@ fn the_cause_of_wrong_rows_is_named() {
         (RELIABLE, "memory[values[1]] = 0; memory[1]; ack()", "fails only with faults"),
     ] {
         let Some(folder) = job("cause", spout, bolt) else { return };
-        assert_says(&folder.shell(&format!("stormglass run job.flux {CRASH}")), 1, cause);
+        assert_says(&folder.shell(&format!("stormglass run job.yaml {CRASH}")), 1, cause);
     }
 }
 
 #[test]
 fn a_case_replays_without_its_children_and_starts_them_only_with_the_flag() {
     let Some(folder) = job("case", RELIABLE, COUNT) else { return };
-    let output = folder.shell(&format!("stormglass run job.flux {CRASH} --case it.json"));
+    let output = folder.shell(&format!("stormglass run job.yaml {CRASH} --case it.json"));
     insta::assert_snapshot!(output.out);
     assert_says(&folder.shell("stormglass shrink it.json"), 64, "`python3 child.py");
     assert_says(&folder.shell("stormglass shrink it.json --allow-programs --runs 6"), 1, "shrunk");
@@ -136,7 +136,7 @@ fn a_child_that_misbehaves_is_named() {
         let Some(folder) = job("misbehaves", RELIABLE, bolt) else { return };
         let settings = "--set topology.storm.timeout=3s --set input.words.count=40 --set \
             'fault=[]'";
-        assert_says(&folder.shell(&format!("stormglass run job.flux {settings}")), 2, words);
+        assert_says(&folder.shell(&format!("stormglass run job.yaml {settings}")), 2, words);
     }
 }
 
@@ -150,7 +150,7 @@ fn no_process_outlives_a_killed_run() {
             is_done()
         }))
     };
-    let mut run = folder.spawn(&["run", "job.flux"]);
+    let mut run = folder.spawn(&["run", "job.yaml"]);
     wait(&|| std::fs::exists(folder.path("pids")).unwrap());
     let is_alive = |pid| {
         Command::new("ps")
@@ -210,20 +210,20 @@ spouts:
   - { id: in, className: org.apache.storm.kafka.spout.KafkaSpout, constructorArgs: [ref: config] }
 bolts: [{ id: out, className: org.apache.storm.kafka.bolt.KafkaBolt }]
 streams: [{ from: in, to: out, grouping: { type: FIELDS, args: [value] } }]";
-    folder.write("job.flux", flux);
+    folder.write("job.yaml", flux);
     folder.write("in.jsonl", "{}\n");
     let output =
-        folder.shell("stormglass run job.flux --input in=in.jsonl --set 'fault=[]' --rows -");
+        folder.shell("stormglass run job.yaml --input in=in.jsonl --set 'fault=[]' --rows -");
     assert_says(
         &output,
         0,
         r#"{"topic":"orders","partition":0,"offset":0,"key":null,"value":"{}"}"#,
     );
-    folder.write("job.flux", &flux.replace("org.apache.storm.kafka.bolt", "com.shop"));
+    folder.write("job.yaml", &flux.replace("org.apache.storm.kafka.bolt", "com.shop"));
     assert_says(
-        &folder.shell("stormglass run job.flux"),
+        &folder.shell("stormglass run job.yaml"),
         64,
-        "job.flux:10: the Java class `com.shop.KafkaBolt`",
+        "job.yaml:10: the Java class `com.shop.KafkaBolt`",
     );
 }
 
@@ -265,8 +265,8 @@ fn billing(price: &str, store: &str) -> Option<Folder> {
     let folder = has_python("pystorm").then(|| Folder::new(&name))?;
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/billing");
     folder.shell(&format!("cp -r '{source}'/* ."));
-    let flux = folder.read("batching.flux").replace("price.py, ok", &format!("price.py, {price}"));
-    folder.write("batching.flux", &flux.replace("store.py, ok", &format!("store.py, {store}")));
+    let flux = folder.read("batching.yaml").replace("price.py, ok", &format!("price.py, {price}"));
+    folder.write("batching.yaml", &flux.replace("store.py, ok", &format!("store.py, {store}")));
     Some(folder)
 }
 
@@ -275,7 +275,7 @@ fn billing(price: &str, store: &str) -> Option<Folder> {
 #[ignore = "slow: many child processes"]
 fn a_spout_that_starts_over_at_its_end_finishes() {
     let Some(folder) = billing("ok", "ok") else { return };
-    let line = "stormglass campaign batching.flux --seeds 2..3 --set topics.meters.words.count=200";
+    let line = "stormglass campaign batching.yaml --seeds 2..3 --set topics.meters.words.count=200";
     assert_says(&folder.shell(line), 0, "holds");
 }
 
@@ -288,7 +288,7 @@ fn the_cause_of_lost_rows_is_tried() {
         ("ok", "buffer", "faults: `store` acks tuples before it emits their results"),
     ] {
         let Some(folder) = billing(price, store) else { return };
-        let line = r#"stormglass run batching.flux --seed 3 --set topics.meters.words.count=200 \
+        let line = r#"stormglass run batching.yaml --seed 3 --set topics.meters.words.count=200 \
             --set cluster.workers=5 --set 'fault=[{at="5s",crash={who="worker-of:store"}}]'"#;
         assert_says(&folder.shell(line), 1, cause);
     }

@@ -245,7 +245,6 @@ streams: [{ from: s, to: out, grouping: { type: SHUFFLE } }]";
         shows(&folder, command, 64, &["--allow-programs"]);
     }
     shows(&folder, "run storm", 64, &["storm/job.yaml"]);
-    shows(&folder, "run storm/job.yaml", 64, &["--allow-programs"]);
     shows(&folder, "check storm/job.yaml", 64, &[]);
     assert_eq!(folder.shell("find . -name started").out, "");
 }

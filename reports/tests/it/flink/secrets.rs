@@ -164,9 +164,9 @@ fn only_a_program_receives_its_secrets() {
     let folder = Folder::new("secrets-flux");
     let child = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/child.py");
     std::fs::copy(child, folder.path("child.py")).unwrap();
-    folder.write("job.flux", FLUX);
+    folder.write("job.yaml", FLUX);
     folder.write("bolt.py", BOLT);
-    let run = r#"run ../job.flux --env-filter --set 'topology.storm.conf."api.key"=c4n4ry-set' \
+    let run = r#"run ../job.yaml --env-filter --set 'topology.storm.conf."api.key"=c4n4ry-set' \
         --set 'fault=[]' --logs --case a.json --html a.html --rows rows"#;
     assert_keeps_secrets(&folder, run, 0, "key __SECRET_API_TOKEN__");
     assert!(folder.read("out/rows").contains("\"root\""));
