@@ -590,8 +590,9 @@ fn finished(tree: &[Source]) -> Vec<String> {
 fn ignored_tests(tree: &[Source]) -> Vec<String> {
     let (ignore, slow) = (concat!("#[ig", "nore"), concat!("#[ig", "nore = \"slow: "));
     let ci = tree.iter().find(|source| source.path == ".ci/run");
-    let runs_slow =
-        ci.is_some_and(|ci| ci.text.contains("cargo test --workspace -- --include-ignored"));
+    let runs_slow = ci.is_some_and(|ci| {
+        ci.text.contains("cargo test --workspace $features -- --include-ignored")
+    });
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {
         for (number, line) in source.lines() {

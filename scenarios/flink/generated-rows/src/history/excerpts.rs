@@ -15,13 +15,16 @@ const REACH: u64 = 3;
 /// The class of the ids of the first table. Those of the others count down, far from any slot.
 const ID_CLASS: usize = usize::MAX;
 
+/// Pairs of a table and the indices of its events.
+type EventsByTable = Vec<(usize, Vec<usize>)>;
+
 /// The events of the samples that a job reads.
 #[derive(Default)]
 pub(super) struct SampleIndex {
     /// In the order of their times.
     events: Vec<TableEvent>,
     /// The indices of the events, by the class and value of a key, and by their table.
-    by_key: BTreeMap<(usize, Value), Vec<(usize, Vec<usize>)>>,
+    by_key: BTreeMap<(usize, Value), EventsByTable>,
 }
 
 fn near(dice: &mut Dice, at: usize, count: usize) -> usize {
