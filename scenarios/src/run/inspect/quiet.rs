@@ -197,7 +197,9 @@ impl QuietTime {
             self.next_arrival = next_arrival(cluster);
         }
         let phases = cluster.world.watcher().protocols.phases(now, None);
-        if now < active_at + settling_time(cluster) || !phases.contains(Phase::Serving) {
+        // A snapshot that its follower no longer needs is never installed, so that phase can last.
+        let has_leader = phases.contains(Phase::Serving) || phases.contains(Phase::SendingSnapshot);
+        if now < active_at + settling_time(cluster) || !has_leader {
             return None;
         }
         // The last record can be done before it arrives by a slower clock.
