@@ -193,7 +193,7 @@ fn f() { m::b::f() }",
             &[("sim/src/a.rs", concat!("fn f() { unimple", "mented!() }"))],
             &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: seeds\"]"))],
             &[
-                (".ci/run", "cargo test --workspace -- --include-ignored"),
+                (".ci/run", "cargo test --workspace $features -- --include-ignored"),
                 ("sim/src/a.rs", concat!("#[ig", "nore = \"flaky\"]")),
             ],
             &[("sim/Cargo.toml", "[lib]\ntest = false"), ("sim/src/a.rs", "#[test]\nfn a() {}")],
