@@ -1,4 +1,5 @@
-//! Parquet files, read row by row without Arrow. `pages` bounds the memory of a row group.
+//! Parquet files, read row by row without Arrow. `pages` bounds the memory of a row group, and
+//! `schema` the depth of a row.
 
 use bytes::Bytes;
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
@@ -11,10 +12,12 @@ use stormglass_inputs::decoding::{RowConsumer, SampleValue};
 use crate::errors::guarded;
 
 mod pages;
+mod schema;
 
 pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(), String> {
     guarded(|place| {
         *place = format!("footer before byte {}", file.len());
+        schema::check(&file)?;
         let file = Bytes::from(file);
         let metadata = ParquetMetaDataReader::new().parse_and_finish(&file)?;
         let declared = metadata.file_metadata().num_rows();

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
-use parquet::basic::{CompressionCodec, Encoding};
+use parquet::basic::{CompressionCodec, Encoding, Type as PhysicalType};
 use parquet::bloom_filter::Sbbf;
 use parquet::column::page::{Page, PageMetadata, PageReader};
+use parquet::column::reader::ColumnReaderImpl;
+use parquet::data_type::{AsBytes, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type};
 use parquet::errors::Result;
 use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
 use parquet::file::reader::RowGroupReader;
@@ -55,13 +57,38 @@ fn read_pages(
         let per_value = if is_resident { size_of::<Field>() } else { size_of::<i32>() };
         let size = page.buffer().len() + size_of::<Page>() + page.num_values() as usize * per_value;
         *budget = budget.checked_sub(size).ok_or_else(|| too_large("the row group"))?;
-        check_lengths(&page, column.column_descr()).ok_or("the lengths in a page are damaged")?;
+        let copied = prefix_bytes(&page, column.column_descr())
+            .ok_or("the lengths in a page are damaged")?;
+        *budget = budget.checked_sub(copied).ok_or_else(|| too_large("the row group"))?;
         values += if page.is_data_page() { i64::from(page.num_values()) } else { 0 };
         pages.push(page);
     }
-    match column.num_values() {
-        declared if declared == values => Ok(pages),
-        declared => Err(format!("it declares {declared} values, but has {values}").into()),
+    if column.num_values() != values {
+        return Err(format!("it declares {} values, but has {values}", column.num_values()).into());
+    }
+    let copied = match column.column_type() {
+        _ if column.column_descr().max_rep_level() == 0 => 0,
+        PhysicalType::BYTE_ARRAY => longest_row::<ByteArrayType>(column, &pages)?,
+        PhysicalType::FIXED_LEN_BYTE_ARRAY => longest_row::<FixedLenByteArrayType>(column, &pages)?,
+        _ => 0,
+    };
+    *budget = budget.checked_sub(copied).ok_or_else(|| too_large("a row with its row group"))?;
+    Ok(pages)
+}
+
+/// Returns the most bytes of strings in a row. Here they share a dictionary; a row copies each.
+fn longest_row<T: DataType>(column: &ColumnChunkMetaData, pages: &[Page]) -> Result<usize> {
+    let pages = Box::new(Pages(Vec::from(pages).into_iter()));
+    let mut reader = ColumnReaderImpl::<T>::new(column.column_descr_ptr(), pages);
+    let mut longest = 0;
+    loop {
+        let (mut nulls, mut repeats, mut values) = (Vec::new(), Vec::new(), Vec::<T::T>::new());
+        if let (0, _, 0) =
+            reader.read_records(1, Some(&mut nulls), Some(&mut repeats), &mut values)?
+        {
+            return Ok(longest);
+        }
+        longest = usize::max(longest, values.iter().map(|value| value.as_bytes().len()).sum());
     }
 }
 
@@ -102,12 +129,13 @@ fn decompress(page: &mut Page, column: &ColumnChunkMetaData, limit: usize) -> Fa
     Ok(())
 }
 
-/// Checks that a page of strings in a delta encoding declares no more lengths than values.
-fn check_lengths(page: &Page, column: &ColumnDescriptor) -> Option<()> {
+/// Returns the bytes that strings in a delta encoding copy from their predecessors, or `None` if
+/// the page declares more lengths than values.
+fn prefix_bytes(page: &Page, column: &ColumnDescriptor) -> Option<usize> {
     let sequences = match page.encoding() {
         Encoding::DELTA_LENGTH_BYTE_ARRAY => 1,
         Encoding::DELTA_BYTE_ARRAY => 2,
-        _ => return Some(()),
+        _ => return Some(0),
     };
     let mut rest = page.buffer().get(uncompressed_levels(page)..)?;
     if let Page::DataPage { rep_level_encoding: repeats, def_level_encoding: nulls, .. } = *page {
@@ -117,7 +145,30 @@ fn check_lengths(page: &Page, column: &ColumnDescriptor) -> Option<()> {
             rest = tail.get(u32::from_le_bytes(*size) as usize..)?;
         }
     }
-    (0..sequences).try_for_each(|_| skip_deltas(&mut rest, page.num_values().into()))
+    let lengths = page.buffer().slice_ref(rest);
+    (0..sequences).try_for_each(|_| skip_deltas(&mut rest, page.num_values().into()))?;
+    if sequences == 2 { sum_deltas(lengths) } else { Some(0) }
+}
+
+/// Adds the lengths at the front, which the library decodes as a column of integers.
+fn sum_deltas(buf: Bytes) -> Option<usize> {
+    let mut header = &buf[..];
+    let [_, _, count] = [(); 3].map(|()| take_varint(&mut header));
+    let num_values = u32::try_from(count?).ok()?;
+    let page = Page::DataPage {
+        buf,
+        num_values,
+        encoding: Encoding::DELTA_BINARY_PACKED,
+        def_level_encoding: Encoding::RLE,
+        rep_level_encoding: Encoding::RLE,
+        statistics: None,
+    };
+    let ty = Type::primitive_type_builder("length", PhysicalType::INT32).build().ok()?;
+    let column = Arc::new(ColumnDescriptor::new(Arc::new(ty), 0, 0, "length".into()));
+    let (pages, mut lengths) = (Box::new(Pages(vec![page].into_iter())), Vec::<i32>::new());
+    let mut reader = ColumnReaderImpl::<Int32Type>::new(column, pages);
+    reader.read_records(num_values as usize, None, None, &mut lengths).ok()?;
+    lengths.into_iter().map(|length| usize::try_from(length).ok()).sum()
 }
 
 /// Removes at most `limit` numbers in the encoding `DELTA_BINARY_PACKED` from the front.
@@ -182,7 +233,34 @@ impl PageReader for Pages {
 
 #[cfg(test)]
 mod tests {
+    use parquet::file::properties::WriterProperties;
+    use parquet::file::writer::SerializedFileWriter;
+    use parquet::schema::parser::parse_message_type;
+
     use super::*;
+
+    #[test]
+    fn each_copy_of_a_string_counts() {
+        let fits = |has_dictionary: bool, rows: usize, mut budget: usize| {
+            let schema = parse_message_type("message m { repeated binary text; }").unwrap();
+            let options = WriterProperties::builder().set_dictionary_enabled(has_dictionary);
+            let options = Arc::new(options.set_encoding(Encoding::DELTA_BYTE_ARRAY).build());
+            let mut writer = SerializedFileWriter::new(Vec::new(), schema.into(), options).unwrap();
+            let mut group = writer.next_row_group().unwrap();
+            let mut column = group.next_column().unwrap().unwrap();
+            let texts = vec![parquet::data_type::ByteArray::from(vec![b'a'; 1000]); 100];
+            let repeats = Vec::from_iter((0..100).map(|at| i16::from(at >= rows)));
+            let typed = column.typed::<ByteArrayType>();
+            typed.write_batch(&texts, Some(&[1; 100]), Some(&repeats)).unwrap();
+            column.close().unwrap();
+            let group = group.close().unwrap();
+            let file = Bytes::from(writer.into_inner().unwrap());
+            read_pages(&file, group.column(0), rows, &mut budget).is_ok()
+        };
+        assert!(fits(true, 100, 20_000));
+        assert!(fits(true, 1, 120_000) && !fits(true, 1, 100_000));
+        assert!(fits(false, 100, 120_000) && !fits(false, 100, 100_000));
+    }
 
     #[test]
     fn a_page_has_no_more_lengths_than_values() {
