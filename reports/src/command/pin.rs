@@ -1,5 +1,7 @@
 //! `pin`: saves a failure as a regression test.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
@@ -11,7 +13,7 @@ use stormglass_topologies::Registry;
 
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus};
-use crate::page::{Terminal, labelled};
+use crate::page::{Terminal, labelled, printable};
 use crate::{files, pinned};
 
 /// Default folders for pinned cases. The first that exists is used, otherwise the last.
@@ -49,7 +51,13 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
         let problem = Diagnostic::new(&path.display().to_string(), "this case exists already");
         return Err(problem.help("choose another --name").into());
     }
-    let result = pinned::run_case(&case, registry)
+    let (inputs, needed) = (files::Files::of_case(&case), RefCell::new(BTreeSet::new()));
+    let load = |name: &str| {
+        let path = files::folder_of(&case.source).join(name);
+        needed.borrow_mut().extend(path.exists().then(|| printable(&path.to_string_lossy())));
+        inputs.load(name)
+    };
+    let result = regression::check(&case, registry, &load)
         .map_err(|problem| files::with_source(problem, &source))?;
     let _ = panics::take_last();
     if !matches!(result, RegressionResult::Passed | RegressionResult::Regressed { .. }) {
@@ -63,7 +71,13 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
     case.story =
         args.story.clone().or(case.story.clone()).or_else(|| regression::describe_bugs(&case));
     files::write_as_is(&case, &path).map_err(Error::unwritable)?;
-    Ok(CommandResult::new(page(&case, &invariant, &result, &path, registry), ExitStatus::Holds))
+    let mut text = page(&case, &invariant, &result, &path, registry);
+    let needed = Vec::from_iter(needed.into_inner()).join(", ");
+    if !needed.is_empty() {
+        let advice = format!("{needed}, relative to the working directory of the test");
+        text += &labelled("needs", &advice, 2, 8, Terminal::of_stdout());
+    }
+    Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
 fn pinned_path(args: &PinArgs) -> Result<PathBuf, Diagnostic> {

@@ -24,8 +24,10 @@ pub(crate) fn settings(
     let fallback = if path.is_dir() { path.join("config.yaml") } else { path.into() };
     let path = files.find(|file| file.is_file()).unwrap_or(fallback);
     let source = path.display().to_string();
+    let is_used =
+        if script.is_some() { FlinkOption::acts_on_script } else { FlinkOption::sets_scenario };
     let (overrides, notes) =
-        convert(&super::text::read(&path)?, &source, version, script, FlinkOption::acts_on_script)?;
+        convert(&super::text::read(&path)?, &source, version, script, is_used)?;
     crate::stderr::write(format_args!("{notes}"));
     Ok(overrides)
 }
@@ -36,11 +38,10 @@ pub(super) fn convert(
     source: &str,
     version: FlinkVersion,
     script: Option<ScriptSets<'_>>,
-    of_script: fn(&FlinkOption) -> bool,
+    is_used: fn(&FlinkOption) -> bool,
 ) -> Result<(Vec<Override>, String), Diagnostic> {
     let config = FlinkConfig::parse(text, source, version)?;
     let is_script = script.is_some();
-    let is_used = if is_script { of_script } else { FlinkOption::sets_scenario };
     let overrides = config.overrides(&config.options(is_used)?, is_script);
     // The effect of a key also depends on `SET`. The command reports the mistakes of the script.
     let sets = script.map(|sets| sets(&overrides));

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 
+use stormglass_flink::config::FlinkConfig;
 use stormglass_flink::project::JoinedScript;
 use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::placeholders::Variables;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_flink_rules::options::table::FlinkOption;
+use stormglass_flink_rules::options::table::{FlinkOption, PARALLELISM};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::problem::source_map::STATELESS_MARK;
 use stormglass_format::scenario::{
@@ -158,6 +159,7 @@ impl Project {
         let environment = |name: &str| std::env::var(name).ok();
         let mut variables = Variables::new(sources.file.values.clone(), &environment);
         let mut configs = Vec::from_iter(sources.file.config.clone());
+        configs.extend(sources.cluster.clone());
         configs.extend(sources.manifest.as_ref().map(|(path, _)| path.clone()));
         configs.dedup();
         let texts =
@@ -173,11 +175,6 @@ impl Project {
         if let Some((path, job)) = &sources.manifest {
             if job.is_stateless {
                 script.mark(STATELESS_MARK, path);
-            }
-            if job.lacks_cluster && sources.file.config.is_none() {
-                script
-                    .notes
-                    .push("the session cluster has Flink's defaults; see --flink-config".into());
             }
             if sources.jar.is_none() && job.arguments.iter().any(|it| !it.starts_with('-')) {
                 script.notes.push(format!(
@@ -201,7 +198,24 @@ impl Project {
             shown_secrets: variables.shown_secrets,
             facts,
         };
-        for (path, text) in configs.iter().zip(texts) {
+        let of_jar: fn(&FlinkOption) -> bool = |it| it.sets_scenario() || it.key == PARALLELISM;
+        let is_used = if project.has_jar() { of_jar } else { is_used };
+        let mut cluster = String::new();
+        for (path, mut text) in configs.iter().zip(texts) {
+            // A job and its cluster are one configuration, but a mistake names its own file.
+            text += &cluster;
+            let config = FlinkConfig::parse(&text, path, version)?;
+            if project.sources.cluster.as_ref() == Some(path) {
+                config.options(is_used)?;
+                cluster = format!("\n---\n{text}");
+                continue;
+            }
+            for (key, tasks) in config.loaded() {
+                if key == PARALLELISM && project.has_jar() {
+                    let setting = Override::at(&["topology", "jar", "options", key], tasks);
+                    project.configured.push(setting.with_origin(path));
+                }
+            }
             let sets = |_: &[Override]| project.sets();
             let sets = project.sources.jar.is_none().then_some(&sets as _);
             let (settings, notes) = flink_config::convert(&text, path, version, sets, is_used)?;
@@ -237,8 +251,9 @@ impl Project {
     /// Returns a hash of each part, for the comparison with another version in this process.
     pub(crate) fn parts(&self) -> BTreeMap<ProjectPart, u64> {
         use ProjectPart::*;
-        let ProjectSources { checkout, file, manifest, .. } = &self.sources;
-        let configs = file.config.iter().chain(manifest.iter().map(|(path, _)| path));
+        let ProjectSources { checkout, file, manifest, cluster, .. } = &self.sources;
+        let configs =
+            file.config.iter().chain(cluster).chain(manifest.iter().map(|(path, _)| path));
         let mut files = Vec::from_iter(configs.map(|path| (Configuration, path)));
         files.extend(file.functions.iter().map(|path| (Functions, path)));
         files.extend(file.samples.iter().map(|(table, path)| (Sample(table.clone()), path)));

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::secrets::Secrets;
 use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_harness::exit::CommandError;
@@ -152,6 +153,13 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
 }
 
 fn parse_request(args: &SweepArgs, registry: &Registry) -> Result<SweepRequest, Diagnostic> {
+    for axis in args.vary.iter().flat_map(|text| GridAxis::parse(text)) {
+        let mut settings = axis.points.iter().flat_map(|point| &point.settings);
+        if settings.any(|setting| setting.secrets != Secrets::default()) {
+            let message = format!("`{}` has a secret, which labels would show", axis.name);
+            return Err(Diagnostic::new("--vary", message).help("give it with --set"));
+        }
+    }
     let Some(name) = &args.figure else {
         let name = args.scenario.as_deref().unwrap_or_default();
         let (scenario, files) = files::load_job(name, &args.settings, registry)?;

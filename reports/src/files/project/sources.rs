@@ -4,7 +4,9 @@ use std::path::Path;
 
 use stormglass_flink::project::content::FileContent;
 use stormglass_flink::project::dbt::DbtModels;
-use stormglass_flink::project::manifest::{ManifestJob, ManifestScript, config_map_scripts};
+use stormglass_flink::project::manifest::{
+    ManifestJob, ManifestScript, config_map_scripts, session_cluster,
+};
 use stormglass_flink::project::{SqlFile, SqlRole};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, is_script};
@@ -26,6 +28,8 @@ pub(super) struct ProjectSources {
     pub(super) sql: Vec<SqlFile>,
     /// The manifest's path, and its job.
     pub(super) manifest: Option<(String, ManifestJob)>,
+    /// The path of the manifest of its session cluster, if that is another file.
+    pub(super) cluster: Option<String>,
     pub(super) jar: Option<String>,
     pub(super) notes: Vec<String>,
     pub(super) left_out: Vec<(String, &'static str)>,
@@ -95,6 +99,7 @@ impl ProjectSources {
             let job = ManifestJob::parse(&sources.checkout.read(path)?, path)?;
             sources.manifest = Some((path.clone(), job));
         }
+        sources.add_cluster()?;
         let mut left_out = std::mem::take(&mut sources.left_out);
         left_out.retain(|(path, _)| sources.file.config.as_ref() != Some(path));
         let is_excluded = |sql: &mut SqlFile| is_within(&sql.path, &sources.file.exclude);
@@ -161,9 +166,11 @@ impl ProjectSources {
             return self.add_dbt(parent(project), None);
         }
         manifests.retain(|it| self.checkout.read(it).is_ok_and(|it| it.contains("kind: Flink")));
+        let clusters = Vec::from_iter(manifests.iter().flat_map(|it| self.clusters_of(it)));
+        let jobs = Vec::from_iter(manifests.iter().filter(|it| !clusters.contains(it)).cloned());
         let configs = all(FileContent::FlinkConfig).into_iter();
         self.left_out.extend(configs.map(|path| (path, "configuration; see --flink-config")));
-        if let [manifest] = &manifests[..] {
+        if let [manifest] = &jobs[..] {
             match self.add_manifest(manifest) {
                 Ok(()) if self.jar.is_none() || sql.is_empty() => {
                     let others = Vec::from_iter(sql.into_iter().filter(|path| !self.has(path)));
@@ -176,7 +183,7 @@ impl ProjectSources {
             }
         }
         if sql.is_empty() {
-            let help = match [manifests, all(FileContent::Flux)].concat() {
+            let help = match [jobs, all(FileContent::Flux)].concat() {
                 none if none.is_empty() => "name a script, a jar, a manifest or a scenario".into(),
                 jobs => format!("name one of its jobs: {}", jobs.join(", ")),
             };
@@ -251,6 +258,47 @@ impl ProjectSources {
         Ok(())
     }
 
+    /// Finds the files in the folder of a session job that have the cluster which it lacks.
+    fn clusters_of(&self, manifest: &str) -> Vec<String> {
+        let read = |path: &str| self.checkout.read(path).unwrap_or_default();
+        let job = ManifestJob::parse(&read(manifest), manifest).unwrap_or_default();
+        let Some(name) = job.missing_cluster else { return Vec::new() };
+        let mut paths = self.yaml_beside(manifest);
+        paths.retain(|path| !is_within(path, &self.file.exclude));
+        paths.retain(|path| session_cluster(&read(path)).as_ref() == Some(&name));
+        paths
+    }
+
+    fn add_cluster(&mut self) -> Result<(), Diagnostic> {
+        let Some((path, job)) = &self.manifest else { return Ok(()) };
+        let Some(name) = &job.missing_cluster else { return Ok(()) };
+        match &self.clusters_of(path)[..] {
+            [cluster] => {
+                let ManifestJob { release, image, .. } =
+                    ManifestJob::parse(&self.checkout.read(cluster)?, cluster)?;
+                self.manifest = Some((path.clone(), ManifestJob { release, image, ..job.clone() }));
+                self.notes.push(format!("the session cluster is {cluster}"));
+                self.cluster = Some(cluster.clone());
+            }
+            [] if self.file.config.is_some() => {}
+            [] => self.notes.push(format!(
+                "the session cluster `{name}` has Flink's defaults, unless --flink-config is given"
+            )),
+            several => {
+                let message = format!("the cluster `{name}` can be {}", several.join(" or "));
+                return Err(Diagnostic::new(path, message).help("--exclude all but one"));
+            }
+        }
+        Ok(())
+    }
+
+    fn yaml_beside(&self, manifest: &str) -> Vec<String> {
+        let mut paths = self.checkout.walk(parent(manifest), &BUILD_FOLDERS).unwrap_or_default();
+        paths.retain(|path| path.ends_with(".yaml") || path.ends_with(".yml"));
+        paths.retain(|path| self.checkout.confine(parent(manifest), path).is_ok());
+        paths
+    }
+
     /// Finds a script in a `ConfigMap` of the manifest, or in the only one beside it that has it.
     fn mounted(&self, manifest: &str, name: &str) -> Option<SqlFile> {
         let in_file = |path: &str| {
@@ -259,9 +307,7 @@ impl ProjectSources {
         };
         let mut found = Vec::from_iter(in_file(manifest));
         if found.is_empty() {
-            let mut paths = self.checkout.walk(parent(manifest), &BUILD_FOLDERS).ok()?;
-            paths.retain(|path| path.ends_with(".yaml") || path.ends_with(".yml"));
-            found.extend(paths.iter().flat_map(|path| in_file(path)));
+            found.extend(self.yaml_beside(manifest).iter().flat_map(|path| in_file(path)));
         }
         found.pop().filter(|_| found.is_empty()).map(|(_, file)| file)
     }

@@ -164,6 +164,30 @@ fn a_manifest_gives_its_job_and_its_options() {
 }
 
 #[test]
+fn a_session_job_has_the_options_of_its_cluster() {
+    let job = "apiVersion: flink.apache.org/v1beta1\nkind: FlinkSessionJob
+spec: { deploymentName: shared, job: { parallelism: 3, args: [/opt/job.sql] } }\n";
+    let cluster = "---\napiVersion: flink.apache.org/v1beta1\nkind: FlinkDeployment
+metadata: { name: shared }
+spec: { flinkConfiguration: { execution.checkpointing.interval: 3s, parallelism.default: 1 } }\n";
+    let files = [
+        ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
+        ("job.yaml", job),
+        ("cluster.yaml", &cluster.replace("shared", "other")),
+        ("both", &format!("{job}{cluster}")),
+    ];
+    let folder = project("session-job", &files);
+    shows(&folder, "run job.yaml", 1, &["`shared` has Flink's defaults", "checkpoints are off"]);
+    folder.write("cluster.yaml", cluster);
+    for job in ["both", "job.yaml", "."] {
+        shows(&folder, &format!("run {job} -v"), 0, &["interval = 3s", "parallelism.default = 3"]);
+    }
+    folder.write("copy.yaml", &cluster.replace("3s", "soon"));
+    shows(&folder, "run .", 64, &["cluster.yaml or copy.yaml"]);
+    shows(&folder, "run . --exclude cluster.yaml", 64, &["copy.yaml:5"]);
+}
+
+#[test]
 fn compiled_models_run_unless_they_are_stale() {
     let raw =
         "{{ config() }}\nSELECT page, COUNT(*) AS n FROM {{ source('a', 'clicks') }} GROUP BY page";

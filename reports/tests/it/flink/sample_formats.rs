@@ -168,3 +168,14 @@ fn a_sample_gives_one_run_wherever_it_is_named_and_its_case_replays() {
         }
     }
 }
+
+#[test]
+fn a_pinned_case_names_the_files_that_it_needs() {
+    let folder = samples("pin");
+    let job = "CREATE TABLE c WITH ('connector' = 'print') AS SELECT id FROM t;";
+    folder.write("job.sql", &format!("CREATE TABLE t {}; {job}", kafka("id BIGINT", "avro")));
+    folder.write("c.jsonl", r#"{"id":77}"#);
+    folder.shell("stormglass run job.sql --input t=null.avro --expect c=c.jsonl --case a.json");
+    assert_shows(&folder.run(&["pin", "a.json"]), 0, &["c.jsonl, null.avro"]);
+    assert_shows(&folder.run(&["replay", "regressions/a.case.json"]), 1, &["same digest"]);
+}

@@ -115,6 +115,8 @@ fn no_command_shows_a_secret() {
         ("check ../old --junit check.xml", 1),
         ("check ../old --json", 1),
         ("fault-plan ../old", 0),
+        ("sweep ../old --vary checkpoint.interval=1s,2s --seeds 1 --out sweep", 0),
+        ("compare ../old ../new --seeds 1 --out compare", 0),
         ("upgrade ../old ../new --junit upgrade.xml --case upgrade.json", 1),
         ("review ../old ../new --markdown a.md --sarif a.sarif --junit review.xml", 0),
         ("review ../old ../new --json", 0),

@@ -85,6 +85,10 @@ fn what_makes_no_sense_is_refused() {
         ),
         (vec!["sweep", "interval", "--vary", "state.backend=file,log"], "has no numbers"),
         (
+            vec!["sweep", "interval", "--vary", r#"topology.flink-options."s3.secret-key"=a,b"#],
+            "has a secret",
+        ),
+        (
             vec!["sweep", "interval", "--vary", "input.rate=1/s,9/s", "--measure", "recovery-tim"],
             "did you mean `recovery-time`",
         ),

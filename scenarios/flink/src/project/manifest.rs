@@ -27,8 +27,8 @@ pub struct ManifestJob {
     pub arguments: Vec<String>,
     /// Whether an upgrade discards the state, which is the operator's default.
     pub is_stateless: bool,
-    /// Whether it is a session job without the manifest of its cluster.
-    pub lacks_cluster: bool,
+    /// The name of the cluster of a session job, if the text lacks its manifest.
+    pub missing_cluster: Option<String>,
 }
 
 impl ManifestJob {
@@ -53,7 +53,8 @@ impl ManifestJob {
             jar: field("spec.job.jarURI").map(String::from),
             class: field("spec.job.entryClass").map(String::from),
             is_stateless: field("spec.job.upgradeMode").is_none_or(|mode| mode == "stateless"),
-            lacks_cluster: resources.len() == 1 && field("kind") == Some("FlinkSessionJob"),
+            missing_cluster: (resources.len() == 1 && field("kind") == Some("FlinkSessionJob"))
+                .then(|| field("spec.deploymentName").unwrap_or_default().into()),
             ..ManifestJob::default()
         };
         for argument in items(resource, "spec.job.args") {
@@ -75,6 +76,13 @@ impl ManifestJob {
         }
         Ok(job)
     }
+}
+
+/// Returns the name of the cluster in a manifest that has no job.
+pub fn session_cluster(text: &str) -> Option<String> {
+    let documents = YamlNode::parse_all(text, "").ok()?;
+    let last = flink_resources(&documents, "").ok()?.pop();
+    last.filter(|it| it.find("spec.job").is_none())?.find("metadata.name")?.text().map(String::from)
 }
 
 fn items<'a>(node: &'a YamlNode, key: &str) -> &'a [YamlNode] {
