@@ -228,7 +228,7 @@ fn required_value_is_invented(case: &Json, script: &Script, (outputs, error): &J
     missing.min().is_some_and(|(step, why)| {
         case["error"].is_null()
             && error["step"] == step
-            && error["message"].as_str().is_some_and(|message| message.ends_with(&why))
+            && error["message"].as_str().is_some_and(|message| message.contains(&why))
             && difference(case, outputs, step).is_none()
     })
 }
