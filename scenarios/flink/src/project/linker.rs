@@ -22,7 +22,7 @@ type StatementId = (usize, usize);
 
 struct DeclaredObject {
     by: StatementId,
-    /// Its statements, and the positions of the objects that they need.
+    /// The object's statements, and the positions of the objects that they need.
     meaning: String,
     /// Offset in the script.
     position: usize,

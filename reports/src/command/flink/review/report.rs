@@ -50,7 +50,7 @@ impl Severity {
 pub(super) struct ReviewFinding {
     pub(super) topic: Topic,
     pub(super) severity: Severity,
-    /// Its part of the verdict's sentence; may be empty.
+    /// The finding's part of the verdict; may be empty.
     pub(super) headline: &'static str,
     /// Never quotes a record.
     pub(super) text: String,
