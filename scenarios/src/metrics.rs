@@ -668,7 +668,8 @@ impl Metrics {
             return Some(Obstacle::Restarted { times, reason, timeout });
         }
         if let Some((times, reason)) = aborted {
-            return Some(Obstacle::Aborted { times, reason, timeout: scenario.checkpoint.timeout });
+            let (key, timeout) = scenario.checkpoint_timeout();
+            return Some(Obstacle::Aborted { times, reason, key, timeout });
         }
         let barriers = scenario.recovery.takes_checkpoints();
         let checkpoints =

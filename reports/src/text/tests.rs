@@ -573,7 +573,9 @@ fn every_reason_has_its_sentence() {
             obstacle: Some(obstacle),
         },
     };
-    let aborted = |reason| blocked_by(Obstacle::Aborted { times: 12, reason, timeout });
+    let aborted = |reason| {
+        blocked_by(Obstacle::Aborted { times: 12, reason, key: "checkpoint.timeout", timeout })
+    };
     let still = |what| {
         blocked_by(Obstacle::Stalled { activity: what, since: Instant::ZERO + Span::secs(7) })
     };

@@ -186,8 +186,8 @@ impl Names<'_> {
 fn describe_obstacle(obstacle: &Obstacle) -> String {
     let in_a_row = |n: u64| format!("{} in a row", plural(n, "checkpoint"));
     match *obstacle {
-        Obstacle::Aborted { times: n, reason: AbortReason::Expired, timeout } => {
-            format!("{} took longer than `checkpoint.timeout` ({timeout})", in_a_row(n))
+        Obstacle::Aborted { times: n, reason: AbortReason::Expired, key, timeout } => {
+            format!("{} took longer than `{key}` ({timeout})", in_a_row(n))
         }
         Obstacle::Aborted { times: n, reason, .. } => {
             format!("{} failed: {}", in_a_row(n), reason.text())

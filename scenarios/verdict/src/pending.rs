@@ -76,7 +76,8 @@ pub enum Obstacle {
     Aborted {
         times: u64,
         reason: AbortReason,
-        /// `checkpoint.timeout`.
+        /// The key that sets `timeout`.
+        key: &'static str,
         timeout: Span,
     },
     Stalled {

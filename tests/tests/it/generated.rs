@@ -118,6 +118,7 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
     run_saved("slow-object-store", 843, Some("overloaded"));
     run_saved("slow-uploads", 103_512, None);
     run_saved("timeouts-too-short", 9_100_056, Some("timeouts-too-short"));
+    run_saved("merge-over-thin-links", 9_810_139, Some("timeouts-too-short"));
 }
 
 #[test]
