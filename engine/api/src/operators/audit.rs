@@ -4,14 +4,17 @@
 //! it through a [`Recorder`](crate::operators::recorder::Recorder), which reports each
 //! [`AuditEvent`]. Reports have no effect on the run.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use smol_str::SmolStr;
 use stormglass_sim::hash::Mixer;
 
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
-use crate::value::Value;
+use crate::topology::stream::DEFAULT_STREAM;
+use crate::value::{Value, fingerprint, push_row};
 
 /// The keys that are audited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,16 +66,53 @@ pub enum AuditEventKind {
         until: i64,
     },
     /// The task has saved its state, for a checkpoint or else to its changelog. `keys` are those
-    /// with state that were called since the last time.
+    /// with state that were called since the last time, in no defined order.
     Saved {
         checkpoint: Option<CheckpointId>,
         keys: Vec<SavedKey>,
     },
 }
 
+/// A key and its fingerprint, by which the recorder and the auditor find it.
+#[derive(Clone, Debug)]
+pub struct AuditedKey {
+    hash: u64,
+    values: KeyValues,
+}
+
+/// Most keys have at most one value, and need no allocation.
+#[derive(Clone, Debug)]
+enum KeyValues {
+    Short(Option<Value>),
+    Long(Arc<[Value]>),
+}
+
+impl AuditedKey {
+    pub fn new(key: &[Value]) -> Self {
+        let values = match key {
+            [] | [_] => KeyValues::Short(key.first().cloned()),
+            _ => KeyValues::Long(key.into()),
+        };
+        AuditedKey { hash: fingerprint(key), values }
+    }
+
+    #[inline]
+    pub fn fingerprint(&self) -> u64 {
+        self.hash
+    }
+
+    #[inline]
+    pub fn values(&self) -> &[Value] {
+        match &self.values {
+            KeyValues::Short(value) => value.as_slice(),
+            KeyValues::Long(values) => values,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct SavedKey {
-    pub key: Vec<Value>,
+    pub key: AuditedKey,
     /// The fingerprint of its state.
     pub state: u64,
 }
@@ -118,8 +158,9 @@ pub enum Reading {
 #[derive(Clone, Debug, Default)]
 pub struct Effects {
     values: Vec<Value>,
-    /// The stream of each tuple, or `None` for an intermediate result, and its place in `values`.
-    tuples: Vec<(Option<SmolStr>, core::ops::Range<usize>)>,
+    /// The stream of each tuple, unless it is the default one, and its place in `values`.
+    emitted: Vec<(Option<SmolStr>, Range<usize>)>,
+    intermediate: Vec<Range<usize>>,
     pub readings: Vec<Reading>,
     /// The reports of late tuples. Tuples on the stream for late ones need none.
     pub late: Vec<LateKind>,
@@ -127,45 +168,61 @@ pub struct Effects {
 
 impl Effects {
     /// The emitted tuples, each with the name of its stream.
-    pub fn emitted(&self) -> impl Iterator<Item = (&str, &[Value])> + Clone {
-        let tuples = self.tuples.iter();
-        tuples.filter_map(|(stream, place)| Some((stream.as_deref()?, &self.values[place.clone()])))
+    #[inline]
+    pub fn emitted(&self) -> impl ExactSizeIterator<Item = (&str, &[Value])> + Clone {
+        self.emitted.iter().map(|(stream, place)| {
+            (stream.as_deref().unwrap_or(DEFAULT_STREAM), &self.values[place.clone()])
+        })
+    }
+
+    #[inline]
+    pub fn emitted_at(&self, index: usize) -> Option<&[Value]> {
+        Some(&self.values[self.emitted.get(index)?.1.clone()])
     }
 
     /// The tuples of [`Effects::push_intermediate`].
-    pub fn intermediate(&self) -> impl Iterator<Item = &[Value]> + Clone {
-        let tuples = self.tuples.iter().filter(|(stream, _)| stream.is_none());
-        tuples.map(|(_, place)| &self.values[place.clone()])
+    #[inline]
+    pub fn intermediate(&self) -> impl ExactSizeIterator<Item = &[Value]> + Clone {
+        self.intermediate.iter().map(|place| &self.values[place.clone()])
+    }
+
+    #[inline]
+    pub fn intermediate_at(&self, index: usize) -> Option<&[Value]> {
+        Some(&self.values[self.intermediate.get(index)?.clone()])
     }
 
     /// Records a tuple that an operator passes to the steps that are chained to it.
     pub fn push_intermediate(&mut self, kind: Value, row: &[Value]) {
         let start = self.values.len();
-        self.values.push(kind);
-        self.values.extend_from_slice(row);
-        self.tuples.push((None, start..self.values.len()));
+        kind.push_to(&mut self.values);
+        push_row(&mut self.values, row);
+        self.intermediate.push(start..self.values.len());
     }
 
     pub fn push_emitted(&mut self, stream: &str, values: &[Value]) {
         let start = self.values.len();
-        self.values.extend_from_slice(values);
-        self.tuples.push((Some(stream.into()), start..self.values.len()));
+        push_row(&mut self.values, values);
+        let stream = (stream != DEFAULT_STREAM).then(|| stream.into());
+        self.emitted.push((stream, start..self.values.len()));
     }
 
     /// Adds the effects of a later call.
     pub fn append(&mut self, later: &Effects) {
         let offset = self.values.len();
-        self.values.extend_from_slice(&later.values);
-        for (stream, place) in &later.tuples {
-            self.tuples.push((stream.clone(), offset + place.start..offset + place.end));
+        let moved = |place: &Range<usize>| offset + place.start..offset + place.end;
+        push_row(&mut self.values, &later.values);
+        for (stream, place) in &later.emitted {
+            self.emitted.push((stream.clone(), moved(place)));
         }
+        self.intermediate.extend(later.intermediate.iter().map(moved));
         self.readings.extend_from_slice(&later.readings);
         self.late.extend_from_slice(&later.late);
     }
 
     pub fn clear(&mut self) {
         self.values.clear();
-        self.tuples.clear();
+        self.emitted.clear();
+        self.intermediate.clear();
         self.readings.clear();
         self.late.clear();
     }

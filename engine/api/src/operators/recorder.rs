@@ -1,30 +1,31 @@
 //! Records the calls of a built-in operator for the [`audit`](crate::operators::audit).
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use hashbrown::HashTable;
 use stormglass_sim::time::Instant;
 
 use crate::component::{
     Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext, TaskHost,
 };
 use crate::grouping::java;
-use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
+use crate::ids::{CheckpointId, Root, TaskId};
 use crate::operators::audit::{
-    AuditEvent, AuditEventKind, Call, Effects, KeySample, Reading, SavedKey, TupleOrigin,
+    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeySample, Reading, SavedKey,
+    TupleOrigin,
 };
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};
+use crate::state_table::KeyedState;
 use crate::state_table::operator::OperatorState;
-use crate::state_table::{Key, KeyedState};
 use crate::time::{BEGINNING, LateKind, TimeDomain, Timer};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, Grouping};
 use crate::tuple::{MessageId, Tuple};
-use crate::value::{Value, fingerprint};
+use crate::value::{Value, fingerprint, push_row};
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug)]
@@ -68,8 +69,6 @@ pub trait RecordingHost: BoltContext {
 /// Calls the bolt of one task, and reports what it does for the audited keys.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    component: ComponentId,
-    task: TaskId,
     sample: KeySample,
     is_keyed: bool,
     /// The hash of the first key, which is audited so that no operator with few keys is left out.
@@ -78,10 +77,20 @@ pub struct Recorder {
     tuples: i32,
     has_reported: bool,
     /// The keys with state that were called since the state was last saved, and the earlier ones.
-    unsaved: BTreeSet<Key>,
-    saved: BTreeSet<Key>,
-    /// Buffers for the next call.
-    call: Call,
+    unsaved: HashTable<AuditedKey>,
+    saved: HashTable<AuditedKey>,
+    /// The event of the last call, whose buffers are used again.
+    last_call: AuditEvent,
+}
+
+fn call_of(event: &mut AuditEvent) -> &mut Call {
+    let AuditEventKind::Call(call) = &mut event.kind else { unreachable!("its kind is fixed") };
+    call
+}
+
+fn blank_event(component: &Component, task: TaskId, kind: AuditEventKind) -> AuditEvent {
+    let component = component.id;
+    AuditEvent { component, task, is_first: false, watermark: BEGINNING, clock: 0, kind }
 }
 
 impl Recorder {
@@ -91,16 +100,14 @@ impl Recorder {
         let is_keyed = component.is_keyed();
         let needs_all_tuples = !is_keyed && component.has_state();
         Some(Box::new(Recorder {
-            component: component.id,
-            task,
             sample: if needs_all_tuples { KeySample::All } else { sample },
             is_keyed,
             first_hash: None,
             tuples: 0,
             has_reported: false,
-            unsaved: BTreeSet::new(),
-            saved: BTreeSet::new(),
-            call: Call::default(),
+            unsaved: HashTable::new(),
+            saved: HashTable::new(),
+            last_call: blank_event(component, task, AuditEventKind::Call(Call::default())),
         }))
     }
 
@@ -130,13 +137,14 @@ impl Recorder {
         host: &mut dyn RecordingHost,
     ) -> Outcome {
         let Tuple { input, root, values, .. } = *tuple;
-        if self.is_keyed
+        let is_keyed = self.is_keyed;
+        let call = self.begin_call(Some(TupleOrigin { input, root }));
+        if is_keyed
             && let Grouping::Fields(fields) = &host.task_state().component.inputs[input].grouping
         {
-            self.call.key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
+            fields.iter().for_each(|at| values[usize::from(*at)].push_to(&mut call.key));
         }
-        self.call.origin = Some(TupleOrigin { input, root });
-        self.call.values.extend_from_slice(values);
+        push_row(&mut call.values, values);
         self.record(host, None, &mut |cx| bolt.execute(tuple, cx))
     }
 
@@ -153,8 +161,7 @@ impl Recorder {
         if !self.wants(java::deep_hash_code(timer.key.iter())) {
             return bolt.on_timer(timer, host);
         }
-        self.call.key.extend_from_slice(timer.key);
-        self.call.origin = None;
+        push_row(&mut self.begin_call(None).key, timer.key);
         self.record(host, Some(timer), &mut |cx| bolt.on_timer(timer, cx))
     }
 
@@ -165,7 +172,7 @@ impl Recorder {
         until: i64,
         host: &mut dyn RecordingHost,
     ) {
-        self.report(AuditEventKind::TimersFired { domain, until }, host);
+        report(&mut self.event(AuditEventKind::TimersFired { domain, until }), host);
     }
 
     /// Returns the event which says that the state has been saved.
@@ -174,15 +181,24 @@ impl Recorder {
         checkpoint: Option<CheckpointId>,
         state: TaskState<'_>,
     ) -> AuditEvent {
-        let mut keys = Vec::new();
-        for key in core::mem::take(&mut self.unsaved) {
+        let mut keys = Vec::with_capacity(self.unsaved.len());
+        for key in self.unsaved.drain() {
             // A remote backend may have dropped an unchanged row from its cache.
-            if let Some(cells) = state.cells(&key) {
+            if let Some(cells) = state.cells(key.values()) {
                 keys.push(SavedKey { key: key.clone(), state: fingerprint(cells) });
             }
-            self.saved.insert(key);
+            self.saved.insert_unique(key.fingerprint(), key, AuditedKey::fingerprint);
         }
         self.event(AuditEventKind::Saved { checkpoint, keys })
+    }
+
+    fn begin_call(&mut self, origin: Option<TupleOrigin>) -> &mut Call {
+        let call = call_of(&mut self.last_call);
+        call.origin = origin;
+        call.key.clear();
+        call.values.clear();
+        call.effects.clear();
+        call
     }
 
     fn record(
@@ -191,9 +207,15 @@ impl Recorder {
         timer: Option<&Timer<'_>>,
         run: &mut dyn FnMut(&mut dyn BoltContext) -> Outcome,
     ) -> Outcome {
-        let mut call = core::mem::take(&mut self.call);
-        let is_unsaved = self.unsaved.contains(&call.key);
-        call.restored = match is_unsaved || self.saved.remove(&call.key) {
+        let call = call_of(&mut self.last_call);
+        let hash = fingerprint(&call.key);
+        let is_own = |known: &AuditedKey| *known.values() == call.key[..];
+        let unsaved = self.unsaved.find_entry(hash, is_own).ok();
+        let saved = match unsaved {
+            Some(_) => None,
+            None => self.saved.find_entry(hash, is_own).ok().map(|entry| entry.remove().0),
+        };
+        call.restored = match unsaved.is_some() || saved.is_some() {
             true => None,
             false => host.task_state().fingerprint_before(&call.key, timer),
         };
@@ -206,33 +228,29 @@ impl Recorder {
         call.has_timers = timers.is_some_and(|timers| *timers != Value::Null);
         let items: usize = cells.unwrap_or_default().iter().map(|cell| cell.items().len()).sum();
         call.state_items = items - timers.map_or(0, |timers| timers.items().len());
-        if call.has_state && !is_unsaved {
-            self.unsaved.insert(call.key.clone());
-        } else if is_unsaved && !call.has_state {
-            self.unsaved.remove(&call.key);
+        match unsaved {
+            None if call.has_state => {
+                let key = saved.unwrap_or_else(|| AuditedKey::new(&call.key));
+                self.unsaved.insert_unique(hash, key, AuditedKey::fingerprint);
+            }
+            Some(entry) if !call.has_state => drop(entry.remove()),
+            _ => {}
         }
-        if let AuditEventKind::Call(mut call) = self.report(AuditEventKind::Call(call), host) {
-            call.key.clear();
-            call.values.clear();
-            call.effects.clear();
-            self.call = call;
-        }
+        self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
+        report(&mut self.last_call, host);
         Ok(())
-    }
-
-    /// Reports an event, and returns its contents so that their buffers can be used again.
-    fn report(&mut self, kind: AuditEventKind, host: &mut dyn RecordingHost) -> AuditEventKind {
-        let (watermark, clock) = (host.watermark(), host.peek_clock());
-        let event = AuditEvent { watermark, clock, ..self.event(kind) };
-        host.report_audit(&event);
-        event.kind
     }
 
     fn event(&mut self, kind: AuditEventKind) -> AuditEvent {
         let is_first = !core::mem::replace(&mut self.has_reported, true);
-        let Recorder { component, task, .. } = *self;
+        let AuditEvent { component, task, .. } = self.last_call;
         AuditEvent { component, task, is_first, watermark: BEGINNING, clock: 0, kind }
     }
+}
+
+fn report(event: &mut AuditEvent, host: &mut dyn RecordingHost) {
+    (event.watermark, event.clock) = (host.watermark(), host.peek_clock());
+    host.report_audit(event);
 }
 
 /// Calls the spout of one task, and records what its chained steps do with the audited records.
@@ -247,15 +265,8 @@ impl SpoutRecorder {
     /// Returns the recorder of a task, if built-in steps are chained to its spout.
     pub fn new(component: &Component, task: TaskId, sample: KeySample) -> Option<Box<Self>> {
         component.definition()?;
-        let event = AuditEvent {
-            component: component.id,
-            task,
-            is_first: false,
-            watermark: BEGINNING,
-            clock: 0,
-            kind: AuditEventKind::Read { root: Root(0), effects: Effects::default() },
-        };
-        Some(Box::new(SpoutRecorder { sample, event }))
+        let kind = AuditEventKind::Read { root: Root(0), effects: Effects::default() };
+        Some(Box::new(SpoutRecorder { sample, event: blank_event(component, task, kind) }))
     }
 
     /// Whether a record is audited. The first of each partition is.

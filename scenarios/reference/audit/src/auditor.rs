@@ -29,7 +29,7 @@ use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, St
 mod task;
 mod versions;
 
-use task::TaskAudit;
+use task::{Slot, TaskAudit};
 use versions::{StateId, Versions};
 
 /// Returns the specification of a key without inputs, for the definition of an operator.
@@ -270,8 +270,9 @@ impl Auditor {
     pub fn on_event(&mut self, process: Option<NodeId>, event: &AuditEvent) {
         if self.violation.is_none()
             && let Some(operator) = &mut self.operators[usize::from(event.component.0)]
+            && let Err(violation) = operator.on_event(&self.topology, self.sample, process, event)
         {
-            self.violation = operator.on_event(&self.topology, self.sample, process, event).err();
+            self.violation = Some(violation);
         }
     }
 
@@ -381,12 +382,12 @@ impl OperatorAudit {
         let task = instance_of(&mut self.instances, process, event);
         match &event.kind {
             AuditEventKind::Call(call) => {
-                let is_known = task.admit(call, &*self.initial, &self.versions);
-                if !is_known && sample.contains(java::deep_hash_code(call.key.iter())) {
+                let slot = task.admit(call, &*self.initial, &self.versions);
+                if !task.is_known(slot) && sample.contains(java::deep_hash_code(call.key.iter())) {
                     self.unknown_key.get_or_insert_with(|| call.key.clone());
                 }
                 let Some(origin) = call.origin else {
-                    task.on_timer(call);
+                    task.on_timer(slot, &call.effects);
                     self.has_fired_timers = true;
                     return Ok(());
                 };
@@ -396,25 +397,29 @@ impl OperatorAudit {
                 if watermark > event.watermark {
                     let step =
                         Step { key, cause, watermark, clock: event.clock, effects, probe: None };
-                    task.late_rules(&step).into_iter().for_each(|rule| self.rules.add(rule, cause));
+                    for rule in task.late_rules(slot, &step) {
+                        self.rules.add(rule, cause);
+                    }
                 }
-                check(task, event, key, cause, effects, &mut self.rules)?;
+                check(task, slot, event, key, cause, effects, &mut self.rules)?;
                 if let Some(due) = task.first_due_watermark().filter(|due| *due <= watermark) {
                     self.add_overdue(watermark, due);
                 }
             }
             AuditEventKind::Read { root, effects } => {
-                task.admit(&Call::default(), &*self.initial, &self.versions);
-                check(task, event, &[], Cause::Record(*root), effects, &mut self.rules)?;
+                let slot = task.find(&[]).unwrap_or_else(|| {
+                    task.admit(&Call::default(), &*self.initial, &self.versions)
+                });
+                check(task, slot, event, &[], Cause::Record(*root), effects, &mut self.rules)?;
             }
             AuditEventKind::TimersFired { domain, until } => {
                 let cause = match domain {
                     TimeDomain::Event => Cause::Watermark,
                     TimeDomain::Processing => Cause::Clock,
                 };
-                for (key, effects) in task.end_round(*domain, *until) {
-                    check(task, event, &key, cause, &effects, &mut self.rules)?;
-                }
+                task.end_round(*domain, *until, |task, slot, key, effects| {
+                    check(task, slot, event, key, cause, effects, &mut self.rules)
+                })?;
             }
             AuditEventKind::Saved { checkpoint, keys } => {
                 task.on_saved(*checkpoint, keys, &mut self.versions);
@@ -468,6 +473,7 @@ fn tuple_of<'a>(
 
 fn check(
     task: &mut TaskAudit,
+    slot: Slot,
     event: &AuditEvent,
     key: &[Value],
     cause: Cause<'_>,
@@ -478,7 +484,8 @@ fn check(
     let mut applied = Vec::new();
     let arrived = HardInputProbe::default();
     let probe = rules.hard_inputs.is_some().then_some(&arrived);
-    let result = task.check(&Step { key, cause, watermark, clock, effects, probe }, &mut applied);
+    let step = Step { key, cause, watermark, clock, effects, probe };
+    let result = task.check(slot, &step, &mut applied);
     if let Some(counts) = &mut rules.hard_inputs {
         arrived.add_to(counts);
     }

@@ -42,6 +42,7 @@ pub struct Step<'a> {
 impl Step<'_> {
     /// # Errors
     /// If the operator has reported other late tuples than these.
+    #[inline]
     pub fn check_late_reports(&self, expected: &[LateKind]) -> Result<(), Mismatch> {
         let actual = &self.effects.late[..];
         if actual == expected {
@@ -64,30 +65,7 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
     /// If the operator has emitted something else than it should.
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch>;
 
-    /// The lowest watermark at which the key has output or forgets inputs. The auditor calls
-    /// `check` when the watermark reaches it, even if the operator has no timer.
-    fn due_watermark(&self) -> Option<i64> {
-        None
-    }
-
-    /// As [`Specification::due_watermark`], for the wall clock in milliseconds.
-    fn due_clock(&self) -> Option<i64> {
-        None
-    }
-
-    /// Whether no input of the key can matter any more, so that the auditor forgets it.
-    fn is_empty(&self) -> bool;
-
-    /// Whether the operator must have no state for an empty key, once its timers have fired.
-    fn releases_state(&self) -> bool {
-        false
-    }
-
-    /// The [items](stormglass_api::operators::audit::Call::state_items) that suffice for the inputs
-    /// that can still matter. Old inputs of a busy key may show in no output.
-    fn max_state_items(&self) -> Option<usize> {
-        None
-    }
+    fn status(&self) -> KeyStatus;
 
     /// Forgets what Flink keeps only in memory.
     fn clear_cache(&mut self) {}
@@ -100,6 +78,33 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
 }
 
 stormglass_api::cloneable!(pub Specification: SpecificationClone);
+
+/// The demands of a [`Specification`] between two steps.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyStatus {
+    /// The next time at which the key has output or forgets inputs. The auditor calls `check` when
+    /// that time is reached, even if the operator has no timer.
+    pub due: Option<Due>,
+    /// Whether no input of the key can matter any more, so that the auditor forgets it.
+    pub is_empty: bool,
+    /// Whether the operator must have no state for an empty key, once its timers have fired.
+    pub releases_state: bool,
+    /// The [items](stormglass_api::operators::audit::Call::state_items) that suffice for the inputs
+    /// that can still matter. Old inputs of a busy key may show in no output.
+    pub max_state_items: Option<usize>,
+}
+
+impl KeyStatus {
+    pub const EMPTY: KeyStatus =
+        KeyStatus { due: None, is_empty: true, releases_state: false, max_state_items: None };
+}
+
+/// A time in milliseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Due {
+    Watermark(i64),
+    Clock(i64),
+}
 
 /// The difference between a step and its specification.
 #[derive(Clone, PartialEq, Eq, Debug)]

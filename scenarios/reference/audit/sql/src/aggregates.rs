@@ -16,6 +16,7 @@ use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::{cast, decimal};
 
 use crate::chain::satisfies;
+use crate::changes::Row;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Calls<'a> {
@@ -63,7 +64,7 @@ impl Group {
         monotonic: &[usize],
     ) -> Outcome<bool> {
         self.rows += weight;
-        self.arguments.resize_with(calls.list.len(), Arguments::default);
+        self.prepare(calls);
         let mut has_expired = false;
         for (at, (call, arguments)) in calls.list.iter().zip(&mut self.arguments).enumerate() {
             let is_monotonic = monotonic.contains(&at);
@@ -95,7 +96,7 @@ impl Group {
         weight: i64,
         ttl: ValueTtl,
     ) -> Outcome<bool> {
-        self.arguments.resize_with(calls.list.len(), Arguments::default);
+        self.prepare(calls);
         let mut has_expired = false;
         for (call, Arguments { by_arrival, deadlines, .. }) in
             calls.list.iter().zip(&mut self.arguments)
@@ -117,13 +118,27 @@ impl Group {
         Ok(has_expired)
     }
 
-    /// Returns the result of each call. Ranking functions need a position, and give null.
+    /// Returns the result of one call. Ranking functions need a position, and give null.
+    pub(crate) fn result(&self, calls: Calls<'_>, at: usize) -> Value {
+        match self.arguments.get(at) {
+            Some(arguments) => arguments.result(&calls.list[at]),
+            None => Arguments::default().result(&calls.list[at]),
+        }
+    }
+
     pub(crate) fn results(&self, calls: Calls<'_>) -> Vec<Value> {
-        let result = |(at, call)| match self.arguments.get(at) {
-            Some(arguments) => Arguments::result(arguments, call),
-            None => Arguments::default().result(call),
-        };
-        calls.list.iter().enumerate().map(result).collect()
+        (0..calls.list.len()).map(|at| self.result(calls, at)).collect()
+    }
+
+    /// Returns the values of `head`, followed by the results.
+    pub(crate) fn row_after(&self, head: &[Value], calls: Calls<'_>) -> Row {
+        head.iter().cloned().chain((0..calls.list.len()).map(|at| self.result(calls, at))).collect()
+    }
+
+    fn prepare(&mut self, calls: Calls<'_>) {
+        if self.arguments.is_empty() {
+            self.arguments = calls.list.iter().map(|_| Arguments::default()).collect();
+        }
     }
 
     /// Returns the results, with each observed one that another order of the rows can explain.
@@ -221,6 +236,10 @@ impl Arguments {
             self.update_extreme(&update);
             return Ok(());
         }
+        if !retracts && weight > 0 && self.is_beaten(&update) {
+            self.count += weight;
+            return Ok(());
+        }
         if (call.distinct || is_extreme(call)) && !self.count_copy(&update) {
             return Ok(());
         }
@@ -254,6 +273,15 @@ impl Arguments {
             _ => self.by_arrival.push_back(value),
         }
         Ok(())
+    }
+
+    /// Whether each stored value of `MIN` or `MAX` is better than a new one.
+    fn is_beaten(&self, Update { call, argument, .. }: &Update<'_>) -> bool {
+        match call.function {
+            Aggregate::Minimum => self.sorted.last_key_value().is_some_and(|old| old.0 < argument),
+            Aggregate::Maximum => self.sorted.first_key_value().is_some_and(|old| old.0 > argument),
+            _ => false,
+        }
     }
 
     /// Flink searches the stored values only when the last copy of the result is retracted.

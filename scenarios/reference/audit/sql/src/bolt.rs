@@ -7,7 +7,9 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::HardInput;
-use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+use stormglass_audit::specification::{
+    AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
+};
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::{InputChange, decode_kind};
@@ -15,7 +17,7 @@ use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlO
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
-use crate::model::{AnyModel, Due, Expectation, Model, OutputOrder, configured};
+use crate::model::{AnyModel, Expectation, Model, OutputOrder, configured};
 use crate::retention::RetainedKey;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
@@ -101,37 +103,18 @@ impl Specification for BoltSpecification {
             Cause::Watermark | Cause::Clock => self.key.on_time(operator, &mut cx),
             Cause::Record(_) => unreachable!("only spouts read records"),
         };
-        if outcome.is_err() || !agree(&cx.changes, &cx.chain.inputs, self.key.model.order()) {
+        if outcome.is_err() || !agree(&cx.changes, effects, &*self.key.model) {
             let tuple =
                 |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
             let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
-            return Err(mismatch(expected, &cx.chain.inputs, types));
+            return Err(mismatch(expected, &Vec::from_iter(effects.intermediate()), types));
         }
-        check_chain(cx.chain, effects, types, cx.rules)?;
+        check_chain(&mut cx.chain, types, cx.rules)?;
         step.check_late_reports(&cx.late)
     }
 
-    fn due_watermark(&self) -> Option<i64> {
-        let Due::Watermark(time) = self.key.due()? else { return None };
-        Some(time)
-    }
-
-    fn due_clock(&self) -> Option<i64> {
-        let Due::Clock(time) = self.key.due()? else { return None };
-        Some(time)
-    }
-
-    fn is_empty(&self) -> bool {
-        self.key.is_empty()
-    }
-
-    /// The deadline of a key outlives its rows.
-    fn releases_state(&self) -> bool {
-        self.definition.operator.ttl.is_none()
-    }
-
-    fn max_state_items(&self) -> Option<usize> {
-        self.key.model.max_state_items().filter(|_| self.releases_state())
+    fn status(&self) -> KeyStatus {
+        self.key.status(&self.definition.operator)
     }
 
     fn clear_cache(&mut self) {
@@ -156,19 +139,18 @@ pub(crate) struct SpoutSpecification(pub(crate) SpoutDefinition);
 impl Specification for SpoutSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let SpoutDefinition { types, steps } = &self.0;
-        let chain = ChainReplay::new(steps, step.effects, step.clock, step.probe);
-        check_chain(chain, step.effects, types, rules)
+        let mut chain = ChainReplay::new(steps, step.effects, step.clock, step.probe);
+        check_chain(&mut chain, types, rules)
     }
 
-    fn is_empty(&self) -> bool {
-        true
+    fn status(&self) -> KeyStatus {
+        KeyStatus::EMPTY
     }
 }
 
 /// Compares the emitted tuples with the results of a chain, whose inputs have these types.
 fn check_chain(
-    mut chain: ChainReplay<'_>,
-    effects: &Effects,
+    chain: &mut ChainReplay<'_>,
     types: &[SqlType],
     rules: &mut Vec<AppliedRule>,
 ) -> Result<(), Mismatch> {
@@ -176,22 +158,22 @@ fn check_chain(
     if chain.environment.has_dropped.get() {
         rules.push(AppliedRule { rule: Rule::DroppedChange, side: 0 });
     }
-    let emitted = effects.emitted().map(|(_, tuple)| tuple);
-    if outcome.is_ok() && emitted.clone().eq(&chain.outputs) {
+    if outcome.is_ok() && chain.agrees() {
         return Ok(());
     }
     let types = types_after(chain.steps, types.to_vec());
-    Err(mismatch(outcome.map(|()| chain.outputs), &Vec::from_iter(emitted), &types))
+    let emitted = chain.effects.emitted().map(|(_, tuple)| tuple);
+    Err(mismatch(outcome.map(|()| chain.outputs()), &Vec::from_iter(emitted), &types))
 }
 
-/// Whether tuples are the expected changes, in an order that Flink allows.
-fn agree(expected: &[Change], tuples: &[&[Value]], order: OutputOrder) -> bool {
+/// Whether the intermediate tuples are the expected changes, in an order that Flink allows.
+fn agree(expected: &[Change], effects: &Effects, model: &dyn AnyModel) -> bool {
     let expected = expected.iter().map(|change| (change.kind, &change.row[..]));
-    let actual = tuples.iter().map(|tuple| (decode_kind(&tuple[0]), &tuple[1..]));
+    let actual = effects.intermediate().map(|tuple| (decode_kind(&tuple[0]), &tuple[1..]));
     if expected.clone().eq(actual.clone()) {
         return true;
     }
-    let may_be_reordered = match order {
+    let may_be_reordered = match model.order() {
         OutputOrder::Exact => false,
         OutputOrder::Kinds => expected.clone().zip(actual.clone()).all(|((a, _), (b, _))| a == b),
         OutputOrder::PerRow => true,

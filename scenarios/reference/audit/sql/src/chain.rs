@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, push_row};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
@@ -45,13 +45,17 @@ impl Environment for RecordedEnvironment<'_> {
     }
 }
 
-/// Computes the tuples of a bolt from the changes that its operator has really emitted.
+/// Computes the tuples of a bolt from the changes that its operator has really emitted, and
+/// compares them with the real ones.
 pub(crate) struct ChainReplay<'a> {
     pub(crate) steps: &'a [Step],
     pub(crate) environment: RecordedEnvironment<'a>,
-    pub(crate) inputs: Vec<&'a [Value]>,
+    pub(crate) effects: &'a Effects,
     processed: usize,
-    pub(crate) outputs: Vec<Vec<Value>>,
+    /// Number of computed tuples before the first that differs from the emitted one.
+    matched: usize,
+    /// The computed tuples from that one on.
+    differing: Vec<Vec<Value>>,
 }
 
 impl<'a> ChainReplay<'a> {
@@ -68,24 +72,42 @@ impl<'a> ChainReplay<'a> {
             has_dropped: Cell::default(),
             probe,
         };
-        let inputs = effects.intermediate().collect();
-        ChainReplay { steps, environment, inputs, processed: 0, outputs: Vec::new() }
+        ChainReplay { steps, environment, effects, processed: 0, matched: 0, differing: Vec::new() }
+    }
+
+    /// Whether the computed tuples are the emitted ones.
+    pub(crate) fn agrees(&self) -> bool {
+        self.differing.is_empty() && self.matched == self.effects.emitted().len()
+    }
+
+    /// Returns the computed tuples.
+    pub(crate) fn outputs(&self) -> Vec<Vec<Value>> {
+        let matched = self.effects.emitted().take(self.matched).map(|(_, tuple)| tuple.to_vec());
+        matched.chain(self.differing.iter().cloned()).collect()
     }
 
     /// Processes the first `count` inputs.
     pub(crate) fn advance_to(&mut self, count: usize) -> Outcome {
-        for tuple in self.inputs.iter().take(count).skip(self.processed) {
+        let drops_before = |step: &Step| matches!(step, Step::DropUpdateBefore);
+        while self.processed < count
+            && let Some(tuple) = self.effects.intermediate_at(self.processed)
+        {
             self.processed += 1;
             let kind = decode_kind(&tuple[0]);
-            if kind == RowKind::UpdateBefore && self.steps.contains(&Step::DropUpdateBefore) {
+            if kind == RowKind::UpdateBefore && self.steps.iter().any(drops_before) {
                 continue;
             }
             let head = match self.steps.last() {
-                Some(Step::Format(..)) => [kind.name().into()],
-                _ => [tuple[0].clone()],
+                Some(Step::Format(..)) => &Value::from(kind.name()),
+                _ => &tuple[0],
             };
             apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
-                self.outputs.push([&head, row].concat());
+                let emitted = self.effects.emitted_at(self.matched).and_then(<[_]>::split_first);
+                if self.differing.is_empty() && emitted == Some((head, row)) {
+                    self.matched += 1;
+                } else {
+                    self.differing.push([std::slice::from_ref(head), row].concat());
+                }
                 Ok(())
             })?;
         }
@@ -131,9 +153,15 @@ pub(crate) fn apply(
     match step {
         Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
         Step::Filter(_) | Step::DropUpdateBefore => next(row),
-        Step::Project(exprs) => next(&exprs.iter().map(eval).collect::<Outcome<Vec<_>>>()?),
+        Step::Project(exprs) => {
+            let mut results = Vec::with_capacity(exprs.len());
+            for expr in exprs {
+                expr.eval_ref(row, environment, &mut None)?.push_to(&mut results);
+            }
+            next(&results)
+        }
         Step::Extend(exprs) => {
-            let mut row = row.to_vec();
+            let mut row = copy(row, exprs.len());
             for expr in exprs {
                 row.push(expr.eval_in(&row, environment)?);
             }
@@ -144,9 +172,12 @@ pub(crate) fn apply(
             if let Some(probe) = environment.probe {
                 note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
             }
-            windows_around(shape, time).into_iter().try_for_each(|window| {
+            let (width, mut row) = (row.len(), copy(row, 3));
+            windows_around(shape, time).try_for_each(|window| {
                 let bounds = [window.start, window.end, window_time(shape, window.end)];
-                next(&concat(row, &bounds.map(Value::Int)))
+                row.truncate(width);
+                row.extend(bounds.map(Value::Int));
+                next(&row)
             })
         }
         Step::Repeat(times) => (0..eval(times)?.as_int().unwrap_or(0)).try_for_each(|_| next(row)),
@@ -166,14 +197,22 @@ pub(crate) fn apply(
             row.map_or(Ok(()), |row| next(&row))
         }
         Step::Format(columns, _) => {
-            let mut row = row[..columns.len()].to_vec();
+            let mut row = copy(&row[..columns.len()], 0);
             format_row(&mut row, columns);
             next(&row)
         }
     }
 }
 
+/// Returns a copy of a row with room for more values.
+fn copy(row: &[Value], room: usize) -> Vec<Value> {
+    let mut copy = Vec::with_capacity(row.len() + room);
+    push_row(&mut copy, row);
+    copy
+}
+
 /// Whether a row satisfies an optional condition.
+#[inline]
 pub(crate) fn satisfies(
     row: &[Value],
     condition: Option<&Expression>,
@@ -184,16 +223,20 @@ pub(crate) fn satisfies(
 }
 
 /// Returns the local times of each window that contains an instant, the nearest start or end first.
-pub(crate) fn windows_around(shape: &WindowAssigner, time: i64) -> Vec<std::ops::Range<i64>> {
+pub(crate) fn windows_around(
+    shape: &WindowAssigner,
+    time: i64,
+) -> impl Iterator<Item = std::ops::Range<i64>> {
     let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *shape;
     let time = zone.map_or(time, |zone| zone.to_local(time));
-    let floor = |unit: i64| (time - offset).div_euclid(unit) * unit + offset;
-    if is_cumulative {
-        let windows = (1..=size / step).map(|steps| floor(size)..floor(size) + steps * step);
-        return windows.filter(|window| window.contains(&time)).collect();
-    }
-    let windows = (0..).map(|steps| floor(step) - steps * step).map(|start| start..start + size);
-    windows.take_while(|window| window.contains(&time)).collect()
+    let unit = if is_cumulative { size } else { step };
+    let start = (time - offset).div_euclid(unit) * unit + offset;
+    let nearest = if is_cumulative { (time - start) / step + 1 } else { 0 };
+    let windows = (nearest..).map(move |steps: i64| match is_cumulative {
+        true => start..start + steps * step,
+        false => start - steps * step..start - steps * step + size,
+    });
+    windows.take_while(move |window| window.contains(&time) && window.end <= start + size)
 }
 
 /// Returns the last instant of a window.

@@ -46,11 +46,14 @@ pub(crate) fn identity(row: &[Value], upsert_key: Option<&[usize]>) -> Row {
 }
 
 pub(crate) fn compare(order: &[Order], a: &[Value], b: &[Value]) -> Ordering {
-    let mut by_column = order.iter().map(|by| {
+    for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
         let is_last = |value: &Value| matches!(value, Value::Null) != by.nulls_first;
         let (low, high) = if by.descending { (b, a) } else { (a, b) };
-        is_last(a).cmp(&is_last(b)).then_with(|| cast::compare(low, high, by.ty))
-    });
-    by_column.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
+        let ordering = is_last(a).cmp(&is_last(b)).then_with(|| cast::compare(low, high, by.ty));
+        if ordering.is_ne() {
+            return ordering;
+        }
+    }
+    Ordering::Equal
 }

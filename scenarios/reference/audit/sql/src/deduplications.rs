@@ -5,13 +5,14 @@ use std::cmp::Ordering;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_audit::hard_inputs;
+use stormglass_audit::specification::Due;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::deduplicate::{KeepFirstRow, KeepLastRow};
 
 use crate::chain::satisfies;
 use crate::changes::Row;
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::model::{Expectation, Incoming, Model};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastRow {

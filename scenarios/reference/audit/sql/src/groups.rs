@@ -7,14 +7,14 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::group::GroupAggregate;
 
 use crate::aggregates::{Calls, Group, ValueTtl};
-use crate::changes::{Row, concat, weight};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::changes::{Row, weight};
+use crate::model::{Expectation, Incoming, Model};
 
 /// The number of copies of each row of an aggregate, by fingerprint.
 #[derive(Clone, Debug, Default)]
@@ -104,7 +104,7 @@ impl Model for UpdatingGroup {
         {
             cx.report(Rule::Expiry, 0);
             // Flink computes the row that it retracts from the state that is left.
-            self.output = Some(concat(cx.key, &self.group.results(calls)));
+            self.output = Some(self.group.row_after(cx.key, calls));
         }
         if self.group.add_expiring(
             calls,
@@ -118,7 +118,7 @@ impl Model for UpdatingGroup {
         let before = self.output.take();
         match self.group.rows {
             0 => *self = Self::default(),
-            _ => self.output = Some(concat(cx.key, &self.group.results(calls))),
+            _ => self.output = Some(self.group.row_after(cx.key, calls)),
         }
         // An equal row renews the state of the next operator.
         if before != self.output || ttl.is_some() || aggregate.feeds_variance(input.row)? {
@@ -175,10 +175,7 @@ impl Model for WindowGroup {
         if self.closes.is_some_and(|closes| closes <= cx.watermark) {
             let group = std::mem::take(self).rows.group;
             if group.rows != 0 {
-                cx.emit(
-                    RowKind::Insert,
-                    concat(cx.key, &group.results(Calls::from(&aggregate.calls))),
-                );
+                cx.emit(RowKind::Insert, group.row_after(cx.key, Calls::from(&aggregate.calls)));
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_operators::bolt::InputChange;
@@ -54,7 +54,7 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
         false
     }
 
-    /// See [`stormglass_audit::specification::Specification::max_state_items`].
+    /// See [`KeyStatus::max_state_items`].
     fn max_state_items(&self, _: &Self::Settings) -> Option<usize> {
         None
     }
@@ -98,9 +98,8 @@ impl<M: Model> Incoming<'_, M> {
 pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
     fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome;
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome;
-    fn due(&self) -> Option<Due>;
+    fn status(&self) -> KeyStatus;
     fn is_empty(&self) -> bool;
-    fn max_state_items(&self) -> Option<usize>;
     fn clear(&mut self);
     fn defers_expiry(&self) -> bool;
     fn clear_cache(&mut self);
@@ -141,14 +140,13 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome {
         self.model.on_time(&self.settings, cx)
     }
-    fn due(&self) -> Option<Due> {
-        self.model.due(&self.settings)
+    fn status(&self) -> KeyStatus {
+        let Configured { model, settings } = self;
+        let (due, max_state_items) = (model.due(settings), model.max_state_items(settings));
+        KeyStatus { due, is_empty: model.is_empty(), releases_state: true, max_state_items }
     }
     fn is_empty(&self) -> bool {
         self.model.is_empty()
-    }
-    fn max_state_items(&self) -> Option<usize> {
-        self.model.max_state_items(&self.settings)
     }
     fn clear_cache(&mut self) {
         self.model.clear_cache();
@@ -166,13 +164,6 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     fn order(&self) -> OutputOrder {
         M::ORDER
     }
-}
-
-/// The next time at which a key has output or forgets inputs, in milliseconds.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Due {
-    Watermark(i64),
-    Clock(i64),
 }
 
 /// The part of the order of a step's changes that Flink defines.
@@ -250,7 +241,7 @@ impl<'a> Expectation<'a> {
 
     /// Returns the row that the operator has emitted in the place of the next expected one.
     pub(crate) fn next_observed(&self) -> &'a [Value] {
-        self.chain.inputs.get(self.changes.len()).map_or(&[], |tuple| &tuple[1..])
+        self.chain.effects.intermediate_at(self.changes.len()).map_or(&[], |tuple| &tuple[1..])
     }
 
     /// Returns the readings that are left after the chain has processed the changes so far.

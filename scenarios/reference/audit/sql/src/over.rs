@@ -7,14 +7,14 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::over::{Frame, HEADER, OverTime, OverValue};
 
 use crate::aggregates::{Calls, Group};
-use crate::changes::{Row, compare, concat};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::changes::{Row, compare};
+use crate::model::{Expectation, Incoming, Model};
 
 /// The rows of a partition so far, in order.
 #[derive(Clone, Debug, Default)]
@@ -66,9 +66,15 @@ fn retracts_exactly(call: &AggregateCall) -> bool {
 }
 
 impl Partition {
-    /// Appends rows that are equal in the order, and returns them with their results.
-    fn append(&mut self, window: OverWindow<'_>, time: i64, peers: &[Row]) -> Outcome<Vec<Row>> {
-        let (rank, mut output) = (self.rows + 1, Vec::new());
+    /// Appends rows that are equal in the order, and emits them with their results.
+    fn append(
+        &mut self,
+        window: OverWindow<'_>,
+        time: i64,
+        peers: &[Row],
+        emit: &mut dyn FnMut(Row),
+    ) -> Outcome {
+        let rank = self.rows + 1;
         self.peer_sets += 1;
         if !window.frame.by_rows {
             peers.iter().try_for_each(|row| self.move_frame(window, time, row))?;
@@ -80,9 +86,9 @@ impl Partition {
             if window.frame.by_rows {
                 self.move_frame(window, self.rows, row)?;
             }
-            output.push(concat(row, &self.results(window.calls, rank)?));
+            emit(self.with_results(row, window.calls, rank)?);
         }
-        Ok(output)
+        Ok(())
     }
 
     fn move_frame(&mut self, window: OverWindow<'_>, position: i64, row: &Row) -> Outcome {
@@ -106,18 +112,22 @@ impl Partition {
         self.frame.iter().try_for_each(|kept| self.group.add(calls, &kept.row, 1))
     }
 
-    fn results(&self, calls: Calls<'_>, rank: i64) -> Outcome<Vec<Value>> {
-        let result = |(aggregate, call): (Value, &AggregateCall)| match call.function {
-            Aggregate::RowNumber => Ok(self.rows.into()),
-            Aggregate::Rank => Ok(rank.into()),
-            Aggregate::DenseRank => Ok(self.peer_sets.into()),
-            Aggregate::Lag(offset) => match self.recent.get(offset) {
-                Some(row) => call.args[0].eval(row),
-                None => call.lag_default(&self.recent[0]),
-            },
-            _ => Ok(aggregate),
-        };
-        self.group.results(calls).into_iter().zip(calls.list).map(result).collect()
+    fn with_results(&self, row: &[Value], calls: Calls<'_>, rank: i64) -> Outcome<Row> {
+        let mut output = self.group.row_after(row, calls);
+        for (at, call) in calls.list.iter().enumerate() {
+            let result = match call.function {
+                Aggregate::RowNumber => self.rows.into(),
+                Aggregate::Rank => rank.into(),
+                Aggregate::DenseRank => self.peer_sets.into(),
+                Aggregate::Lag(offset) => match self.recent.get(offset) {
+                    Some(row) => call.args[0].eval(row)?,
+                    None => call.lag_default(row)?,
+                },
+                _ => continue,
+            };
+            Row::make_mut(&mut output)[row.len() + at] = result;
+        }
+        Ok(output)
     }
 }
 
@@ -139,10 +149,7 @@ impl ByTime {
     ) -> Outcome {
         self.last_emitted = Some(time);
         let window = OverWindow::new(&over.calls.calls, over.frame);
-        for row in self.emitted.append(window, time, peers)? {
-            cx.emit(RowKind::Insert, row);
-        }
-        Ok(())
+        self.emitted.append(window, time, peers, &mut |row| cx.emit(RowKind::Insert, row))
     }
 }
 
@@ -244,7 +251,8 @@ impl ByValue {
         let frame = Frame { by_rows: over.by_rows, preceding: None };
         let (mut partition, mut output) = (Partition::default(), Vec::new());
         for peers in self.rows.chunk_by(|a, b| compare(&over.order, a, b).is_eq()) {
-            output.extend(partition.append(OverWindow::new(&over.calls.calls, frame), 0, peers)?);
+            let window = OverWindow::new(&over.calls.calls, frame);
+            partition.append(window, 0, peers, &mut |row| output.push(row))?;
         }
         Ok(output)
     }

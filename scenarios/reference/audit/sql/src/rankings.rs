@@ -1,61 +1,33 @@
-//! Top-N, and the sort by event time.
+//! Top-N over its [`stored`] rows, and the sort by event time.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::rank::{RankStrategy, TopN};
-use stormglass_sql_operators::sort::{EventTimeSort, Order};
+use stormglass_sql_operators::sort::EventTimeSort;
 
 use crate::changes::{Row, compare, concat, identity};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::model::{Expectation, Incoming, Model};
 use crate::ties::Ties;
 
-/// A row in the order of a ranking.
-#[derive(Debug)]
-struct Ranked {
-    order: Arc<[Order]>,
-    row: Row,
-    /// The number of its arrival; negative if the newest row wins a tie.
-    arrival: i64,
-}
+mod stored;
 
-impl Ord for Ranked {
-    fn cmp(&self, other: &Self) -> Ordering {
-        compare(&self.order, &self.row, &other.row).then(self.arrival.cmp(&other.arrival))
-    }
-}
-
-impl PartialOrd for Ranked {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Ranked {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for Ranked {}
+use stored::{Edit, Ranked, StoredRows};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ranking {
     /// The first N rows, in order.
     first: Vec<Arc<Ranked>>,
-    /// The other rows, if one of them can move up without a change of its own.
-    others: BTreeSet<Arc<Ranked>>,
-    /// All of these rows by their identity, in order. Empty if there are only inserts.
-    copies: BTreeMap<Row, VecDeque<Arc<Ranked>>>,
+    stored: StoredRows,
     arrivals: i64,
     /// With a time to live and retractions: the rows that Flink still has.
     ties: Ties,
@@ -102,48 +74,61 @@ fn state_entry(top: &TopN, row: &[Value]) -> Row {
     identity(row, Some(if top.to == 1 { &[] } else { upsert_key(top).unwrap_or(&sorted) }))
 }
 
+/// Returns a hash of the [`identity`] of a row.
+fn identity_hash(top: &TopN, row: &[Value]) -> u64 {
+    let Some(key) = upsert_key(top) else { return fingerprint(row) };
+    key.iter().fold(0, |hash: u64, at| hash.rotate_left(21) ^ fingerprint(&row[*at..=*at]))
+}
+
 impl Ranking {
-    /// Returns the best row with the identity of `row`, and forgets its identity.
+    /// Returns the best row with the identity of `row`.
+    fn best_copy(&self, top: &TopN, row: &[Value]) -> Option<&Arc<Ranked>> {
+        self.stored.best_copy(identity_hash(top, row), |copy| match upsert_key(top) {
+            Some(key) => key.iter().all(|at| copy[*at] == row[*at]),
+            None => copy == row,
+        })
+    }
+
+    /// Returns that row, and forgets its identity.
     fn take_copy(&mut self, top: &TopN, row: &[Value]) -> Option<Arc<Ranked>> {
-        let identity = identity(row, upsert_key(top));
-        let copies = self.copies.get_mut(&identity)?;
-        let best = copies.pop_front();
-        if copies.is_empty() {
-            self.copies.remove(&identity);
-        }
-        best
+        let best = self.best_copy(top, row)?.clone();
+        self.stored.edit(Edit::RemoveCopy, &best);
+        Some(best)
     }
 
     /// Adds a row to the others. A new version with the old sort values keeps its place.
-    fn add(&mut self, top: &TopN, row: &[Value], old: Option<&Ranked>) -> Arc<Ranked> {
+    fn add(&mut self, top: &TopN, row: &[Value], old: Option<&Arc<Ranked>>) -> Arc<Ranked> {
         self.arrivals += if top.newest_first { -1 } else { 1 };
         let tied = old.filter(|old| compare(&top.order, &old.row, row).is_eq());
         let arrival = tied.map_or(self.arrivals, |old| old.arrival);
         let order =
             self.first.first().map_or_else(|| top.order[..].into(), |best| best.order.clone());
-        let entry = Arc::new(Ranked { order, row: row.into(), arrival });
+        let identity = identity_hash(top, row);
+        let entry = Arc::new(Ranked { order, row: row.into(), arrival, identity });
         if top.strategy != RankStrategy::AppendOnly {
-            let copies = self.copies.entry(identity(row, upsert_key(top))).or_default();
-            copies.insert(copies.partition_point(|copy| *copy < entry), entry.clone());
+            self.stored.edit(Edit::AddCopy, &entry);
         }
-        self.others.insert(entry.clone());
+        self.stored.edit(Edit::AddOther, &entry);
         entry
     }
 
-    fn remove(&mut self, entry: &Ranked) -> Option<Move> {
-        self.others.remove(entry);
-        let index = self.first.binary_search_by(|first| (**first).cmp(entry)).ok()?;
+    fn remove(&mut self, entry: &Arc<Ranked>) -> Option<Move> {
+        let Ok(index) = self.first.binary_search(entry) else {
+            self.stored.edit(Edit::RemoveOther, entry);
+            return None;
+        };
         Some(Move { index, entry: self.first.remove(index) })
     }
 
     /// Moves the best of the other rows to the first N, if it belongs there.
     fn promote(&mut self, top: &TopN) -> Option<Move> {
-        let best = self.others.first()?;
+        let best = self.stored.others().first()?;
         let index = self.first.partition_point(|first| first < best);
         if index as i64 >= top.to {
             return None;
         }
-        let entry = self.others.pop_first()?;
+        let entry = best.clone();
+        self.stored.edit(Edit::RemoveOther, &entry);
         self.first.insert(index, entry.clone());
         Some(Move { index, entry })
     }
@@ -154,7 +139,7 @@ impl Ranking {
             return None;
         }
         let entry = self.first.pop()?;
-        self.others.insert(entry.clone());
+        self.stored.edit(Edit::AddOther, &entry);
         Some(Move { index: self.first.len() - 1, entry })
     }
 
@@ -169,7 +154,7 @@ impl Ranking {
     fn update(
         &mut self,
         top: &TopN,
-        old: Option<&Ranked>,
+        old: Option<&Arc<Ranked>>,
         new: Option<&[Value]>,
         cx: &mut Expectation<'_>,
     ) {
@@ -181,10 +166,12 @@ impl Ranking {
         // Flink keeps the tie after rank N if it numbers rows. That shows only after an expiry.
         let has_spare = top.ttl.is_some() && top.to > 1 && (top.needs_row_number || top.from > 1);
         while !keeps_others(top)
-            && let Some((best, worst)) = self.others.first().zip(self.others.last())
+            && let Some((best, worst)) =
+                self.stored.others().first().zip(self.stored.others().last())
             && (!has_spare || compare(&top.order, &best.row, &worst.row).is_ne())
-            && let Some(other) = self.others.pop_last()
         {
+            let other = worst.clone();
+            self.stored.edit(Edit::RemoveOther, &other);
             self.take_copy(top, &other.row);
         }
         if top.window_end.is_some() {
@@ -241,7 +228,7 @@ impl Ranking {
     /// Forgets the expired rows. The others move up without a change.
     fn expire(&mut self, top: &TopN, cx: &mut Expectation<'_>) {
         self.deadlines.retain(|_, deadline| *deadline > cx.clock);
-        for entry in Vec::from_iter(self.first.iter().chain(&self.others).cloned()) {
+        for entry in Vec::from_iter(self.first.iter().chain(self.stored.others()).cloned()) {
             if !self.deadlines.contains_key(&state_entry(top, &entry.row)) {
                 self.remove(&entry);
                 self.take_copy(top, &entry.row);
@@ -259,9 +246,9 @@ impl Ranking {
             self.expire(top, cx);
             self.cached_until = Some(deadline);
         }
-        let worst = self.others.last().or(self.first.get(top.to as usize - 1));
+        let worst = self.stored.others().last().or(self.first.get(top.to as usize - 1));
         let order = worst.map_or(Ordering::Less, |worst| compare(&top.order, row, &worst.row));
-        let is_known = self.copies.contains_key(&identity(row, upsert_key(top)));
+        let is_known = self.best_copy(top, row).is_some();
         let own = state_entry(top, row);
         if top.to == 1 {
             self.outlives_key = true;
@@ -294,7 +281,7 @@ impl Incoming<'_, Ranking> {
     }
 
     fn stored_rows(&self) -> usize {
-        self.kept.first.len() + self.kept.others.len()
+        self.kept.first.len() + self.kept.stored.other_count()
     }
 }
 
@@ -331,11 +318,10 @@ impl Model for Ranking {
             }
             self.closes = Some(closes);
         }
+        self.stored.load();
         let new = input.change.adds().then_some(input.row);
         if new.is_some_and(|row| !self.admits(top, row, cx)) {
-            if input.change == RowKind::Insert
-                && self.copies.contains_key(&identity(input.row, upsert_key(top)))
-            {
+            if input.change == RowKind::Insert && self.best_copy(top, input.row).is_some() {
                 cx.report(Rule::KeyConflict, 0);
             }
             return Ok(());
@@ -349,7 +335,7 @@ impl Model for Ranking {
         match (&old, new) {
             (None, None) => cx.report(Rule::UnknownRetraction, 0),
             (None, Some(row)) if top.ttl.is_none() && self.is_out_of_reach(top, row) => {}
-            _ => self.update(top, old.as_deref(), new, cx),
+            _ => self.update(top, old.as_ref(), new, cx),
         }
         if old.is_some() && input.change == RowKind::Insert {
             cx.report(Rule::KeyConflict, 0);
@@ -381,7 +367,7 @@ impl Model for Ranking {
     }
 
     fn is_empty(&self) -> bool {
-        self.first.is_empty() && self.others.is_empty() && self.ties.is_empty()
+        self.first.is_empty() && self.stored.other_count() == 0 && self.ties.is_empty()
     }
 
     fn clear_cache(&mut self) {

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, KeyStatus, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::definition::OperatorDefinition;
 use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
 use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
 
 use crate::changes::{Change, Row};
-use crate::model::{AnyModel, Due, Expectation};
+use crate::model::{AnyModel, Expectation};
 
 /// The model of a key, with its deadline and its mini-batch.
 #[derive(Clone, Debug)]
@@ -130,12 +130,17 @@ impl RetainedKey {
         Ok(())
     }
 
-    pub(crate) fn due(&self) -> Option<Due> {
-        self.batch.as_ref().map(|batch| Due::Clock(batch.end)).or_else(|| self.model.due())
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.model.is_empty() && self.batch.is_none() && self.deadline.is_none()
+    pub(crate) fn status(&self, operator: &OperatorDefinition) -> KeyStatus {
+        let mut status = self.model.status();
+        if let Some(batch) = &self.batch {
+            (status.due, status.is_empty) = (Some(Due::Clock(batch.end)), false);
+        }
+        // The deadline of a key outlives its rows.
+        if operator.ttl.is_some() {
+            status.is_empty &= self.deadline.is_none();
+            (status.releases_state, status.max_state_items) = (false, None);
+        }
+        status
     }
 
     fn process(

@@ -7,13 +7,13 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::conflicts::FirstRowWins;
 use stormglass_sql_operators::upserts::Upserts;
 
 use crate::changes::{Change, Row};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::model::{Expectation, Incoming, Model};
 
 /// The live rows of a key of the sink, oldest first.
 #[derive(Clone, Debug, Default)]

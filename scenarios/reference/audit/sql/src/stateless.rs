@@ -168,7 +168,7 @@ fn select(selector: &MatchSelector, rows: &[&[Value]], time: &Value) -> Outcome<
             let calls = Calls { list: std::slice::from_ref(call), retracts: false };
             let mut group = Group::default();
             rows.iter().try_for_each(|row| group.add(calls, row, 1))?;
-            Ok(group.results(calls).remove(0))
+            Ok(group.result(calls, 0))
         }
     }
 }

@@ -9,6 +9,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
+use stormglass_audit::specification::Due;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -19,7 +20,7 @@ use crate::aggregates::{Calls, Group};
 use crate::chain::window_time;
 use crate::changes::{Change, Row, weight};
 use crate::groups::{LiveRows, TrackedGroup};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::model::{Expectation, Incoming, Model};
 
 pub(crate) mod clock;
 pub(crate) mod sessions;

@@ -1,23 +1,25 @@
 //! The audit of one task, from its start or restore to the next.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
-use stormglass_api::operators::audit::{Call, Effects, SavedKey};
-use stormglass_api::state_table::Key;
+use stormglass_api::operators::audit::{AuditedKey, Call, Effects, SavedKey};
 use stormglass_api::time::TimeDomain;
 use stormglass_api::value::{Value, fingerprint};
 
 use super::versions::{StateId, VersionId, Versions};
-use crate::specification::{AppliedRule, Mismatch, Rule, Specification, Step};
+use crate::specification::{AppliedRule, Due, KeyStatus, Mismatch, Rule, Specification, Step};
 
 /// Number of a task's last changelog transactions that can fail to commit.
 const OPEN_TRANSACTIONS: usize = 64;
 
+/// The index of a live key in [`TaskAudit::keys`].
+pub(super) type Slot = usize;
+
 #[derive(Clone, Debug)]
 struct LiveKey {
-    key: Key,
+    key: AuditedKey,
     /// `None` if the inputs behind the key's restored state are unknown.
     specification: Option<Box<dyn Specification>>,
     /// The version that was last saved.
@@ -26,8 +28,10 @@ struct LiveKey {
     has_state: bool,
     has_timers: bool,
     state_items: usize,
-    /// The key's entries in [`TaskAudit::due`].
-    due: [Option<i64>; 2],
+    /// The key's entry in [`TaskAudit::due`].
+    due: Option<Due>,
+    /// The index of its effects in the current round.
+    fired: Option<usize>,
 }
 
 /// A saving of the task's state, and the versions that it makes obsolete once it is final.
@@ -37,13 +41,37 @@ struct Save {
     replaced: Vec<VersionId>,
 }
 
+/// The keys whose timers have fired in a round, or should have.
+#[derive(Clone, Debug, Default)]
+struct Round {
+    slots: Vec<Slot>,
+    /// One for each slot, and empty ones from earlier rounds.
+    effects: Vec<Effects>,
+}
+
+impl Round {
+    /// Adds a key unless it is there, and returns its effects so far.
+    fn join(&mut self, slot: Slot, live: &mut LiveKey) -> &mut Effects {
+        let at = *live.fired.get_or_insert_with(|| {
+            self.slots.push(slot);
+            self.slots.len() - 1
+        });
+        if at == self.effects.len() {
+            self.effects.push(Effects::default());
+        }
+        &mut self.effects[at]
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct TaskAudit {
-    keys: HashTable<LiveKey>,
+    keys: Vec<LiveKey>,
+    /// The slots in use, by the fingerprints of their keys.
+    slots: HashTable<Slot>,
+    free_slots: Vec<Slot>,
     /// The keys by the time at which they are due, in event time and in processing time.
-    due: [BTreeSet<(i64, Key)>; 2],
-    /// The effects of the timers that have fired in the current round.
-    fired: BTreeMap<Key, Effects>,
+    due: [BTreeSet<(i64, Slot)>; 2],
+    round: Round,
     /// The versions that the next saving replaces.
     replaced: Vec<VersionId>,
     saves: VecDeque<Save>,
@@ -60,60 +88,102 @@ impl TaskAudit {
         by_watermark.first().map(|(time, _)| *time)
     }
 
-    /// Makes the key of a call live. Returns whether its inputs so far are known.
+    pub(super) fn find(&self, key: &[Value]) -> Option<Slot> {
+        self.slots.find(fingerprint(key), |slot| self.keys[*slot].key.values() == key).copied()
+    }
+
+    /// Makes the key of a call live.
     pub(super) fn admit(
         &mut self,
         call: &Call,
         initial: &dyn Specification,
         versions: &Versions,
-    ) -> bool {
-        let hash = fingerprint(&call.key);
-        let new_key = || {
+    ) -> Slot {
+        let slot = self.find(&call.key).unwrap_or_else(|| {
+            let key = AuditedKey::new(&call.key);
             let specification = match call.restored {
-                Some(state) => versions.restore(StateId { key: hash, state }),
+                Some(state) => versions.restore(StateId { key: key.fingerprint(), state }),
                 None => Some(initial.clone_box()),
             };
-            let key = call.key.clone();
-            LiveKey {
-                key,
-                specification,
-                version: None,
-                has_state: true,
-                has_timers: false,
-                state_items: 0,
-                due: [None; 2],
-            }
-        };
-        let entry = self.keys.entry(hash, |live| live.key == call.key, |it| fingerprint(&it.key));
-        let live = entry.or_insert_with(new_key).into_mut();
+            self.insert(key, specification)
+        });
+        let live = &mut self.keys[slot];
         live.has_state = call.has_state;
         live.has_timers = call.has_timers;
         live.state_items = call.state_items;
-        live.specification.is_some()
+        slot
+    }
+
+    fn insert(&mut self, key: AuditedKey, specification: Option<Box<dyn Specification>>) -> Slot {
+        let (hash, slot) = (key.fingerprint(), self.free_slots.pop().unwrap_or(self.keys.len()));
+        let live = LiveKey {
+            key,
+            specification,
+            version: None,
+            has_state: true,
+            has_timers: false,
+            state_items: 0,
+            due: None,
+            fired: None,
+        };
+        match self.keys.get_mut(slot) {
+            Some(free) => *free = live,
+            None => self.keys.push(live),
+        }
+        self.slots.insert_unique(hash, slot, |slot| self.keys[*slot].key.fingerprint());
+        slot
+    }
+
+    fn remove(&mut self, slot: Slot) {
+        let live = &mut self.keys[slot];
+        assert!(live.fired.is_none(), "a round of timers ends before the next tuple");
+        live.specification = None;
+        let entry = self.slots.find_entry(live.key.fingerprint(), |other| *other == slot);
+        entry.expect("the key is live").remove();
+        self.free_slots.push(slot);
+    }
+
+    /// Whether the inputs of a key so far are known.
+    pub(super) fn is_known(&self, slot: Slot) -> bool {
+        self.keys[slot].specification.is_some()
     }
 
     /// Keeps the effects of a timer until the end of its round.
-    pub(super) fn on_timer(&mut self, call: &Call) {
-        self.fired.entry(call.key.clone()).or_default().append(&call.effects);
+    pub(super) fn on_timer(&mut self, slot: Slot, effects: &Effects) {
+        self.round.join(slot, &mut self.keys[slot]).append(effects);
     }
 
-    /// Ends a round of timers. Returns the effects for each key that has fired or should have.
-    pub(super) fn end_round(&mut self, domain: TimeDomain, until: i64) -> BTreeMap<Key, Effects> {
-        let mut fired = std::mem::take(&mut self.fired);
+    /// Ends a round of timers: checks each key that has fired or should have, in the order of keys.
+    pub(super) fn end_round<E>(
+        &mut self,
+        domain: TimeDomain,
+        until: i64,
+        mut check: impl FnMut(&mut Self, Slot, &[Value], &Effects) -> Result<(), E>,
+    ) -> Result<(), E> {
         let due = &self.due[usize::from(domain == TimeDomain::Processing)];
-        for (_, key) in due.iter().take_while(|(at, _)| *at <= until) {
-            if !fired.contains_key(key) {
-                fired.insert(key.clone(), Effects::default());
-            }
+        for (_, slot) in due.iter().take_while(|(at, _)| *at <= until) {
+            self.round.join(*slot, &mut self.keys[*slot]);
         }
-        fired
+        if self.round.slots.is_empty() {
+            return Ok(());
+        }
+        let mut round = std::mem::take(&mut self.round);
+        round.slots.sort_unstable_by_key(|slot| self.keys[*slot].key.values());
+        for slot in round.slots.drain(..) {
+            let live = &mut self.keys[slot];
+            let effects = &mut round.effects[live.fired.take().expect("it has joined the round")];
+            let key = live.key.clone();
+            check(self, slot, key.values(), effects)?;
+            effects.clear();
+        }
+        self.round = round;
+        Ok(())
     }
 
     /// Returns the rules for late inputs that a step would apply. The key stays unchanged.
-    pub(super) fn late_rules(&self, step: &Step<'_>) -> Vec<AppliedRule> {
+    pub(super) fn late_rules(&self, slot: Slot, step: &Step<'_>) -> Vec<AppliedRule> {
         let mut rules = Vec::new();
-        let live = self.keys.find(fingerprint(step.key), |live| live.key == step.key);
-        if let Some(mut copy) = live.and_then(|live| live.specification.clone()) {
+        if let Some(mut copy) = self.keys[slot].specification.clone() {
             // The step has not happened, so a mismatch means nothing.
             _ = copy.check(step, &mut rules);
         }
@@ -124,34 +194,33 @@ impl TaskAudit {
     /// Checks a step of a live key, and forgets the key if nothing is left of it.
     pub(super) fn check(
         &mut self,
+        slot: Slot,
         step: &Step<'_>,
         rules: &mut Vec<AppliedRule>,
     ) -> Result<(), Mismatch> {
-        let entry = self.keys.find_entry(fingerprint(step.key), |live| live.key == step.key);
-        let mut entry = entry.expect("the key is live");
-        let live = entry.get_mut();
-        let (mut due, mut is_empty) = ([None; 2], true);
-        if let Some(specification) = &mut live.specification {
-            specification.check(step, rules)?;
-            if specification.max_state_items().is_some_and(|max| live.state_items > max) {
-                return Err(Mismatch::LeftoverState);
-            }
-            is_empty = specification.is_empty();
-            if !is_empty {
-                due = [specification.due_watermark(), specification.due_clock()];
-            } else if live.has_state && !live.has_timers && specification.releases_state() {
-                return Err(Mismatch::LeftoverState);
-            }
+        let live = &mut self.keys[slot];
+        let KeyStatus { due, is_empty, releases_state, max_state_items } =
+            match &mut live.specification {
+                Some(specification) => {
+                    specification.check(step, rules)?;
+                    specification.status()
+                }
+                None => KeyStatus::EMPTY,
+            };
+        if max_state_items.is_some_and(|max| live.state_items > max)
+            || is_empty && releases_state && live.has_state && !live.has_timers
+        {
+            return Err(Mismatch::LeftoverState);
         }
-        for ((index, old), new) in self.due.iter_mut().zip(live.due).zip(due) {
-            reschedule(index, step.key, old, new);
+        let due = due.filter(|_| !is_empty);
+        if due != live.due {
+            reschedule(&mut self.due, slot, std::mem::replace(&mut live.due, due), due);
         }
-        live.due = due;
         if !live.has_state {
             self.replaced.extend(live.version.take());
             // The empty key of a bolt without state is kept, because the next tuple has it, too.
             if is_empty && !step.key.is_empty() {
-                entry.remove();
+                self.remove(slot);
             }
         }
         Ok(())
@@ -165,8 +234,9 @@ impl TaskAudit {
     ) {
         let mut replaced = std::mem::take(&mut self.replaced);
         for saved in keys {
-            let id = StateId { key: fingerprint(&saved.key), state: saved.state };
-            if let Some(live) = self.keys.find_mut(id.key, |live| live.key == saved.key)
+            let id = StateId { key: saved.key.fingerprint(), state: saved.state };
+            if let Some(slot) = self.find(saved.key.values())
+                && let live = &mut self.keys[slot]
                 && let Some(specification) = &live.specification
             {
                 replaced.extend(live.version.replace(versions.save(id, &**specification)));
@@ -193,12 +263,20 @@ impl TaskAudit {
     }
 }
 
-fn reschedule(index: &mut BTreeSet<(i64, Key)>, key: &[Value], old: Option<i64>, new: Option<i64>) {
-    if old == new {
-        return;
+fn reschedule(
+    index: &mut [BTreeSet<(i64, Slot)>; 2],
+    slot: Slot,
+    old: Option<Due>,
+    new: Option<Due>,
+) {
+    let place = |due| match due {
+        Due::Watermark(time) => (0, time),
+        Due::Clock(time) => (1, time),
+    };
+    if let Some((domain, time)) = old.map(place) {
+        index[domain].remove(&(time, slot));
     }
-    if let Some(old) = old {
-        index.remove(&(old, key.to_vec()));
+    if let Some((domain, time)) = new.map(place) {
+        index[domain].insert((time, slot));
     }
-    index.extend(new.map(|at| (at, key.to_vec())));
 }

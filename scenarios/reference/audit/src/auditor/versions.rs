@@ -4,16 +4,24 @@
 //! mechanism, backend and rescaling without knowing them. Other checkers verify that the restored
 //! state is the right one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 
 use crate::specification::Specification;
 
 /// The fingerprints of a key and of its state.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct StateId {
     pub(super) key: u64,
     pub(super) state: u64,
+}
+
+impl StateId {
+    fn hash(self) -> u64 {
+        self.key.rotate_left(21) ^ self.state
+    }
 }
 
 /// One saving of a state. A key can save the same state again later.
@@ -25,6 +33,7 @@ pub(super) struct VersionId {
 
 #[derive(Clone, Debug)]
 struct Version {
+    state: StateId,
     serial: u64,
     specification: Arc<dyn Specification>,
 }
@@ -32,7 +41,7 @@ struct Version {
 /// The saved versions of the keys of one operator.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Versions {
-    by_state: BTreeMap<StateId, Version>,
+    by_state: HashTable<Version>,
     last_serial: u64,
     /// The versions up to this serial are never forgotten.
     last_pinned: u64,
@@ -41,14 +50,21 @@ pub(super) struct Versions {
 impl Versions {
     pub(super) fn save(&mut self, state: StateId, key: &dyn Specification) -> VersionId {
         self.last_serial += 1;
-        let earlier = self.by_state.get(&state).map(|version| version.serial);
-        let serial = earlier.filter(|serial| self.is_pinned(*serial)).unwrap_or(self.last_serial);
-        self.by_state.insert(state, Version { serial, specification: key.clone_box().into() });
+        let is_own = |version: &Version| version.state == state;
+        let entry = self.by_state.entry(state.hash(), is_own, |version| version.state.hash());
+        let serial = match &entry {
+            Entry::Occupied(earlier) if earlier.get().serial <= self.last_pinned => {
+                earlier.get().serial
+            }
+            _ => self.last_serial,
+        };
+        entry.insert(Version { state, serial, specification: key.clone_box().into() });
         VersionId { state, serial }
     }
 
     pub(super) fn restore(&self, state: StateId) -> Option<Box<dyn Specification>> {
-        Some((*self.by_state.get(&state)?.specification).clone_box())
+        let version = self.by_state.find(state.hash(), |version| version.state == state)?;
+        Some((*version.specification).clone_box())
     }
 
     /// Keeps all present versions for the rest of the run.
@@ -56,24 +72,21 @@ impl Versions {
         self.last_pinned = self.last_serial;
     }
 
-    fn is_pinned(&self, serial: u64) -> bool {
-        serial <= self.last_pinned
-    }
-
     /// Forgets a version, unless it is pinned or its state has been saved again.
     pub(super) fn forget(&mut self, VersionId { state, serial }: VersionId) {
-        let is_latest = self.by_state.get(&state).is_some_and(|version| version.serial == serial);
-        if is_latest && !self.is_pinned(serial) {
-            self.by_state.remove(&state);
+        if serial > self.last_pinned
+            && let Ok(entry) = self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
+        {
+            entry.remove();
         }
     }
 
     /// Adds the versions of another job, as far as the `initial` specification can continue them.
     pub(super) fn adopt(&mut self, old: &Versions, initial: &dyn Specification) {
-        for (state, version) in &old.by_state {
+        for version in &old.by_state {
             let mut key = initial.clone_box();
             if key.adopt(&*version.specification) {
-                self.save(*state, &*key);
+                self.save(version.state, &*key);
             }
         }
     }

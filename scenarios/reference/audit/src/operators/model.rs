@@ -10,7 +10,9 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
 use crate::hard_input::{HardInput, HardInputProbe};
-use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+use crate::specification::{
+    AppliedRule, Cause, Due, KeyStatus, Mismatch, Rule, Specification, Step,
+};
 
 pub(super) type Row = Vec<Value>;
 
@@ -20,7 +22,7 @@ pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
     type Inputs: Clone + Debug + Default + PartialEq + Send + Sync;
     /// A stream whose tuples have no defined order within a step.
     const UNORDERED_STREAM: Option<&str> = None;
-    /// See [`Specification::releases_state`]. State that timers clear is `memory-released` anyway.
+    /// See [`KeyStatus::releases_state`]. State that timers clear is `memory-released` anyway.
     const RELEASES_STATE: bool = false;
 
     fn on_tuple(&self, inputs: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>);
@@ -144,12 +146,6 @@ struct ModeledKey<M: BoltModel> {
     note_hard_inputs: fn(&Incoming<'_, M>, &HardInputProbe),
 }
 
-impl<M: BoltModel> ModeledKey<M> {
-    fn due_in(&self, domain: TimeDomain) -> Option<i64> {
-        if self.model.domain() == domain { self.model.due(&self.inputs) } else { None }
-    }
-}
-
 impl<M: BoltModel> Specification for ModeledKey<M> {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         if let (Some(probe), Cause::Tuple(tuple)) = (step.probe, step.cause) {
@@ -170,20 +166,14 @@ impl<M: BoltModel> Specification for ModeledKey<M> {
         step.check_late_reports(&out.late)
     }
 
-    fn due_watermark(&self) -> Option<i64> {
-        self.due_in(TimeDomain::Event)
-    }
-
-    fn due_clock(&self) -> Option<i64> {
-        self.due_in(TimeDomain::Processing)
-    }
-
-    fn is_empty(&self) -> bool {
-        self.inputs == M::Inputs::default()
-    }
-
-    fn releases_state(&self) -> bool {
-        M::RELEASES_STATE
+    fn status(&self) -> KeyStatus {
+        let is_empty = self.inputs == M::Inputs::default();
+        let due = match self.model.domain() {
+            _ if is_empty => None,
+            TimeDomain::Event => self.model.due(&self.inputs).map(Due::Watermark),
+            TimeDomain::Processing => self.model.due(&self.inputs).map(Due::Clock),
+        };
+        KeyStatus { due, is_empty, releases_state: M::RELEASES_STATE, max_state_items: None }
     }
 
     fn adopt(&mut self, old: &dyn Any) -> bool {

@@ -7,7 +7,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::interval::{IntervalJoin, PREFIX};
@@ -16,7 +16,7 @@ use stormglass_sql_operators::join::{JoinSpec, JoinType, WindowJoin};
 
 use super::{are_partners, joined, padded};
 use crate::changes::{Change, Row, concat};
-use crate::model::{Due, Expectation, Incoming, Model, OutputOrder};
+use crate::model::{Expectation, Incoming, Model, OutputOrder};
 
 /// The rows of both sides in one window.
 #[derive(Clone, Debug, Default)]

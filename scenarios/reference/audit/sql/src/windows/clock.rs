@@ -9,6 +9,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
+use stormglass_audit::specification::Due;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -17,7 +18,7 @@ use stormglass_sql_operators::window::processing_time::{ClockAggregate, ClockSha
 use crate::aggregates::{Calls, Group};
 use crate::chain::{apply, windows_around};
 use crate::changes::{Change, Row, concat, project, weight};
-use crate::model::{Due, Expectation, Incoming, Model};
+use crate::model::{Expectation, Incoming, Model};
 
 /// The changes that have an open window, in the order of their arrival.
 #[derive(Clone, Debug, Default)]
@@ -54,7 +55,7 @@ fn windows_of(shape: WindowAssigner, time: i64) -> Arc<[ClockWindow]> {
         closes: window_deadline(bounds.end, shape.zone) + 1,
         bounds,
     };
-    let mut windows = Vec::from_iter(windows_around(&shape, time).into_iter().map(window));
+    let mut windows = Vec::from_iter(windows_around(&shape, time).map(window));
     windows.sort_by_key(|window| window.closes);
     windows.into()
 }
@@ -135,7 +136,7 @@ impl Arrivals {
             }
         }
         for (key, group) in groups.iter().filter(|(_, group)| group.rows != 0) {
-            cx.emit(RowKind::Insert, concat(key, &group.results(calls)));
+            cx.emit(RowKind::Insert, group.row_after(key, calls));
         }
         Ok(())
     }

@@ -6,12 +6,12 @@ use stormglass_api::component::Outcome;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::Rule;
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::sessions::SessionWindows;
 
 use crate::changes::{Change, concat};
-use crate::model::{Due, Expectation, Incoming, Model, OutputOrder};
+use crate::model::{Expectation, Incoming, Model, OutputOrder};
 
 /// The changes of the open sessions, by their time and then by their arrival.
 #[derive(Clone, Debug, Default)]

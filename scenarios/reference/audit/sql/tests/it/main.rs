@@ -170,6 +170,36 @@ fn a_hard_input_counts_only_where_it_arrives() {
     }
 }
 
+/// Each stored row reaches the first N in the end, so a wrong journal shows in the output.
+#[test]
+fn a_large_ranking_is_audited_across_restores() {
+    let topology = plan("SELECT v FROM c ORDER BY v LIMIT 3");
+    let mut harness = TopologyHarness::new(&topology);
+    let auditor = SharedAuditor::attach(&mut harness, specification);
+    let row = |n: usize| format!(r#"{{"id":{n},"v":{},"ms":0}}"#, n / 2);
+    let insert = |n| format!(r#"{{"op":"c","after":{}}}"#, row(n));
+    let delete = |n| format!(r#"{{"op":"d","before":{}}}"#, row(n));
+    for n in 0..1_900 {
+        if n % 170 == 0 {
+            let snapshot = harness.snapshot();
+            harness.record("c", &insert(0)).unwrap();
+            harness.restore(&snapshot, true);
+        }
+        if n < 1_500 {
+            harness.record("c", &insert(n)).unwrap();
+        }
+        if n >= 400 {
+            harness.record("c", &delete(n - 400)).unwrap();
+        }
+    }
+    let auditor = auditor.get();
+    assert_eq!(auditor.violation().map(ToString::to_string), None);
+    for bolt in topology.components() {
+        assert!(auditor.has_seen_all_steps(bolt.id) && auditor.rules(bolt.id).is_empty());
+    }
+    assert!(harness.take_published().len() > 1_500);
+}
+
 fn with_frames_of_one_row(definition: &dyn Any) -> Option<Box<dyn Specification>> {
     if let Some(bolt) = definition.downcast_ref::<BoltDefinition>()
         && let SqlOperator::OverTime(over) = &bolt.operator.kind
