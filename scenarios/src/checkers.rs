@@ -459,8 +459,9 @@ impl Checkers {
     }
 
     /// Keeps the expected steps and rows from now on, for a trace.
-    pub(crate) fn keep_expectations(&mut self) {
-        self.findings.expected = Some(Box::default());
+    pub(crate) fn keep_expectations(&mut self, is_brief: bool) {
+        let kept = if is_brief { Expectations::without_steps() } else { Expectations::default() };
+        self.findings.expected = Some(Box::new(kept));
     }
 
     pub(crate) fn expectations(&self) -> Option<&Expectations> {

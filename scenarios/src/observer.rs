@@ -537,6 +537,10 @@ impl Watcher<Node> for RunObserver {
             && self.fire_on_event(at, Some(kind), subject, is_repeat) != Watch::Continue
     }
 
+    fn traces_values(&self) -> bool {
+        self.trace.as_ref().is_some_and(|trace| trace.needs_values())
+    }
+
     fn is_tracing(&self) -> bool {
         self.trace.is_some()
     }
@@ -551,6 +555,11 @@ impl Watcher<Node> for RunObserver {
         }
         if let Some(event) = detail.downcast_ref() {
             return self.children.on_event(at.time, at.node, event);
+        }
+        if let Some(trace) = &mut self.trace
+            && let Some(step) = detail.downcast_ref()
+        {
+            return trace.on_counted_step(at, step);
         }
         if let Some(reply) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_answer(at, reply));

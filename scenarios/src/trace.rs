@@ -31,6 +31,10 @@ use stormglass_verdict::expectations::TableDifference;
 
 /// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
 pub const MAX_LATER_RESULTS: usize = 3;
+/// Number of rows of each sink that the trace of a long run follows.
+pub const TRACED_ROWS: usize = 200;
+/// Number of records without a tuple that a page lists. A filter in a source can drop most records.
+pub const TRACED_FILTERED: usize = 1_000;
 
 #[derive(Clone, Debug)]
 pub struct Trace {
@@ -40,8 +44,15 @@ pub struct Trace {
     pub entries: Vec<TraceEntry>,
     /// The replies of services to sinks, in order. A long run has only the first ones.
     pub answers: Vec<ServiceAnswer>,
-    /// Time at which the budget of memory was spent. Later steps are only those of the [`Focus`].
+    /// Time at which the budget of memory was spent, or a brief trace had its rows. Later steps are
+    /// only those of the [`Focus`], and reads that emit nothing.
     pub full_at: Option<Instant>,
+    /// Time from which reads that emit nothing are missing, too.
+    pub filtered_until: Option<Instant>,
+    /// Whether it lacks the oracle's steps, and may have ended with the first rows.
+    pub is_brief: bool,
+    /// Whether a broker has removed records that the job had not finished.
+    pub has_removed_records: bool,
     /// Time from which even the steps of the focus are missing.
     pub ends_at: Option<Instant>,
     /// The records behind steps in focus whose own steps were not kept.
@@ -136,6 +147,10 @@ pub fn key_text(topology: &Topology, step: &TaskStep) -> Option<String> {
 }
 
 impl Focus {
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.keys.is_empty() && self.values.is_empty()
+    }
+
     /// Whether the key of a step is one of [`Focus::keys`], or has further values behind it.
     pub fn has_key_of(&self, topology: &Topology, step: &TaskStep) -> bool {
         !self.keys.is_empty()

@@ -459,6 +459,10 @@ pub trait Context<P: Protocol> {
     fn is_traced(&self) -> bool {
         false
     }
+    /// Whether those details need copies of values, and not only counts.
+    fn traces_values(&self) -> bool {
+        false
+    }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
     /// Returns whether a rare event happens here. Always false outside a test world.

@@ -47,6 +47,10 @@ pub trait Watcher<P: Process> {
     fn is_tracing(&self) -> bool {
         false
     }
+    /// Answers [`Context::traces_values`](crate::node::Context::traces_values).
+    fn traces_values(&self) -> bool {
+        self.is_tracing()
+    }
     /// Receives a [detail](crate::node::Context::detail) that a process reports.
     fn on_detail(&mut self, _at: Stamp, _detail: &dyn core::any::Any) {}
     /// Answers a [call](crate::node::Context::call_outside) in place.

@@ -28,7 +28,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::detail::Detail;
-use stormglass_cluster::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
+use stormglass_cluster::observation::step::{CountedStep, HeldUse, StepKind, TaskStep, copy_state};
 use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};
@@ -71,6 +71,8 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     pub(crate) is_traced: bool,
     /// The current step of a traced run.
     step: Option<Box<TaskStep>>,
+    /// In a traced run: the number of tuples emitted so far.
+    emitted: u64,
     /// The task that has sent the current batch.
     pub(crate) sender: TaskId,
     /// Options of the emission in progress.
@@ -164,6 +166,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             foreign_rows: &[],
             is_traced,
             step: None,
+            emitted: 0,
             sender: task,
             options: None,
             hosted_event: None,
@@ -190,27 +193,38 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if !self.is_traced {
             return self.call(user_code);
         }
-        let (kind, key) = describe();
-        self.traced_step(kind, key, user_code)
+        self.traced_step(describe, user_code)
     }
 
     #[cold]
     #[inline(never)]
     fn traced_step<T>(
         &mut self,
-        kind: StepKind,
-        key: Option<Vec<Value>>,
+        describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let key = key.filter(|_| self.state().is_some());
-        let before = self.copy_state(key.as_deref());
-        self.step = Some(Box::new(TaskStep { key, before, ..self.new_step(kind) }));
+        if self.env.cx.traces_values() {
+            let (kind, key) = describe();
+            let key = key.filter(|_| self.state().is_some());
+            let before = self.copy_state(key.as_deref());
+            self.step = Some(Box::new(TaskStep { key, before, ..self.new_step(kind) }));
+        }
+        let emitted_before = self.emitted;
         let result = self.call(user_code);
         if let Some(mut step) = self.step.take() {
             step.after = self.copy_state(step.key.as_deref());
             step.is_failed = self.input.verdict == Some(TreeVerdict::Failed);
             step.is_held = self.input.number > 0 && self.is_unacked() && !step.is_failed;
             self.env.cx.detail(&*step);
+        } else {
+            let step = CountedStep {
+                task: self.task,
+                generation: self.env.generation,
+                input: (self.input.root, self.input.parent),
+                is_tuple: self.input.number > 0,
+                emitted: self.emitted - emitted_before,
+            };
+            self.env.cx.detail(&step);
         }
         result
     }
@@ -480,6 +494,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             self.wrong_arity(stream, values.len());
         }
         self.input.used_streams |= 1 << stream.0.min(15);
+        self.emitted += 1;
         self.note(|step| step.emitted.push((stream, values.to_vec())));
         if let Some((_, field)) =
             self.time_field.filter(|(timed_stream, _)| *timed_stream == stream)

@@ -298,7 +298,7 @@ impl States {
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
             self.backing.snapshot_state(checkpoint, state, snapshot, env);
         }
-        if env.cx.is_traced() && !self.is_empty() {
+        if env.cx.traces_values() && !self.is_empty() {
             self.trace_snapshot(task, checkpoint, Some(snapshot), env);
         }
         observe_groups(task, checkpoint, snapshot, env);

@@ -14,9 +14,10 @@ use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, To
 use stormglass_api::value::Value;
 use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
+use stormglass_scenarios::trace::{TRACED_FILTERED, TRACED_ROWS};
 use stormglass_sim::time::Span;
 use stormglass_studies::failure::explain::lives::{
-    LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
+    LifeEvent, LifeFinder, Lives, is_about_data, wrong_tables,
 };
 use stormglass_studies::lineage::DropReason;
 use stormglass_verdict::expectations::TableDifference;
@@ -330,10 +331,9 @@ impl<'a> RowTables<'a> {
     fn dropped(&mut self) -> Section {
         let Some(writer) = self.writer else { return Section::default() };
         let dropped = writer.finder.dropped();
-        // A filter in a source can drop most records, so only the first of these are listed.
         let mut filtered = 0..;
         let shown = dropped.iter().filter(|(_, reason)| {
-            **reason != DropReason::NothingEmitted || filtered.next() < Some(MAX_SINK_ROWS)
+            **reason != DropReason::NothingEmitted || filtered.next() < Some(TRACED_FILTERED)
         });
         let rows = Vec::from_iter(shown.take(MAX_LISTED).map(|(root, reason)| {
             let reason = match reason {
@@ -346,7 +346,9 @@ impl<'a> RowTables<'a> {
             self.record_row(*root, [reason.to_string()])
         }));
         let mut note = listed(dropped.len(), rows.len(), "record");
-        note.extend(writer.trace.full_at.map(|at| format!(", up to {}", words::instant(at))));
+        let trace = writer.trace;
+        let until = if trace.is_brief { trace.filtered_until } else { trace.full_at };
+        note.extend(until.map(|at| format!(", up to {}", words::instant(at))));
         Section::new("dropped", "Dropped records", &note)
             .with_rows(&["record", "reason", "text"].map(|name| (name, Left)), rows)
     }

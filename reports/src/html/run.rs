@@ -25,10 +25,11 @@ const SCRIPTS: [&str; 2] =
 /// Minimum number of records for the top tiles to show rates and percentiles.
 const MIN_RECORDS_FOR_STATS: u64 = 100;
 
-/// Returns the setup with all the recording that a page shows.
+/// Returns the setup with all the recording that a page shows. The outcome of a long run then
+/// needs [`lives::complete_trace`].
 #[must_use]
 pub fn recording(setup: Setup) -> Setup {
-    lives::traced(setup).recording(|record| {
+    lives::briefly_traced(setup).recording(|record| {
         (record.control_events, record.causes, record.recovery_time) = (true, true, true);
         (record.history, record.brief_history) = (true, false);
     })

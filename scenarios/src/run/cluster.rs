@@ -173,13 +173,18 @@ impl SimulatedCluster {
         }
     }
 
-    /// Samples the components of a traced run.
+    /// Samples the components of a traced run, and ends a brief trace that has its rows.
     pub(super) fn sample_gauges(&mut self, is_last: bool) {
         let Some(mut trace) = self.world.watcher_mut().trace.take() else { return };
         let observer = self.world.watcher();
         let workers = Vec::from_iter(self.current_workers().map(|(_, worker)| worker));
         let busy = |task| observer.metrics.useful.busy_time(task);
         trace.gauges.sample(&self.setup.topology, self.world.now(), is_last, &workers, busy);
+        let rows = |sink| Some(observer.rows.as_ref()?.rows_of(sink)?.changes.len());
+        // The rows of an earlier deployment are not those of this trace.
+        if self.setup.savepoint.is_none() {
+            trace.end_at_first_rows(self.world.now(), &|sink| rows(sink).unwrap_or(0));
+        }
         self.world.watcher_mut().trace = Some(trace);
     }
 
@@ -253,9 +258,9 @@ fn new_observer(
         observer.start_recording(record.brief_history);
     }
     if record.trace && matches!(role, JobRole::First) && observer.is_judging {
-        let recorder = TraceRecorder::new(topology, log, savepoint.is_some(), setup.focus.clone());
+        let recorder = TraceRecorder::new(topology, log, savepoint.is_some(), record.brief_trace, setup.focus.clone());
         observer.trace = Some(Box::new(recorder));
-        observer.checkers.keep_expectations();
+        observer.checkers.keep_expectations(record.brief_trace);
     }
     if let Some((host, job)) = observer.host.as_mut().zip(setup.lasting_job.as_ref()) {
         host.replace_job(job);

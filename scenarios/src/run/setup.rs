@@ -102,6 +102,8 @@ pub struct RecordOptions {
     pub brief_history: bool,
     /// The steps of all tasks, for the lives of records.
     pub trace: bool,
+    /// Limits the trace to what the page of a right run shows.
+    pub brief_trace: bool,
     /// The rows that sinks publish.
     pub rows: RowRecording,
     /// The whole tables of sinks, for the checkers. Otherwise a large run keeps their checksums,

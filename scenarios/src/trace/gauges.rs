@@ -1,6 +1,6 @@
 //! The load, watermark and state size of each component over time.
 
-use stormglass_api::ids::{Generation, TaskId};
+use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_api::time::BEGINNING;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
@@ -52,10 +52,15 @@ impl GaugeSampler {
         GaugeSampler { totals, sent, interval: Span::nanos(1), called_at: Instant::ZERO, samples }
     }
 
+    pub(super) fn count(&mut self, component: ComponentId, has_input: bool, emitted: u64) {
+        let total = &mut self.totals[usize::from(component.0)];
+        total.received += u64::from(has_input);
+        total.emitted += emitted;
+    }
+
     pub(super) fn on_step(&mut self, topology: &Topology, step: &TaskStep) {
-        let total = &mut self.totals[usize::from(topology.component_of(step.task).id.0)];
-        total.received += u64::from(matches!(step.kind, StepKind::Read | StepKind::Tuple { .. }));
-        total.emitted += step.emitted.len() as u64;
+        let has_input = matches!(step.kind, StepKind::Read | StepKind::Tuple { .. });
+        self.count(topology.component_of(step.task).id, has_input, step.emitted.len() as u64);
         if let StepKind::Mark(mark) = &step.kind {
             let sent = &mut self.sent[usize::from(step.task.0)];
             *sent = mark.as_int().map(|time| (step.generation, time)).max(*sent);

@@ -12,14 +12,17 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::step::{StepKind, TaskStep, tuple_step};
+use stormglass_cluster::observation::step::{CountedStep, StepKind, TaskStep, tuple_step};
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_sim::hash;
+use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, within_budget};
 
 use super::gauges::GaugeSampler;
 use super::{
-    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, Trace, TraceEntry, TraceEvent, difference,
+    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, TRACED_FILTERED, TRACED_ROWS, Trace, TraceEntry, TraceEvent, difference,
     is_join,
 };
 
@@ -67,6 +70,11 @@ pub(crate) struct TraceRecorder {
     watched: BTreeMap<(ComponentId, Vec<Value>), (usize, i64)>,
     /// The records of the steps that are kept.
     roots: BTreeSet<Root>,
+    /// Number of reads without a tuple that were kept after the trace became full.
+    filtered: usize,
+    /// Whether several spouts read one partition, so that one read does not show a dropped record.
+    shares_partitions: bool,
+    has_late_steps: bool,
     pub(crate) gauges: GaugeSampler,
 }
 
@@ -75,8 +83,11 @@ impl TraceRecorder {
         topology: &Arc<Topology>,
         log: &InputLog,
         is_resumed: bool,
+        is_brief: bool,
         focus: Focus,
     ) -> Self {
+        let readers =
+            |partition| topology.spouts().filter(|it| it.partitions.contains(&partition)).count();
         let (entries, full_at, values, divergence, tables, gauges) = Default::default();
         TraceRecorder {
             trace: Trace {
@@ -85,6 +96,9 @@ impl TraceRecorder {
                 entries,
                 answers: Vec::new(),
                 full_at,
+                filtered_until: None,
+                is_brief,
+                has_removed_records: false,
                 ends_at: None,
                 missed: BTreeSet::new(),
                 is_resumed,
@@ -95,6 +109,9 @@ impl TraceRecorder {
             },
             bytes: 0,
             whole_entries: 0,
+            filtered: 0,
+            shares_partitions: topology.spouts().any(|spout| readers(spout.partitions.start) > 1),
+            has_late_steps: false,
             emitters: BTreeMap::new(),
             watched: BTreeMap::new(),
             recent: BTreeMap::new(),
@@ -112,8 +129,47 @@ impl TraceRecorder {
         }
     }
 
+    /// Whether further steps can be kept. Otherwise tasks only count them.
+    pub(crate) fn needs_values(&self) -> bool {
+        self.trace.full_at.is_none() || self.trace.ends_at.is_none() && !self.focus.is_empty()
+    }
+
+    /// Ends a brief trace if each sink has its first rows, unless a page will show later steps.
+    pub(crate) fn end_at_first_rows(&mut self, now: Instant, rows: &dyn Fn(ComponentId) -> usize) {
+        let Trace { is_brief, has_removed_records, topology, .. } = &self.trace;
+        if *is_brief
+            && self.focus.is_empty()
+            && !(self.has_late_steps || *has_removed_records || self.shares_partitions)
+            && topology.sinks().all(|sink| rows(sink.id) >= TRACED_ROWS)
+        {
+            self.trace.full_at.get_or_insert(now);
+        }
+    }
+
+    pub(crate) fn on_counted_step(&mut self, at: Stamp, step: &CountedStep) {
+        let component = self.trace.topology.component_of(step.task);
+        let is_read = matches!(component.kind, ComponentKind::Spout(_));
+        self.gauges.count(component.id, is_read || step.is_tuple, step.emitted);
+        if is_read && step.emitted == 0 {
+            let read = TaskStep::new(step.task, step.generation, step.input, StepKind::Read);
+            self.keep_filtered(at, read);
+        }
+    }
+
+    /// Adds a read that emits nothing to a full trace.
+    fn keep_filtered(&mut self, at: Stamp, read: TaskStep) {
+        if self.shares_partitions || self.filtered >= TRACED_FILTERED {
+            self.trace.filtered_until.get_or_insert(at.time);
+            return;
+        }
+        self.filtered += 1;
+        self.roots.insert(read.root());
+        self.push(at, TraceEvent::Step(Arc::new(read), None));
+    }
+
     pub(crate) fn on_step(&mut self, at: Stamp, step: &TaskStep) {
         self.gauges.on_step(&self.trace.topology, step);
+        self.has_late_steps |= step.late.is_some();
         let parent = match &step.kind {
             StepKind::Tuple { from, values, .. } => {
                 let tuple = self.tuple(*from, step, values);
@@ -123,13 +179,16 @@ impl TraceRecorder {
             _ => None,
         };
         let is_in_focus = self.follow(step, parent.is_some_and(|(_, is_in_focus)| is_in_focus));
-        if self.trace.full_at.is_some() && self.focus != Focus::default() && parent.is_none() {
+        if self.trace.full_at.is_some() && !self.focus.is_empty() && parent.is_none() {
             self.remember(step, is_in_focus);
         }
         if self.bytes > 2 * STEP_BUDGET {
             self.trace.ends_at.get_or_insert(at.time);
         }
         if self.trace.full_at.is_some() && !is_in_focus || self.trace.ends_at.is_some() {
+            if step.kind == StepKind::Read && step.emitted.is_empty() {
+                self.keep_filtered(at, step.clone());
+            }
             return;
         }
         let kept = within_budget(step.clone(), self.bytes);
@@ -180,7 +239,7 @@ impl TraceRecorder {
     /// Returns whether a step is in focus, and watches its key if results come later.
     fn follow(&mut self, step: &TaskStep, has_parent_in_focus: bool) -> bool {
         let (focus, topology) = (&self.focus, &self.trace.topology);
-        if *focus == Focus::default() {
+        if focus.is_empty() {
             return false;
         }
         let mut values = step.emitted.iter().map(|(_, values)| values).chain(&step.key);
@@ -221,6 +280,10 @@ impl TraceRecorder {
         let (sink, from) = (topology.component_of(data.to), topology.component_of(data.from));
         for (head, values) in data.batch.iter() {
             let Some(input) = sink.input(from.id, head.stream) else { continue };
+            if !self.needs_values() {
+                self.gauges.count(sink.id, true, 0);
+                continue;
+            }
             let (kind, key) =
                 tuple_step(data.from, head.stream, &sink.inputs[input].grouping, values);
             let step = TaskStep::new(data.to, data.generation, (head.root, head.child), kind);
@@ -232,7 +295,7 @@ impl TraceRecorder {
     pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Envelope) {
         let task = reply.client.task;
         let is_sink = matches!(self.trace.topology.component_of(task).kind, ComponentKind::Sink(_));
-        if is_sink && self.trace.answers.len() < MAX_ANSWERS {
+        if is_sink && !self.trace.is_brief && self.trace.answers.len() < MAX_ANSWERS {
             let debug_text = format!("{reply:?}");
             let answer = ServiceAnswer { event: at.event, at: at.time, task, debug_text };
             self.trace.answers.push(answer);
@@ -251,6 +314,11 @@ impl TraceRecorder {
 
     pub(crate) fn on_observations(&mut self, at: Stamp, observations: &[Observation]) {
         for observation in observations {
+            self.trace.has_removed_records |= matches!(
+                observation,
+                Observation::Queue(QueueBrokerEvent::Died { .. })
+                    | Observation::Input(InputEvent::Trimmed { .. } | InputEvent::Lost { .. })
+            );
             let is_kept = match Concern::of(observation) {
                 None => false,
                 _ if self.trace.full_at.is_none() => true,
@@ -258,7 +326,7 @@ impl TraceRecorder {
                     self.roots.contains(&root)
                 }
                 Some(Concern::Key(key)) => {
-                    self.focus != Focus::default() && self.trace.values.contains_key(&key)
+                    !self.focus.is_empty() && self.trace.values.contains_key(&key)
                 }
                 Some(_) => true,
             };

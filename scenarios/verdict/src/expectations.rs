@@ -54,6 +54,11 @@ pub struct Expectations {
 }
 
 impl Expectations {
+    /// Creates expectations that keep only outputs and tables.
+    pub fn without_steps() -> Self {
+        Expectations { bytes: STEP_BUDGET, ..Expectations::default() }
+    }
+
     pub fn has_room(&self) -> bool {
         self.bytes < STEP_BUDGET
     }

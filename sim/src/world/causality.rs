@@ -133,10 +133,10 @@ impl CausalLog {
     }
 
     fn intern_name(&mut self, message: &impl Debug) -> u16 {
-        let mut prefix = PrefixWriter(String::new());
+        let mut prefix = PrefixWriter(String::with_capacity(64));
         // The writer returns an error to stop formatting once it has enough text.
         let _ = write!(prefix, "{message:?}");
-        let name = variant_name(&prefix.0);
+        let name = variant_name(prefix.0);
         let index = self.names.iter().position(|known| *known == name).unwrap_or_else(|| {
             self.names.push(name);
             self.names.len() - 1
@@ -151,19 +151,25 @@ struct PrefixWriter(String);
 impl Write for PrefixWriter {
     fn write_str(&mut self, text: &str) -> Result<(), Error> {
         self.0.push_str(text);
-        if self.0.len() < 64 { Ok(()) } else { Err(Error) }
+        let has_names = text.contains([' ', ',', ')', '[']) || self.0.len() >= 64;
+        if has_names { Err(Error) } else { Ok(()) }
     }
 }
 
-fn variant_name(text: &str) -> String {
-    let word = |text: &str| -> String {
-        text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
-    };
-    let outer = word(text);
-    match text[outer.len()..].strip_prefix('(').map(word) {
-        Some(inner) if inner.starts_with(char::is_uppercase) && !inner.starts_with(&outer) => {
-            outer + " " + &inner
-        }
-        _ => outer,
+fn variant_name(mut text: String) -> String {
+    fn word(text: &str) -> &str {
+        text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
     }
+    let outer = word(&text);
+    let mut end = outer.len();
+    if let Some(inner) = text[end..].strip_prefix('(').map(word)
+        && inner.starts_with(char::is_uppercase)
+        && !inner.starts_with(outer)
+    {
+        let bracket = end;
+        end += 1 + inner.len();
+        text.replace_range(bracket..=bracket, " ");
+    }
+    text.truncate(end);
+    text
 }

@@ -326,6 +326,9 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
     }
 
+    fn traces_values(&self) -> bool {
+        self.watcher.traces_values()
+    }
     fn is_traced(&self) -> bool {
         self.watcher.is_tracing()
     }

@@ -86,6 +86,17 @@ pub struct TaskStep {
     pub held: Vec<(Root, HeldUse)>,
 }
 
+/// Replaces a step with user code once the trace needs no more values.
+#[derive(Clone, Copy, Debug)]
+pub struct CountedStep {
+    pub task: TaskId,
+    pub generation: Generation,
+    pub input: (Root, Child),
+    /// False for a timer, and for the record of a source.
+    pub is_tuple: bool,
+    pub emitted: u64,
+}
+
 /// An act on a tuple that a bolt has held.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HeldUse {

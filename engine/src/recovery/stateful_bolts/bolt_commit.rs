@@ -111,7 +111,7 @@ impl StepExecutor {
         let (task, generation) = (self.task, env.generation);
         if let Some(version) = version
             && change != StateVersionChange::Prepared
-            && env.cx.is_traced()
+            && env.cx.traces_values()
         {
             states.trace_snapshot(task, version, None, env);
         }

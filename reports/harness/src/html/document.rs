@@ -1,7 +1,10 @@
-//! The frame of every page, and its sections. Templates escape all text.
+//! The frame of every page, and its sections. All text is escaped.
 
+use std::fmt;
+
+use minijinja::filters::urlencode;
 use minijinja::value::merge_maps;
-use minijinja::{Environment, UndefinedBehavior, Value, context};
+use minijinja::{Environment, HtmlEscape, UndefinedBehavior, Value, context};
 use serde::Serialize;
 
 use crate::text::page::{Align, Style, Table};
@@ -49,10 +52,11 @@ pub struct Section {
     svg: String,
     text: String,
     columns: Vec<TableCell>,
-    rows: Vec<TableRow>,
+    /// As HTML.
+    rows: Vec<String>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default)]
 pub struct TableRow {
     pub cells: Vec<TableCell>,
     /// Attributes `data-NAME`, which tell the scripts what a click shows.
@@ -98,6 +102,36 @@ impl FromIterator<String> for TableRow {
     }
 }
 
+/// Writes HTML. A template would take longer for thousands of cells than the run that they show.
+impl fmt::Display for TableRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("<tr")?;
+        self.data.iter().try_for_each(|(name, value)| write!(f, r#" data-{name}="{value}""#))?;
+        f.write_str(if self.data.is_empty() { ">" } else { r#" tabindex="0">"# })?;
+        for TableCell { text, class, link, blocks } in &self.cells {
+            match class.is_empty() {
+                true => f.write_str("<td>")?,
+                false => write!(f, r#"<td class="{}">"#, HtmlEscape(class))?,
+            }
+            if link.is_empty() {
+                write!(f, "{}", HtmlEscape(text))?;
+            } else {
+                let url = urlencode(&Value::from(link.as_str())).map_err(|_| fmt::Error)?;
+                write!(f, r#"<a href="./{}">{}</a>"#, HtmlEscape(&url), HtmlEscape(text))?;
+            }
+            if !blocks.is_empty() {
+                f.write_str("<span>")?;
+                for (title, style) in blocks {
+                    let (title, style) = (HtmlEscape(title), HtmlEscape(style));
+                    write!(f, r#"<i title="{title}" style="{style}"></i>"#)?;
+                }
+                f.write_str("</span>")?;
+            }
+        }
+        f.write_str("</tr>")
+    }
+}
+
 impl Section {
     pub fn new(id: &str, title: &str, note: &str) -> Section {
         Section { id: id.into(), title: title.into(), note: note.into(), ..Section::default() }
@@ -126,7 +160,7 @@ impl Section {
                 }
             }
         }
-        Section { columns: heads, rows, ..self }
+        Section { columns: heads, rows: rows.iter().map(TableRow::to_string).collect(), ..self }
     }
 
     /// Adds a table that the terminal shows, too.

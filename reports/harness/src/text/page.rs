@@ -265,6 +265,9 @@ pub fn escaped(text: &str) -> String {
 
 /// Escapes control characters, so that untrusted text is safe to print on a terminal.
 pub fn printable(text: &str) -> String {
+    if !text.contains(char::is_control) {
+        return text.to_string();
+    }
     let shown = |c: char| match c.is_control() && !"\n\t".contains(c) {
         true => c.escape_unicode().to_string(),
         false => c.to_string(),

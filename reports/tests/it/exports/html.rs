@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use flate2::read::GzDecoder;
 use serde_json::Value;
 
-use crate::program::{Folder, flights_with_bug};
+use crate::program::{BUG, Folder, flights_with_bug};
 
 /// A run with a crash, a slow store and a few checkpoints.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=5000"];
@@ -219,4 +221,26 @@ fn a_page_changes_nothing() {
     let folder = Folder::new("html_nothing");
     let with = folder.run(&[&SHORT[..], &["--html", "run.html"]].concat());
     assert_eq!(with, folder.run(&SHORT));
+}
+
+/// The trace of this run ends with its first rows, long before the events.
+#[test]
+fn the_page_of_a_long_run_shows_a_dropped_record_and_a_failure_near_its_end() {
+    let folder = Folder::new("html_brief");
+    let rows = (0..10_000).map(|number| format!("{number}\n"));
+    folder.write("t.csv", &format!("n\n{}", String::from_iter(rows)));
+    let job = r#"name = "job"
+        input = { rate = "500/s", csv = { file = "t.csv" } }
+        fault = [{ at = "80%", crash = { who = "worker" } }]
+        [topology]
+        name = "job"
+        sql = "CREATE TABLE t (n INT); SELECT n FROM t WHERE n <> 9876""#;
+    folder.write("job.toml", job);
+    let right = page(&folder, &["run", "./job.toml"]);
+    assert!(right.contains("Dropped records <span class=\"soft\">1 record<"));
+    assert!(right.contains("by its source<td>9876<"));
+    let (data, _) = split_page(&page(&folder, &["run", "./job.toml", BUG[0], BUG[1]]));
+    let packed = BASE64_STANDARD.decode(data["job"]["lives"].as_str().unwrap()).unwrap();
+    let lives = std::io::read_to_string(GzDecoder::new(&packed[..])).unwrap();
+    assert!(lives.contains("fault 1: ") && !lives.contains("beyond the memory"));
 }

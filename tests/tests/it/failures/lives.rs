@@ -4,11 +4,29 @@ use stormglass::html;
 use stormglass::page::Terminal;
 use stormglass::summary::Report;
 use stormglass_generators::jobs::GeneratedJob;
-use stormglass_scenarios::outcome::Verdict;
+use stormglass_scenarios::outcome::{RunOutcome, Verdict};
+use stormglass_scenarios::trace::TRACED_ROWS;
 use stormglass_studies::failure::explain::lives::{self, LifeFinder};
 use stormglass_tests::generated::setup_of;
-use stormglass_tests::runs::range_from_env;
+use stormglass_tests::runs::{range_from_env, scenario, setup};
 use stormglass_verdict::layout::ClusterLayout;
+
+#[test]
+fn a_brief_trace_has_the_gauges_and_the_first_rows_of_a_whole_one() {
+    let setup = setup(&scenario("word-count", &["input.words.count=20000"]), 3);
+    let shown = |outcome: RunOutcome| {
+        let finder = LifeFinder::new(&outcome, ClusterLayout::new(&setup.scenario)).unwrap();
+        let (trace, rows) = (finder.lineage.trace, &outcome.rows[0]);
+        let sink = setup.topology.find(&rows.sink).unwrap().id;
+        let first = rows.changes[..TRACED_ROWS].iter();
+        let records = Vec::from_iter(first.map(|row| finder.of_change(sink, row, 0).records));
+        (trace.steps().count(), (outcome.digest, format!("{:?}", trace.gauges), records))
+    };
+    let (few, brief) = shown(lives::briefly_traced(setup.clone()).run());
+    let (all, whole) = shown(lives::traced(setup.clone()).run());
+    assert_eq!(brief, whole);
+    assert!(2 * few < all, "{few} of {all} steps");
+}
 
 /// An explanation of a right run would blame a component if the trace saw a difference in it.
 #[test]

@@ -13,13 +13,13 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::fact::{Fact, IsFact};
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
-use stormglass_format::scenario::Role;
+use stormglass_format::scenario::{Guarantee, Role};
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, VisibleChange};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::difference::shown_values;
-use stormglass_scenarios::trace::{Concern, Focus, Trace, TraceEvent};
+use stormglass_scenarios::trace::{Concern, Focus, TRACED_ROWS, Trace, TraceEvent};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::TableDifference;
@@ -27,8 +27,8 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::Pending;
 
-/// Number of rows of each sink that the trace of a long run follows.
-pub const TRACED_ROWS: usize = 200;
+/// Number of records from which a page starts with a brief trace.
+const MIN_RECORDS_FOR_BRIEF_TRACE: u64 = 10_000;
 /// Maximum number of records behind one result. The latest are kept.
 const MAX_RECORDS: usize = 6;
 /// An explanation shows all records, or faults, if there are at most this many.
@@ -66,10 +66,26 @@ pub fn traced(setup: Setup) -> Setup {
     setup.recording(|record| (record.trace, record.rows) = (true, RowRecording::All))
 }
 
-/// Repeats a run whose trace is full, and keeps the steps of its wrong, late and first rows, too.
+/// As [`traced`], but a long run is traced only up to its first rows. [`complete_trace`] repeats it
+/// if more is needed.
+#[must_use]
+pub fn briefly_traced(setup: Setup) -> Setup {
+    // A program is slow to run again, and need not repeat its failure.
+    let is_brief = setup.log.len() >= MIN_RECORDS_FOR_BRIEF_TRACE
+        && !setup.scenario.has_programs()
+        && !setup.topology.components().iter().any(|component| component.is_hosted())
+        // Only a whole trace shows the records that are lost between two tasks.
+        && setup.scenario.guarantee != Guarantee::AtMostOnce;
+    traced(setup).recording(|record| record.brief_trace = is_brief)
+}
+
+/// Repeats a run whose trace lacks steps of its wrong, late, removed or first rows.
 pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
     let Some(trace) = outcome.trace.as_deref() else { return };
-    let Some(full_at) = trace.full_at else { return };
+    let is_broken = !outcome.violations().is_empty();
+    let is_too_brief =
+        trace.is_brief && (is_broken || trace.has_removed_records && trace.full_at.is_some());
+    let Some(full_at) = trace.full_at.or(is_too_brief.then_some(Instant::FAR)) else { return };
     let mut focus = setup.focus.clone();
     focus.records.extend(outcome.late.iter().map(|late| late.root));
     for named in outcome.violations().iter().map(Named::of) {
@@ -86,10 +102,13 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_string);
         focus.keys.extend(table.missing.iter().skip(table.surplus.len()).flatten().map(text));
     }
-    if focus != setup.focus {
+    if is_too_brief || focus != setup.focus {
+        let again = Setup { focus, ..setup.clone() }.recording(|record| {
+            (record.brief_trace, record.recovery_time) = (trace.is_brief && !is_too_brief, false);
+        });
         // Free the memory first.
         outcome.trace = None;
-        outcome.trace = run_focused(Setup { focus, ..setup.clone() }).trace;
+        outcome.trace = run_focused(again).trace;
     }
 }
 
