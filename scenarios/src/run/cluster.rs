@@ -258,7 +258,13 @@ fn new_observer(
         observer.start_recording(record.brief_history);
     }
     if record.trace && matches!(role, JobRole::First) && observer.is_judging {
-        let recorder = TraceRecorder::new(topology, log, savepoint.is_some(), record.brief_trace, setup.focus.clone());
+        let recorder = TraceRecorder::new(
+            topology,
+            log,
+            savepoint.is_some(),
+            record.brief_trace,
+            setup.focus.clone(),
+        );
         observer.trace = Some(Box::new(recorder));
         observer.checkers.keep_expectations(record.brief_trace);
     }

@@ -12,9 +12,9 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::step::{CountedStep, StepKind, TaskStep, tuple_step};
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::step::{CountedStep, StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -22,8 +22,8 @@ use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, wi
 
 use super::gauges::GaugeSampler;
 use super::{
-    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, TRACED_FILTERED, TRACED_ROWS, Trace, TraceEntry, TraceEvent, difference,
-    is_join,
+    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, TRACED_FILTERED, TRACED_ROWS, Trace,
+    TraceEntry, TraceEvent, difference, is_join,
 };
 
 /// Number of records that are remembered for each key or window of a full trace.

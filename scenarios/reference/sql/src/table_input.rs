@@ -91,9 +91,7 @@ impl TableInput {
         position: Root,
         step: Option<u64>,
     ) -> Outcome {
-        let (mut rows, partition) = (Vec::new(), position.partition());
-        table.decode(record, position, &FixedEnvironment, &mut rows)?;
-        self.add_pruned_values(table, record, position, &mut rows);
+        let (rows, partition) = (self.decode(table, record, position)?, position.partition());
         let change = |(kind, row)| InputChange { kind, row, partition, step };
         self.changes.extend(rows.into_iter().map(change));
         Ok(())
@@ -116,30 +114,38 @@ impl TableInput {
         Ok(())
     }
 
-    /// Adds the values that the plan does not read, so that a wrongly pruned column gives other
-    /// rows. They stay null if they are invalid, which does not fail the job.
-    fn add_pruned_values(
+    /// Also decodes the values that the plan does not read, so that a wrongly pruned column gives
+    /// other rows. They stay null if they are invalid, which does not fail the job.
+    fn decode(
         &mut self,
         table: &Table,
         record: &Record,
         position: Root,
-        rows: &mut [(RowKind, Vec<Value>)],
-    ) {
-        let (width, mut full_rows) = (table.columns.len(), Vec::new());
+    ) -> Outcome<Vec<(RowKind, Vec<Value>)>> {
+        let rows_in = |table: &Table| {
+            let mut rows = Vec::new();
+            table.decode(record, position, &FixedEnvironment, &mut rows).map(|()| rows)
+        };
+        let width = table.columns.len();
         let is_pruned = |at: &usize| !table.used[*at] && table.computed[*at].is_none();
         if !(0..width).any(|at| is_pruned(&at)) {
-            return;
+            return rows_in(table);
         }
         let unpruned = self.unpruned.get_or_insert_with(|| {
             let mut copy = table.clone();
             copy.set_used_columns(table.computed.iter().map(Option::is_none).collect());
             copy
         });
-        let decoded = unpruned.decode(record, position, &FixedEnvironment, &mut full_rows);
-        if decoded.is_ok() && full_rows.len() == rows.len() {
+        let Ok(full_rows) = rows_in(unpruned) else { return rows_in(table) };
+        if !table.ignores_errors() && (0..width).all(|at| unpruned.used[at] || !table.used[at]) {
+            return Ok(full_rows);
+        }
+        let mut rows = rows_in(table)?;
+        if full_rows.len() == rows.len() {
             for ((_, row), (_, full)) in rows.iter_mut().zip(full_rows) {
                 (0..width).filter(is_pruned).for_each(|at| row[at] = full[at].clone());
             }
         }
+        Ok(rows)
     }
 }

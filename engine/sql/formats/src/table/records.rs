@@ -82,6 +82,11 @@ impl Table {
         self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
+    /// Whether the table has `ignore-parse-errors`.
+    pub fn ignores_errors(&self) -> bool {
+        self.parts.strict.is_some()
+    }
+
     /// Returns the first error in a record's value that `ignore-parse-errors` hides.
     fn ignored_error(&self, record: &Record) -> Option<ComponentError> {
         let strict = self.parts.strict.as_ref()?;

@@ -1,5 +1,6 @@
 //! Aggregate functions by their definitions, over lines that can be open.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use stormglass_api::value::Value;
@@ -81,6 +82,38 @@ impl Aggregator {
         let mut fold = self.start();
         lines.into_iter().zip(0..).for_each(|(line, rank)| fold.add(line, Truth::Yes, rank));
         fold.result()
+    }
+
+    /// Returns `COUNT`, `MIN` or `MAX` of a column or a constant without a [`Fold`], if all lines
+    /// exist and leave no choice. Each window of a `HOP` visits all of its lines.
+    pub(super) fn of_exact(&self, lines: &[Line]) -> Option<Cell> {
+        let better = match self.call.function {
+            _ if self.call.distinct || !self.filter.is_empty() => return None,
+            Aggregate::Count => None,
+            Aggregate::Minimum => Some(Ordering::Less),
+            Aggregate::Maximum => Some(Ordering::Greater),
+            _ => return None,
+        };
+        let (column, literal) = (self.argument.as_column(), self.argument.as_literal());
+        let (mut count, mut extreme) = (0_i64, None::<&Value>);
+        for line in lines {
+            let value = column.map_or(literal, |at| line.cells[at].exact());
+            let value = value.filter(|_| line.is_certain())?;
+            if matches!(value, Value::Null) {
+                continue;
+            }
+            count += 1;
+            let Some(better) = better else { continue };
+            let best = extreme.get_or_insert(value);
+            match cast::compare(value, best, self.argument.ty()) {
+                // The two zeros are a tie.
+                Ordering::Equal if value != *best => return None,
+                order if order == better => *best = value,
+                _ => {}
+            }
+        }
+        let extreme = extreme.cloned().unwrap_or(Value::Null);
+        Some(Cell::Exact(if better.is_some() { extreme } else { count.into() }))
     }
 
     /// Returns the results over all subsets of the lines, in any order.

@@ -74,6 +74,10 @@ impl Formula {
         self.expression.as_column().map(|at| self.columns[at])
     }
 
+    pub(super) fn as_literal(&self) -> Option<&Value> {
+        self.expression.as_literal()
+    }
+
     pub(super) fn eval(&self, cells: &[Cell]) -> Cell {
         if let Some(at) = self.as_column() {
             return cells[at].clone();

@@ -285,7 +285,9 @@ impl Grouping<'_> {
             )];
         }
         let mut groups = Vec::new();
-        for Part { mut lines, mixed } in partition(lines, &key) {
+        let mut filled = key.clone();
+        filled.retain(|at| windows.is_none_or(|windows| !windows.columns.contains(at)));
+        for Part { mut lines, mixed } in partition(lines, &filled) {
             let of_lines = |lines: &[Line]| {
                 let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
                 let keys = distinct_keys(lines, mixed.as_ref(), &key);
@@ -331,6 +333,11 @@ impl Grouping<'_> {
         let result = |aggregator: &Aggregator| {
             if self.context.is_static() && lines.iter().all(Line::is_certain) {
                 return aggregator.of_sequence(lines);
+            }
+            if mixed.is_none()
+                && let Some(result) = aggregator.of_exact(lines)
+            {
+                return result;
             }
             let mut fold = aggregator.start();
             for line in lines {

@@ -31,8 +31,14 @@ pub(super) fn by_equal_cells(lines: Vec<Line>, columns: &[usize]) -> Vec<Vec<Lin
         return vec![lines];
     }
     let mut groups = BTreeMap::<Vec<Cell>, Vec<Line>>::new();
+    let mut key = Vec::new();
     for line in lines {
-        groups.entry(line.cells_at(columns)).or_default().push(line);
+        key.clear();
+        key.extend(columns.iter().map(|at| line.cells[*at].clone()));
+        match groups.get_mut(&key) {
+            Some(group) => group.push(line),
+            None => _ = groups.insert(key.clone(), vec![line]),
+        }
     }
     groups.into_values().collect()
 }

@@ -219,7 +219,10 @@ impl Context<'_> {
             location,
         };
         declare_window(&mut grid, time);
-        grid.lines.iter_mut().for_each(|line| line.cells.extend([NULL; 3]));
+        for line in &mut grid.lines {
+            line.cells.reserve_exact(3);
+            line.cells.extend([NULL; 3]);
+        }
         Ok(Windowed { grid, pending: Some(windows) })
     }
 

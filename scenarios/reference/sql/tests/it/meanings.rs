@@ -88,6 +88,27 @@ fn run(planned: &PlannedJob, records: &[StepRecord], lead: i64) -> RowCounts {
     result.unwrap().table(&sink.name, sink.upsert_key.as_deref())
 }
 
+/// A `FILTER` that every row passes takes the aggregates through their general definition.
+#[test]
+fn the_shortcut_for_exact_lines_changes_no_aggregate() {
+    let calls = ["COUNT(*)", "COUNT(v)", "MIN(v)", "MAX(v)", "MAX(d)", "MIN(s)", "MAX(7)"];
+    for from in ["t", "best", "(SELECT id, k, v, s, d * (v - 2) * 0 AS d FROM t)"] {
+        let plans = ["", " FILTER (WHERE id >= 0)"].map(|filter| {
+            let calls = calls.iter().filter(|call| from != "best" || **call != "MAX(d)");
+            let calls = Vec::from_iter(calls.map(|call| format!("{call}{filter}"))).join(", ");
+            plan(&format!("SELECT k, {calls} FROM {from} GROUP BY k"))
+        });
+        for seed in 0..40 {
+            let records = random_records(&mut Dice::new(seed, &[]), 3 + seed);
+            let [short, general] = plans.each_ref().map(|planned| {
+                let meaning = meaning(planned, &records).unwrap();
+                (meaning.rows(), meaning.open_cell_count())
+            });
+            assert_eq!(short, general, "{from}, seed {seed}");
+        }
+    }
+}
+
 /// Returns the letters of a query, or the rows that its meaning rejects.
 fn open_columns(query: &str) -> Result<String, String> {
     let planned = plan(query);
