@@ -283,8 +283,8 @@ impl Metrics {
         let index = self.offset_index(task, first);
         let next = first.offset() + records;
         if let Some(recorder) = &mut self.recorder {
-            let furthest = self.max_offsets[index];
-            (first.offset()..next).for_each(|offset| recorder.on_read(now, offset >= furthest));
+            let new = next.saturating_sub(self.max_offsets[index]).min(records);
+            recorder.on_read(now, new, records - new);
         }
         if is_current {
             // A failed record may be read again after later ones.
@@ -331,10 +331,13 @@ impl Metrics {
         if let Some(arrival) = arrivals.first() {
             self.backlog.on_visible(now, task, *arrival);
         }
-        arrivals.iter().for_each(|at| self.latency.add(now.since(*at).as_nanos()));
-        if let Some(recorder) = &mut self.recorder {
-            arrivals.iter().for_each(|at| recorder.series.on_visible(now, now.since(*at)));
-        }
+        let latencies = arrivals.iter().map(|at| now.since(*at).as_nanos());
+        histogram::for_each_run(latencies, |latency, outputs| {
+            self.latency.add_times(latency, outputs);
+            if let Some(recorder) = &mut self.recorder {
+                recorder.series.on_visible(now, Span::nanos(latency), outputs);
+            }
+        });
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
             let oldest = arrivals.into_iter().min();
             let last_failure = self.restarts.last_failure_time();

@@ -66,6 +66,8 @@ pub mod savepoint;
 mod setup;
 mod sink_rows;
 mod termination;
+#[cfg(test)]
+mod tests;
 mod topology_run;
 mod warnings;
 
@@ -95,13 +97,15 @@ pub struct Run {
     has_ended: bool,
     /// Time at which the run without faults will branch off.
     baseline_at: Option<Instant>,
+    /// The run without faults, from its branching off until it is needed.
+    branch: Option<Arc<Run>>,
     /// The setup with all forks so far, if the run may have to be repeated.
     origin: Option<Arc<Setup>>,
 }
 
 impl Run {
     /// Creates a run at time zero. If the recovery time is measured, the job also runs without
-    /// faults: now, or at the first fault.
+    /// faults: now, or later from the first fault on.
     pub fn new(setup: Setup) -> Run {
         let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
         let uses_checksums = setup.uses_checksums();
@@ -204,6 +208,7 @@ impl Run {
             skip_retry: None,
             has_ended,
             baseline_at: None,
+ branch: None,
             origin: None,
         }
     }
@@ -223,6 +228,7 @@ impl Run {
             skip_retry: None,
             has_ended: false,
             baseline_at: None,
+ branch: None,
             origin: None,
         }
     }
@@ -255,6 +261,24 @@ impl Run {
             let baseline = baselines.next().unwrap_or(Err(UnknownRecovery::BaselineUnfinished));
             baseline::compare_with(run, baseline);
         });
+    }
+
+    /// Runs the branch without faults as far as the recoveries of this ended run depend on it.
+    /// Returns the time at which it was left, if that is before its end.
+    fn compare_with_branch(&mut self) -> Option<Instant> {
+        let mut branch = Arc::unwrap_or_clone(self.branch.take()?);
+        baseline::keep_only_timing(&mut branch.first);
+        for horizon in baseline::horizons(&self.first) {
+            let Ok(is_running) = catch_unwind(AssertUnwindSafe(|| branch.advance(horizon))) else {
+                baseline::compare_with(&mut self.first, Err(UnknownRecovery::BaselineUnfinished));
+                return None;
+            };
+            if is_running && baseline::compare_if_determined(&mut self.first, &branch.first) {
+                return Some(horizon);
+            }
+        }
+        self.take_baseline_from(branch);
+        None
     }
 
     fn for_each_topology(&mut self, mut act: impl FnMut(&mut TopologyRun)) {
@@ -320,7 +344,11 @@ impl Run {
             let mut fault_free = self.clone();
             fault_free.first.faults.cancel_from(now);
             Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
-            self.take_baseline_from(fault_free);
+            self.branch = Some(Arc::new(fault_free));
+            baseline::defer(&mut self.first);
+        }
+        if let Some(branch) = self.branch.take_if(|_| !baseline::can_wait(&self.first)) {
+            self.take_baseline_from(Arc::unwrap_or_clone(branch));
         }
         self.first.faults.inject_due(&mut self.first.cluster);
         self.submitted.inject_due(&mut self.first.cluster);
@@ -430,6 +458,7 @@ impl Run {
     /// Builds the outcome of a run that has ended or panicked.
     fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
+        self.compare_with_branch();
         let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.

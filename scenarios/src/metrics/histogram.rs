@@ -38,6 +38,21 @@ fn upper_bound(bucket: usize) -> u64 {
     ((bucket % SUB_BUCKETS + SUB_BUCKETS + 1) << shift) - 1
 }
 
+/// Calls `add` for each run of values that share a bucket, with its highest value and its length.
+#[inline]
+pub(super) fn for_each_run(mut values: impl Iterator<Item = u64>, mut add: impl FnMut(u64, u64)) {
+    let Some(mut highest) = values.next() else { return };
+    let (mut bucket, mut times) = (bucket_of(highest), 1);
+    for value in values {
+        if bucket_of(value) != bucket {
+            add(highest, times);
+            (bucket, highest, times) = (bucket_of(value), 0, 0);
+        }
+        (highest, times) = (highest.max(value), times + 1);
+    }
+    add(highest, times);
+}
+
 impl Histogram {
     #[inline(always)]
     pub(crate) fn add(&mut self, value: u64) {

@@ -24,13 +24,11 @@ pub(crate) struct HistoryRecorder {
 }
 
 impl HistoryRecorder {
-    /// Counts a record that a source read, for the first time or again.
-    pub(crate) fn on_read(&mut self, now: Instant, is_first: bool) {
+    /// Counts records that a source read, for the first time and again.
+    pub(crate) fn on_read(&mut self, now: Instant, new: u64, replayed: u64) {
         let bucket = self.series.bucket_at(now);
-        match is_first {
-            true => bucket.read += 1,
-            false => bucket.replayed += 1,
-        }
+        bucket.read += new;
+        bucket.replayed += replayed;
     }
 
     /// Records the total number of arrived records and the lag. Arrivals since the last sample

@@ -50,10 +50,10 @@ impl SeriesBuilder {
         &mut self.current.0
     }
 
-    /// Counts a visible output. `latency` is the time since the arrival of its record.
-    pub(crate) fn on_visible(&mut self, now: Instant, latency: Span) {
-        self.bucket_at(now).visible += 1;
-        self.current.1.add(latency.as_nanos());
+    /// Counts visible outputs. `latency` is the time since the arrival of their records.
+    pub(crate) fn on_visible(&mut self, now: Instant, latency: Span, outputs: u64) {
+        self.bucket_at(now).visible += outputs;
+        self.current.1.add_times(latency.as_nanos(), outputs);
     }
 
     fn close_bucket(&mut self) {

@@ -10,6 +10,9 @@
 //!
 //! A latency is compared with the highest baseline latency of records that arrived at about the
 //! same time. So a load peak or a growing state elsewhere in the run does not hide a delay.
+//!
+//! The comparison can be deferred to the end of the run. The beginning of a baseline then gives two
+//! [`Bound`]s of the result, because the rest can only raise its maxima.
 
 use std::sync::Arc;
 
@@ -24,6 +27,41 @@ pub(super) const RESOLUTION: Span = Span::millis(100);
 const NEIGHBOURHOOD: Span = Span::secs(10);
 /// Number of buckets of an [`Envelope`] per neighbourhood.
 const BUCKETS: u64 = 4;
+/// Number of events from which a deferred comparison takes too much memory.
+const MAX_DEFERRED: usize = 1 << 20;
+
+/// An assumption about the part of a baseline that has not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Bound {
+    /// It takes no time.
+    Strict,
+    /// It is so slow that nothing is late.
+    Lenient,
+}
+
+/// An event that waits for its comparison with the baseline.
+#[derive(Clone, Copy, Debug)]
+enum Deferred {
+    Execution { now: Instant, component: ComponentId, arrival: Instant },
+    Output { now: Instant, sink: ComponentId, is_transaction: bool, arrival: Option<Instant> },
+    /// The time of the last failure, for the following events.
+    Failure(Option<Instant>),
+}
+
+#[derive(Clone, Debug, Default)]
+struct DeferredEvents {
+    events: Vec<Deferred>,
+    last_failure: Option<Instant>,
+}
+
+impl DeferredEvents {
+    fn push(&mut self, event: Deferred, last_failure: Option<Instant>) {
+        if std::mem::replace(&mut self.last_failure, last_failure) != last_failure {
+            self.events.push(Deferred::Failure(last_failure));
+        }
+        self.events.push(event);
+    }
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RecoveryMeasurement {
@@ -49,13 +87,6 @@ impl Envelope {
         *known = latency.max(*known);
         self.highest = self.highest.max(Some(latency));
     }
-
-    /// Returns the highest latency near a bucket, or the overall highest if there is no sample
-    /// nearby.
-    fn max_near(&self, bucket: usize) -> Option<Span> {
-        let near = bucket.saturating_sub(BUCKETS as usize)..=bucket + BUCKETS as usize;
-        self.buckets.values_in(near).copied().max().or(self.highest)
-    }
 }
 
 /// The timing of a job without faults.
@@ -67,9 +98,24 @@ pub(crate) struct Baseline {
     outputs: Vec<Envelope>,
     /// Longest time between two outputs; `None` if there was no output.
     max_gap: Option<Span>,
+    /// If the job has not run to its end: the first bucket that can still change.
+    open_from: Option<(usize, Bound)>,
 }
 
 impl Baseline {
+    /// Returns the highest latency near a bucket, or the overall highest if there is no sample
+    /// nearby. No latency is below `wait`.
+    fn usual(&self, envelope: &Envelope, bucket: usize, wait: Span) -> Option<Span> {
+        let (first, last) = (bucket.saturating_sub(BUCKETS as usize), bucket + BUCKETS as usize);
+        let near = envelope.buckets.values_in(first..=last).copied().max();
+        match self.open_from {
+            None => near.or(envelope.highest),
+            Some((open, _)) if last < open && near.is_some() => near,
+            Some((_, Bound::Strict)) => near.or(Some(wait)),
+            Some((_, Bound::Lenient)) => None,
+        }
+    }
+
     pub(crate) fn has_outputs(&self) -> bool {
         self.max_gap.is_some()
     }
@@ -100,6 +146,7 @@ pub(crate) struct Timeliness {
     /// The baseline to compare with; `None` while a baseline is being recorded.
     baseline: Option<Arc<Baseline>>,
     recorded: Baseline,
+    deferred: Option<DeferredEvents>,
     /// Time that one bucket of an envelope covers.
     bucket_width: Span,
     /// Maximum wait of a record for the checkpoint that covers it.
@@ -123,7 +170,8 @@ impl Timeliness {
         let interval = scenario.checkpoint.interval * scenario.checkpoints_per_record();
         Timeliness {
             baseline: None,
-            recorded: Baseline { executions: empty.clone(), outputs: empty, max_gap: None },
+            recorded: Baseline { executions: empty.clone(), outputs: empty, ..Baseline::default() },
+ deferred: None,
             bucket_width: (NEIGHBOURHOOD + interval).scale(1, BUCKETS),
             max_checkpoint_wait: interval,
             mechanism: scenario.recovery,
@@ -168,9 +216,63 @@ impl Timeliness {
         }
     }
 
-    /// Starts to compare a run that has been its own baseline so far.
+    /// Starts to compare a run that has been its own baseline so far, or until it deferred.
     pub(crate) fn compare_with(&mut self, baseline: Baseline) {
+        let deferred = self.deferred.take().unwrap_or_default();
+        self.compare_events(baseline, &deferred.events);
+    }
+
+    fn compare_events(&mut self, baseline: Baseline, events: &[Deferred]) {
         self.baseline = Some(Arc::new(baseline));
+        let mut last_failure = None;
+        for event in events {
+            match *event {
+                Deferred::Failure(at) => last_failure = at,
+                Deferred::Execution { now, component, arrival } => {
+                    self.on_executed(now, component, arrival, last_failure);
+                }
+                Deferred::Output { now, sink, is_transaction, arrival } => {
+                    self.on_visible(now, sink, is_transaction, arrival, last_failure);
+                }
+            }
+        }
+    }
+
+    /// Keeps the events from now on, until there is a baseline.
+    pub(crate) fn defer(&mut self) {
+        self.deferred = Some(DeferredEvents::default());
+    }
+
+    pub(crate) fn has_deferred_too_much(&self) -> bool {
+        self.deferred.as_ref().is_some_and(|deferred| deferred.events.len() >= MAX_DEFERRED)
+    }
+
+    /// Returns the time for which a baseline must outlast a short recovery to determine it.
+    pub(crate) fn lookahead(&self) -> Span {
+        self.bucket_width * (2 * BUCKETS + 2)
+    }
+
+    /// Returns the two bounds of the deferred comparison with an unfinished run without faults,
+    /// which has committed the records that arrived before `committed`.
+    pub(crate) fn bounds(
+        &mut self,
+        unfinished: &Timeliness,
+        committed: Instant,
+    ) -> Option<[Timeliness; 2]> {
+        let recorded = Some(&unfinished.recorded).filter(|recorded| recorded.has_outputs())?;
+        // A committed record can still be in flight, or its outputs in a transaction.
+        let envelopes = recorded.executions.iter().chain(&recorded.outputs);
+        let latency = envelopes.filter_map(|envelope| envelope.highest).max()?;
+        let open = self.bucket(Instant(committed.nanos().saturating_sub(latency.as_nanos())));
+        let deferred = self.deferred.take()?;
+        let bounds = [Bound::Strict, Bound::Lenient].map(|bound| {
+            let mut compared = self.clone();
+            let baseline = Baseline { open_from: Some((open, bound)), ..recorded.clone() };
+            compared.compare_events(baseline, &deferred.events);
+            compared
+        });
+        self.deferred = Some(deferred);
+        Some(bounds)
     }
 
     /// Records that a component executed tuples of records with these arrival times. The result
@@ -183,34 +285,38 @@ impl Timeliness {
         arrivals: impl Iterator<Item = Instant>,
         last_failure: Option<Instant>,
     ) {
-        // A record that was on time stands for the later ones of its bucket.
+        // A record stands for the later ones of its bucket, whose delays lie within its own.
         let mut covered = Instant::ZERO..Instant::ZERO;
         for arrival in arrivals {
-            if !covered.contains(&arrival)
-                && self.on_executed(now, component, arrival, last_failure)
-            {
+            if !covered.contains(&arrival) {
+                self.on_executed(now, component, arrival, last_failure);
                 covered =
                     arrival..Instant::ZERO + self.bucket_width * (self.bucket(arrival) as u64 + 1);
             }
         }
     }
 
-    /// Records the execution of one tuple, and returns whether it was on time.
     fn on_executed(
         &mut self,
         now: Instant,
-        ComponentId(component): ComponentId,
+        component: ComponentId,
         arrival: Instant,
         last_failure: Option<Instant>,
-    ) -> bool {
-        let (component, bucket) = (usize::from(component), self.bucket(arrival));
+    ) {
+        if let Some(deferred) = &mut self.deferred {
+            if now.since(arrival) > RESOLUTION {
+                deferred.push(Deferred::Execution { now, component, arrival }, last_failure);
+            }
+            return;
+        }
+        let (component, bucket) = (usize::from(component.0), self.bucket(arrival));
         let is_transaction = false;
         let wait = self.allowed_wait(is_transaction);
         let Some(baseline) = &self.baseline else {
             self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
-            return true;
+            return;
         };
-        let usual = baseline.executions[component].max_near(bucket);
+        let usual = baseline.usual(&baseline.executions[component], bucket, wait);
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
             late.add_to(&mut self.late_work);
@@ -218,9 +324,7 @@ impl Timeliness {
             if last_failure.is_some() && self.mechanism != RecoveryMechanism::ActiveReplication {
                 late.add_to(&mut self.late_executions);
             }
-            return false;
         }
-        true
     }
 
     /// Records that outputs of a sink became visible. `arrival` is the arrival time of the oldest
@@ -228,12 +332,16 @@ impl Timeliness {
     pub(super) fn on_visible(
         &mut self,
         now: Instant,
-        ComponentId(sink): ComponentId,
+        sink: ComponentId,
         is_transaction: bool,
         arrival: Option<Instant>,
         last_failure: Option<Instant>,
     ) {
-        let (sink, wait) = (usize::from(sink), self.allowed_wait(is_transaction));
+        if let Some(deferred) = &mut self.deferred {
+            let output = Deferred::Output { now, sink, is_transaction, arrival };
+            return deferred.push(output, last_failure);
+        }
+        let (sink, wait) = (usize::from(sink.0), self.allowed_wait(is_transaction));
         let bucket = arrival.map_or(0, |arrival| self.bucket(arrival));
         self.has_transactions |= is_transaction;
         let previous_output = self.last_output.replace(now).unwrap_or(now);
@@ -245,13 +353,16 @@ impl Timeliness {
             }
             return;
         };
-        let max_gap = baseline.max_gap.unwrap_or_default();
+        let max_gap = match baseline.open_from {
+            Some((_, Bound::Lenient)) => now.since(previous_output),
+            _ => baseline.max_gap.unwrap_or_default(),
+        };
         if now.since(previous_output) > max_gap + RESOLUTION {
             self.long_gaps.push((now, now.since(previous_output) - max_gap));
         }
         let overdue = Overdue::detect(previous_output, now, max_gap + wait, wait);
         overdue.into_iter().for_each(|late| late.add_to(&mut self.late_outputs));
-        let usual = arrival.zip(baseline.outputs[sink].max_near(bucket));
+        let usual = arrival.zip(baseline.usual(&baseline.outputs[sink], bucket, wait));
         if let Some(late) =
             usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))
         {

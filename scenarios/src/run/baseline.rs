@@ -1,7 +1,11 @@
 //! Measures the recovery time of a run against a baseline: the same job without faults.
+//!
+//! If the baseline is a branch of the run, it waits for the end of the run. It then runs only until
+//! its rest cannot change a recovery.
 
+use stormglass_api::ids::Partition;
 use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 
 use super::faults::injection_time;
 use super::setup::Setup;
@@ -36,8 +40,63 @@ pub(super) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, Unk
             timeliness.expect("it is tracked").compare_with(baseline);
             RecoveryMeasurement::On
         }
-        Err(why) => RecoveryMeasurement::Impossible(why),
+        Err(why) => {
+            run.cluster.world.watcher_mut().metrics.timeliness = None;
+            RecoveryMeasurement::Impossible(why)
+        }
     };
+}
+
+fn timeliness(run: &TopologyRun) -> Option<&Timeliness> {
+    run.cluster.world.watcher().metrics.timeliness.as_deref()
+}
+
+/// Lets the run continue before its baseline is known.
+pub(super) fn defer(run: &mut TopologyRun) {
+    run.cluster.world.watcher_mut().metrics.timeliness.as_mut().expect("it is tracked").defer();
+}
+
+/// Whether the branch can wait any longer. One with other processes would have to replay them.
+pub(super) fn can_wait(run: &TopologyRun) -> bool {
+    let mut components = run.cluster.setup.topology.components().iter();
+    !components.any(|component| component.is_external || component.is_hosted())
+        && !timeliness(run).is_some_and(Timeliness::has_deferred_too_much)
+}
+
+/// Returns the times at which the branch may determine the recoveries of a run that has ended.
+/// There are none if the run gives a reason to doubt that the branch finishes without a restart.
+pub(super) fn horizons(run: &TopologyRun) -> Vec<Instant> {
+    let (restarts, faults) = (run.cluster.restarts(), run.faults.active_faults(&run.cluster));
+    let is_healthy = run.progress.complete_at.is_some()
+        && run.suspected_overload().is_none()
+        && restarts.iter().all(|restart| restart.fault.is_some() || !restart.reason.is_failure());
+    let ends = restarts.iter().map(RestartFacts::end).chain(faults.iter().map(|fault| fault.at));
+    let Some(last) = ends.max().filter(|_| is_healthy) else { return Vec::new() };
+    let longer = |lookahead: &Span| Some(*lookahead * 2);
+    let lookaheads = std::iter::successors(timeliness(run).map(Timeliness::lookahead), longer);
+    let input_end = Instant::ZERO + run.progress.input_duration;
+    lookaheads.take(3).map(|lookahead| last + lookahead).filter(|at| *at < input_end).collect()
+}
+
+/// Compares a run that has ended with its unfinished branch. Returns false, and changes nothing, if
+/// the rest of the branch could change a recovery.
+pub(super) fn compare_if_determined(run: &mut TopologyRun, branch: &TopologyRun) -> bool {
+    let recovery = &branch.cluster.world.watcher().checkers.recovery;
+    let partitions = (0..).map(Partition).zip(branch.cluster.setup.log.partitions.iter());
+    let committed = partitions
+        .filter_map(|(partition, log)| log.arrival(recovery.committed_offset(partition)))
+        .fold(branch.cluster.world.now(), Instant::min);
+    let recorded = timeliness(branch).filter(|_| branch.cluster.restarts().is_empty());
+    let own = run.cluster.world.watcher_mut().metrics.timeliness.as_mut();
+    let bounds = own.zip(recorded).and_then(|(own, recorded)| own.bounds(recorded, committed));
+    let Some([strict, lenient]) = bounds else { return false };
+    let restarts = run.cluster.restarts();
+    let is_determined = measure(run, &restarts, &strict).0 == measure(run, &restarts, &lenient).0;
+    if is_determined {
+        run.cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(lenient));
+        run.recovery_measurement = RecoveryMeasurement::On;
+    }
+    is_determined
 }
 
 /// Switches off what a run does not need if only its timing is used.
@@ -90,6 +149,16 @@ pub(super) fn recoveries(
         (RecoveryMeasurement::On, Some(timeliness)) => timeliness,
         _ => return no_recoveries(RecoveryTime::Unknown(UnknownRecovery::BaselineRestarts)),
     };
+    measure(run, restarts, timeliness)
+}
+
+fn measure(
+    run: &TopologyRun,
+    restarts: &[RestartFacts],
+    timeliness: &Timeliness,
+) -> (Vec<RecoveryFacts>, RecoveryTime) {
+    let faults = run.faults.active_faults(&run.cluster);
+    let metrics = &run.cluster.world.watcher().metrics;
     // If an upgrade has cut a restart short, the next deployment completes the recovery.
     let has_restarted = metrics.restarts.last_failure_time().is_some();
     let restarting = has_restarted && restarts.last().is_some_and(|last| last.interrupted);

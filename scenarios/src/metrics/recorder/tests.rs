@@ -14,11 +14,11 @@ fn at(millis: u64) -> Instant {
 #[test]
 fn events_are_counted_in_their_bucket() {
     let mut recorder = HistoryRecorder::default();
-    recorder.on_read(at(20), true);
-    recorder.on_read(at(99), false);
+    recorder.on_read(at(20), 1, 0);
+    recorder.on_read(at(99), 0, 1);
     recorder.on_sample(at(100), 5, 3);
     recorder.series.bucket_at(at(100)).hops += 1;
-    recorder.series.on_visible(at(310), Span::millis(7));
+    recorder.series.on_visible(at(310), Span::millis(7), 1);
     let TimeSeries { width, buckets } = recorder.series.series();
     assert_eq!((width, buckets.len()), (Span::millis(100), 4));
     let Bucket { arrived, read, replayed: again, hops, lag, .. } = buckets[0];
@@ -35,7 +35,7 @@ fn a_long_run_has_wider_buckets() {
     for (seconds, width) in widths {
         let mut counter = SeriesBuilder::default();
         for now in (0..seconds * 10).map(|tenth| at(tenth * 100)) {
-            counter.on_visible(now, Span::nanos(now.nanos()));
+            counter.on_visible(now, Span::nanos(now.nanos()), 1);
         }
         let series = counter.series();
         assert_eq!(series.width, Span::millis(width), "after {seconds} s");
