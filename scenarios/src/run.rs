@@ -66,8 +66,6 @@ pub mod savepoint;
 mod setup;
 mod sink_rows;
 mod termination;
-#[cfg(test)]
-mod tests;
 mod topology_run;
 mod warnings;
 
@@ -208,7 +206,7 @@ impl Run {
             skip_retry: None,
             has_ended,
             baseline_at: None,
- branch: None,
+            branch: None,
             origin: None,
         }
     }
@@ -228,7 +226,7 @@ impl Run {
             skip_retry: None,
             has_ended: false,
             baseline_at: None,
- branch: None,
+            branch: None,
             origin: None,
         }
     }
@@ -645,5 +643,48 @@ impl ForkableRun for Run {
     }
     fn first_failure(self) -> Option<Invariant> {
         self.first_violation().map(|violation| violation.invariant())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stormglass_format::scenario::Scenario;
+    use stormglass_topologies::Registry;
+
+    use super::*;
+
+    /// Asserts that the whole run without faults gives the same recoveries as the part that runs.
+    /// Returns the end of that part.
+    fn end_of_branch(topology: &str, fault: &str) -> Option<Instant> {
+        let text = format!(
+            "name = 'job'
+            topology = {{ {topology} }}
+            input = {{ rate = '20/s', words = {{ count = 3_000, vocabulary = 20 }} }}
+            fault = [{{ at = '30s', {fault} }}]"
+        );
+        let settings: &[&str] = &[];
+        let scenario = Arc::new(Scenario::parse_with(&text, "", settings).unwrap());
+        let setup = Setup::new(&scenario, &Registry::default(), &|_| Err(String::new()), 1);
+        let mut run = Run::new(setup.unwrap().recording(|record| record.recovery_time = true));
+        run.advance(Instant::ZERO + Span::secs(30));
+        let mut whole = run.clone();
+        let branch = Arc::unwrap_or_clone(whole.branch.take().unwrap());
+        whole.take_baseline_from(branch);
+        run.advance(Instant::FAR);
+        let end = run.compare_with_branch();
+        let recoveries = run.finish().recoveries;
+        assert!(!recoveries.is_empty());
+        assert_eq!(recoveries, whole.finish().recoveries, "{topology}, {fault}");
+        end
+    }
+
+    #[test]
+    fn the_run_without_faults_ends_when_the_recoveries_are_determined() {
+        let crash = "crash = { who = 'worker' }";
+        let end = end_of_branch("name = 'word-count'", crash);
+        assert!(end.is_some_and(|end| end < Instant::ZERO + Span::secs(75)), "{end:?}");
+        end_of_branch("name = 'word-count'", "pause = { who = 'worker', for = '20s' }");
+        end_of_branch("name = 'page-views', settings.window = '10s'", crash);
+        end_of_branch("name = 'page-views'", crash);
     }
 }

@@ -131,3 +131,24 @@ fn a_recovery_time_says_whether_it_includes_an_upgrade() {
         assert!(text.contains(note) && !text.contains("no restart"), "{output:?}");
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "slow: half a million records"]
+fn the_checks_of_a_rust_topology_take_little_memory_per_record() {
+    let folder = Folder::new("memory_per_record");
+    let script = "import resource, subprocess, sys
+subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
+print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * 1024)";
+    folder.write("peak.py", script);
+    let peak = |records: u64| {
+        let output = folder.shell(&format!(
+            "python3 peak.py '{}' run page-views -q --set 'fault=[]' --set input.rate=5k/s \
+             --set topology.settings.window=1s --set input.words.count={records}",
+            crate::program::PROGRAM
+        ));
+        output.out.trim().parse::<u64>().unwrap_or_else(|_| panic!("{}", output.err))
+    };
+    let bytes = peak(400_000).saturating_sub(peak(100_000)) / 300_000;
+    assert!(bytes < 100, "{bytes} bytes per record");
+}

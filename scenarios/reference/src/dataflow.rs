@@ -52,17 +52,9 @@ pub struct ComponentRouting {
     pub(crate) fingerprint_only: Vec<bool>,
     /// Stream on which a bolt with timers emits late tuples; `u16::MAX` if there is none.
     pub(crate) late_stream: u16,
-    pub(crate) fast_path: FastPath,
-}
-
-/// Fast path for the two most common kinds of routing. Applies if the component has no event time
-/// and exactly one subscription, to its first stream.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum FastPath {
-    None,
-    /// Fields grouping on this single field.
-    ByKey(u16),
-    Shuffle,
+    /// The outlet of the default stream, if it is the only one and sends each tuple to one task by
+    /// key, in turns or globally.
+    pub(crate) plain_outlet: Option<usize>,
 }
 
 /// One subscription, seen from the emitter.
@@ -98,6 +90,15 @@ impl Outlet {
 
 impl Dataflow {
     pub fn new(topology: Arc<Topology>) -> Self {
+        let has_reference = topology.whole_input().is_some();
+        Dataflow::with_tables(topology, &|_| has_reference)
+    }
+
+    /// Creates a dataflow in which a transactional sink gets values only if it `keeps_table`.
+    pub(crate) fn with_tables(
+        topology: Arc<Topology>,
+        keeps_table: &dyn Fn(&Component) -> bool,
+    ) -> Self {
         let components = topology.components();
         let mut dataflow = Dataflow {
             routing: components
@@ -114,7 +115,7 @@ impl Dataflow {
             }
         }
         for component in topology.in_order() {
-            dataflow.connect(component);
+            dataflow.connect(component, keeps_table);
         }
         dataflow
     }
@@ -134,7 +135,7 @@ impl Dataflow {
     }
 
     /// Adds the subscribers of a component whose own inputs are all connected.
-    fn connect(&mut self, component: &Component) {
+    fn connect(&mut self, component: &Component, keeps_table: &dyn Fn(&Component) -> bool) {
         let topology = Arc::clone(&self.topology);
         let id = usize::from(component.id.0);
         let inputs = topology.components().iter().flat_map(|to| {
@@ -145,8 +146,8 @@ impl Dataflow {
             let at = usize::from(to.id.0);
             let first_channel = self.open_channels(component, to);
             let first_input = to.inputs.iter().take_while(|other| other.from != input.from).count();
-            let fingerprint_only = matches!(to.kind, ComponentKind::Sink(Delivery::Transactional))
-                && topology.whole_input().is_none();
+            let fingerprint_only =
+                matches!(to.kind, ComponentKind::Sink(Delivery::Transactional)) && !keeps_table(to);
             self.routing[id].fingerprint_only[usize::from(input.stream.0)] &= fingerprint_only;
             self.routing[id].outlets.push(Outlet {
                 stream: input.stream.0,
@@ -166,13 +167,12 @@ impl Dataflow {
             routing.depth = routing.depth.max(depth + 1);
         }
         let routing = &mut self.routing[id];
-        let has_time = routing.late_stream != u16::MAX || component.timing.source.is_some();
-        if let ([Outlet { stream: 0, grouping, .. }], false) = (&routing.outlets[..], has_time) {
-            routing.fast_path = match grouping {
-                Grouping::Fields(fields) if fields.len() == 1 => FastPath::ByKey(fields[0]),
-                Grouping::Shuffle => FastPath::Shuffle,
-                _ => FastPath::None,
-            };
+        let outlets = routing.outlets.iter().enumerate();
+        let mut default = outlets.filter(|(_, it)| Some(it.stream) == routing.default_stream);
+        if let (Some((nth, outlet)), None) = (default.next(), default.next())
+            && matches!(outlet.grouping, Grouping::Fields(_) | Grouping::Shuffle | Grouping::Global)
+        {
+            routing.plain_outlet = Some(nth);
         }
     }
 
@@ -261,7 +261,7 @@ impl ComponentRouting {
             depth: 0,
             needs_router: component.inputs.iter().any(|input| needs_router(&input.grouping)),
             fingerprint_only: vec![true; component.streams.len()],
-            fast_path: FastPath::None,
+            plain_outlet: None,
             late_stream: match component.timing.timer_slot {
                 Some(_) => component.stream_id(LATE).map_or(u16::MAX, |id| id.0),
                 None => u16::MAX,
@@ -401,6 +401,9 @@ fn polynomial(start: i32, parts: impl Iterator<Item = i32>) -> i32 {
 /// Returns the `hashCode` of the corresponding Java value.
 #[inline(always)]
 pub(crate) fn java_hash(value: &Value) -> i32 {
+    if let Value::Int(n) = value {
+        return long_hash(*n as u64);
+    }
     if let Value::Str(text) = value {
         // In ASCII, the bytes are the units of UTF-16.
         let unit = |hash: i32, byte: u8| hash.wrapping_mul(31).wrapping_add(byte.into());
@@ -413,9 +416,13 @@ pub(crate) fn java_hash(value: &Value) -> i32 {
     java_hash_slow(value)
 }
 
+#[inline]
+fn long_hash(bits: u64) -> i32 {
+    ((bits >> 32) as u32 ^ bits as u32) as i32
+}
+
 #[inline(never)]
 fn java_hash_slow(value: &Value) -> i32 {
-    let long_hash = |bits: u64| ((bits >> 32) as u32 ^ bits as u32) as i32;
     match value {
         Value::Null => 0,
         Value::Bool(true) => 1231,

@@ -96,6 +96,9 @@ pub struct Oracle {
     pub results: Vec<SinkResults>,
     /// Evaluation of each epoch in reverse order, if the topology declares its state commutative.
     pub reversed: Option<Box<ReorderedEvaluator>>,
+    /// Evaluation of each epoch by partition, while its records are still parsed. Only for a large
+    /// query without state; other jobs are evaluated at the end.
+    by_partition: Option<Box<ReorderedEvaluator>>,
     /// Whether the oracle has stopped evaluating and only tracks spout offsets.
     pub is_disabled: bool,
     /// Whether the job has started from the state of a different or drained job.
@@ -185,12 +188,34 @@ impl Oracle {
             reversed: topology
                 .is_commutative()
                 .then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
+            by_partition: None,
             is_disabled: false,
             is_upgraded: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
             dataflow,
             log,
+        }
+    }
+
+    /// Keeps checksums in place of results. The table of a query needs none: its meaning is compared
+    /// with the rows, in a second run.
+    pub fn keep_only_checksums(&mut self, is_query: bool) {
+        let topology = Arc::clone(&self.dataflow.topology);
+        for sink in topology.sinks() {
+            self.results[usize::from(sink.id.0)] = SinkResults::checksums(&topology, sink);
+        }
+        if !is_query {
+            return;
+        }
+        let keeps_table =
+            |sink: &Component| self.results[usize::from(sink.id.0)].rows_checksum.is_none();
+        self.dataflow = Arc::new(Dataflow::with_tables(Arc::clone(&topology), &keeps_table));
+        if topology.has_commutative_outputs()
+            && !topology.components().iter().any(Component::has_state)
+        {
+            let pass = ReorderedEvaluator::new(&self.dataflow).with_sinks().like(&self.results);
+            self.by_partition = Some(Box::new(pass));
         }
     }
 
@@ -319,6 +344,7 @@ impl Oracle {
         let unread = |it: &Component| &self.unread_records(it) | &self.records_before_start(it);
         OrderedRun {
             reversed: self.reversed.as_deref(),
+            by_partition: self.by_partition.as_deref(),
             state: &self.tables,
             results: &self.results,
             watermarks: &self.watermarks,
@@ -440,6 +466,10 @@ impl Oracle {
         }
         self.compare_operator_state(checkpoint, history, findings);
         self.compare_keyed_state(checkpoint, history, findings);
+        if let Some(pass) = &mut self.by_partition {
+            let covered = |at: usize| self.positions.iter().filter_map(|next| next.get(at)).min();
+            pass.run_until(&self.log, &|at| covered(at).copied().unwrap_or(0));
+        }
     }
 
     /// Adopts the spout offsets that the engine reported. Used while the oracle is disabled.

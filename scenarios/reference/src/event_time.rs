@@ -132,17 +132,16 @@ impl SpoutWatermarks {
         let tasks = self.tasks.len();
         let assigned =
             self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
-        let open: SmallVec<[(i64, bool); 4]> = assigned
+        let open = assigned
             .filter(|(index, _)| self.drained.get(*index) != Some(&true))
             .filter(|(index, _)| !has_ended(*index) || self.seals[*index] == Some(false))
             .map(|(_, (time, idle))| {
                 let delayed = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
                 (time.map_or(BEGINNING, delayed), *idle)
-            })
-            .collect();
-        let all_idle = !open.is_empty() && open.iter().all(|(_, idle)| *idle);
+            });
+        let (all_idle, next) = (are_all_idle(open.clone()), combined_watermark(open));
         let emitted = &mut self.tasks[task];
-        let (next, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
+        let last = emitted.watermark.unwrap_or(BEGINNING);
         let mut signals = Vec::new();
         let is_due =
             next == END || all_idle || next >= last.saturating_add(strategy.every.as_millis());
@@ -165,9 +164,14 @@ impl SpoutWatermarks {
 
 /// Combines the `(watermark, is_idle)` pairs of unfinished inputs. Returns the minimum of the
 /// active inputs, the maximum if all are idle, or `END` if there are none.
-fn combined_watermark(open: &[(i64, bool)]) -> i64 {
-    let active = open.iter().filter(|(_, idle)| !idle).map(|(time, _)| *time).min();
-    active.or_else(|| open.iter().map(|(time, _)| *time).max()).unwrap_or(END)
+fn combined_watermark(open: impl Iterator<Item = (i64, bool)> + Clone) -> i64 {
+    let active = open.clone().filter(|(_, idle)| !idle).map(|(time, _)| time).min();
+    active.or_else(|| open.map(|(time, _)| time).max()).unwrap_or(END)
+}
+
+/// Whether there are unfinished inputs and all of them are idle.
+fn are_all_idle(mut open: impl Iterator<Item = (i64, bool)>) -> bool {
+    open.next().is_some_and(|(_, idle)| idle) && open.all(|(_, idle)| idle)
 }
 
 /// Merges the watermarks that a task receives, like Flink's `StatusWatermarkValve`.
@@ -259,20 +263,20 @@ impl WatermarkMerger {
         signal: &Value,
         saves_watermark: bool,
     ) -> (Option<i64>, Option<bool>) {
-        let mut words: Vec<i64> = match &*state {
+        let mut words: SmallVec<[i64; 32]> = match &*state {
             Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
-            _ => self.initial_state(BEGINNING),
+            _ => self.initial_state(BEGINNING).into(),
         };
         if let [saved] = words[..] {
-            words = self.initial_state(BEGINNING);
+            words = self.initial_state(BEGINNING).into();
             words[0] = saved;
         } else if self.input_offsets(&words).is_none() {
-            words = self.rescaled_state(&words);
+            words = self.rescaled_state(&words).into();
         }
         let offsets = self.input_offsets(&words).unwrap_or_default();
         let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
         let has_time =
-            |words: &[i64]| combined_watermark(&self.open_inputs(words, &offsets)) > BEGINNING;
+            |words: &[i64]| combined_watermark(self.open_inputs(words, &offsets)) > BEGINNING;
         let is_waiting = saves_watermark && !has_time(&words);
         for ((first, tasks, _, delay), input) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
@@ -282,18 +286,24 @@ impl WatermarkMerger {
                 update_channel(&mut words, *input, *tasks, channel, &signal);
             }
         }
-        let open = self.open_inputs(&words, &offsets);
-        words[0] = before.max(combined_watermark(&open));
+        let combined = combined_watermark(self.open_inputs(&words, &offsets));
+        words[0] = before.max(combined);
         let (after, is_idle) = (words[0], self.is_idle(&words, &offsets));
         let is_sent = after > before || is_waiting && has_time(&words);
-        *state = Value::List(Arc::new(words.into_iter().map(Value::Int).collect()));
+        let values = words.iter().copied().map(Value::Int);
+        match state {
+            Value::List(all) if all.len() == words.len() => {
+                Arc::make_mut(all).iter_mut().zip(values).for_each(|(old, new)| old.set(new));
+            }
+            _ => *state = Value::List(Arc::new(values.collect())),
+        }
         (is_sent.then_some(after), (is_idle != was_idle).then_some(is_idle))
     }
 
     /// Returns the offset of each input in `state`; `None` if the state has the layout of other
     /// inputs.
-    fn input_offsets(&self, state: &[i64]) -> Option<Vec<usize>> {
-        let (mut at, mut offsets) = (1, Vec::new());
+    fn input_offsets(&self, state: &[i64]) -> Option<SmallVec<[usize; 2]>> {
+        let (mut at, mut offsets) = (1, SmallVec::new());
         for (_, tasks, ..) in &self.0 {
             if state.get(at) != Some(&(*tasks as i64)) {
                 return None;
@@ -304,16 +314,19 @@ impl WatermarkMerger {
         (at == state.len()).then_some(offsets)
     }
 
-    fn open_inputs(&self, state: &[i64], offsets: &[usize]) -> Vec<(i64, bool)> {
-        let status = |((_, tasks, ..), at): (&(u16, usize, usize, i64), &usize)| {
+    fn open_inputs(
+        &self,
+        state: &[i64],
+        offsets: &[usize],
+    ) -> impl Iterator<Item = (i64, bool)> + Clone {
+        let status = move |((_, tasks, ..), at): (&(u16, usize, usize, i64), &usize)| {
             (state[at + 1], all_idle(&state[at + HEADER_WORDS..][..CHANNEL_WORDS * tasks]))
         };
-        self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END).collect()
+        self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END)
     }
 
     fn is_idle(&self, state: &[i64], offsets: &[usize]) -> bool {
-        let open = self.open_inputs(state, offsets);
-        !open.is_empty() && open.iter().all(|(_, idle)| *idle)
+        are_all_idle(self.open_inputs(state, offsets))
     }
 }
 
@@ -370,7 +383,7 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
         let open = channels
             .filter(|channel| channel[0] != END)
             .map(|channel| (channel[0], channel[1] == IDLE));
-        combined_watermark(&open.collect::<Vec<_>>())
+        combined_watermark(open)
     };
     words[input + 1] = watermark.max(next);
 }

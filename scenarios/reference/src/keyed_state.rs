@@ -1,11 +1,11 @@
-//! The oracle's keyed state: the rows of a component, and the canonical encoding of each key group.
+//! The oracle's keyed state: the rows of a component, and the fingerprint of each key group.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use stormglass_api::time::{BEGINNING, TimeDomain};
-use stormglass_api::value::{Value, fingerprint, needs_prefetch, prefetch, rank};
+use stormglass_api::value::{Value, fingerprint, needs_prefetch, prefetch, push_row};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;
@@ -19,21 +19,22 @@ use rows::Rows;
 
 /// Maximum number of rows with lists that are prefetched together.
 const PREFETCH_ROWS: usize = 512;
+/// Number of rows that are encoded before their checksums are computed.
+const ENCODED_ROWS: usize = 32;
 
 /// Keyed state of one component, across all its tasks. Clones of a run share it until it changes.
 #[derive(Clone, Debug)]
 pub struct OracleTable {
     rows: Rows,
-    /// By row: whether it has changed since its group was encoded.
+    /// By row: its share of the fingerprint of its group.
+    checksums: Vec<u64>,
+    /// By row: whether it has changed since its checksum was computed.
     changed: Vec<bool>,
+    has_changes: bool,
     groups: Vec<GroupState>,
-    /// Number of leading rows that are in the row lists of their groups.
-    listed_rows: usize,
-    has_stale_group: bool,
     assigner: KeyGroupAssigner,
     /// Null cells, handed out for a key without a row.
     empty_cells: Vec<Value>,
-    encode_buffer: Vec<u8>,
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
     /// Timers that the current change has set.
@@ -67,10 +68,17 @@ impl TimerSchedule {
     }
 }
 
+/// The timer at the top of a schedule.
+struct DueTimer {
+    time: i64,
+    row: usize,
+    schedule: usize,
+}
+
 /// Result of looking up a key in a table.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyLookup<'a> {
-    key: &'a [Value],
+    pub(crate) key: &'a [Value],
     hash: i32,
     pub group: u16,
     row: Option<usize>,
@@ -108,52 +116,8 @@ impl KeyRow<'_> {
 #[derive(Clone, Debug, Default)]
 struct GroupState {
     keys: u32,
-    /// Fingerprint of the encoding; `None` if rows have changed since it was computed.
-    fingerprint: Option<u64>,
-    /// Row list. The first `sorted` entries are in key order.
-    order: Vec<RowEntry>,
-    sorted: usize,
-    /// Whether the row list must be rebuilt because a row was removed or renumbered.
-    is_stale: bool,
-    /// The last encoding.
-    encoding: Vec<u8>,
-}
-
-/// Entry in the row list of a key group.
-#[derive(Clone, Copy, Debug)]
-struct RowEntry {
-    row: u32,
-    /// The [`rank`] of the row's key.
-    rank: u32,
-    /// Size of the row in the last encoding, in bytes; 0 if it is not part of it.
-    bytes: u32,
-}
-
-impl RowEntry {
-    fn new(rows: &Rows, row: usize) -> Self {
-        RowEntry { row: row as u32, rank: rank(rows.row(row).0), bytes: 0 }
-    }
-}
-
-impl GroupState {
-    /// Sorts the row list by key.
-    fn sort(&mut self, rows: &Rows) {
-        let key = |item: &RowEntry| rows.row(item.row as usize).0;
-        let compare =
-            |a: &RowEntry, b: &RowEntry| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
-        // A few new rows are faster to insert one by one.
-        if self.order.len() - self.sorted > 64 {
-            self.order.sort_by(compare);
-        } else {
-            for new in self.sorted..self.order.len() {
-                let entry = self.order[new];
-                let place = self.order[..new].partition_point(|item| compare(item, &entry).is_lt());
-                self.order.copy_within(place..new, place + 1);
-                self.order[place] = entry;
-            }
-        }
-        self.sorted = self.order.len();
-    }
+    /// Wrapping sum of the checksums of the rows.
+    fingerprint: u64,
 }
 
 impl OracleTable {
@@ -163,12 +127,11 @@ impl OracleTable {
             rows: Rows::default(),
             changed: Vec::new(),
             groups,
-            listed_rows: 0,
-            has_stale_group: false,
+            checksums: Vec::new(),
+            has_changes: false,
             new_timers: Vec::new(),
             assigner,
             empty_cells: vec![Value::Null; cells],
-            encode_buffer: Vec::new(),
             timer_slot: None,
             schedules: Vec::new(),
             lost_watermark: BEGINNING,
@@ -207,13 +170,35 @@ impl OracleTable {
         waiting.map(|(key, _)| key.to_vec()).collect()
     }
 
-    /// Returns the earliest timer up to `until` in these key groups: its time, key hash and key.
-    pub(crate) fn next_timer(
+    /// Whether these key groups have a timer up to `until`.
+    pub(crate) fn has_timer(&mut self, domain: TimeDomain, until: i64, groups: Range<u16>) -> bool {
+        self.next_timer(domain, until, groups).is_some()
+    }
+
+    /// Takes the earliest timer up to `until` off the schedule of these key groups. Returns its time
+    /// and its row, from which the caller deletes it. The key is copied into `key`.
+    pub(crate) fn pop_timer<'k>(
         &mut self,
         domain: TimeDomain,
         until: i64,
         groups: Range<u16>,
-    ) -> Option<(i64, i32, Vec<Value>)> {
+        key: &'k mut Vec<Value>,
+    ) -> Option<(i64, KeyLookup<'k>)> {
+        let DueTimer { time, row, schedule } = self.next_timer(domain, until, groups)?;
+        self.schedules[schedule].timers[domain as usize].pop();
+        key.clear();
+        push_row(key, self.row(row).0);
+        let header = self.rows.header(row);
+        Some((time, KeyLookup { key, hash: header.hash, group: header.group, row: Some(row) }))
+    }
+
+    #[inline]
+    fn next_timer(
+        &mut self,
+        domain: TimeDomain,
+        until: i64,
+        groups: Range<u16>,
+    ) -> Option<DueTimer> {
         let known = self
             .schedules
             .iter()
@@ -224,8 +209,8 @@ impl OracleTable {
             let hash = next as i32;
             let time =
                 Some(((next - i128::from(hash)) >> 32) as i64).filter(|time| *time <= until)?;
-            if let Some(key) = self.timer_key((domain, time), hash) {
-                return Some((time, hash, key.to_vec()));
+            if let Some(row) = self.timer_row((domain, time), hash) {
+                return Some(DueTimer { time, row, schedule });
             }
             self.schedules[schedule].timers[domain as usize].pop();
         }
@@ -250,10 +235,12 @@ impl OracleTable {
         Some(self.schedules.len() - 1)
     }
 
-    /// Returns the smallest key with this hash that has this timer.
-    fn timer_key(&self, timer: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
-        let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash).map(|row| self.row(row)));
-        rows.filter(|(_, cells)| find_timer(&cells[slot], timer).is_ok()).map(|(key, _)| key).min()
+    /// Returns the row of the smallest key with this hash that has this timer.
+    #[inline]
+    fn timer_row(&self, timer: (TimeDomain, i64), hash: i32) -> Option<usize> {
+        let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash));
+        let waiting = rows.filter(|at| find_timer(&self.row(*at).1[slot], timer).is_ok());
+        waiting.min_by(|a, b| self.row(*a).0.cmp(self.row(*b).0))
     }
 
     /// The key and the cells of a row.
@@ -322,13 +309,8 @@ impl OracleTable {
         let mut exists = lookup.row.is_some();
         let (changed, result) =
             change(KeyRow { cells, exists: &mut exists, new_timers: &mut self.new_timers });
-        if changed {
-            // If the row was dirty already, so is its group.
-            let was_dirty =
-                lookup.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
-            if !was_dirty {
-                self.groups[usize::from(lookup.group)].fingerprint = None;
-            }
+        if changed && let Some(at) = lookup.row {
+            (self.changed[at], self.has_changes) = (true, true);
         }
         if exists != lookup.row.is_some() || !self.new_timers.is_empty() {
             self.finish_change(lookup.key, lookup.hash, lookup.group, lookup.row, exists);
@@ -363,95 +345,61 @@ impl OracleTable {
             self.new_timers.iter().for_each(|timer| schedule.add(*timer, hash));
         }
         self.new_timers.clear();
-        let keys = &mut self.groups[usize::from(group)].keys;
+        let GroupState { keys, fingerprint } = &mut self.groups[usize::from(group)];
         match row {
             Some(at) if !exists => {
                 *keys -= 1;
-                for moved in [at, self.rows.len() - 1] {
-                    self.groups[usize::from(self.rows.header(moved).group)].is_stale = true;
-                }
+                *fingerprint = fingerprint.wrapping_sub(self.checksums.swap_remove(at));
                 self.rows.remove(at);
-                (self.listed_rows, self.has_stale_group) =
-                    (self.listed_rows.min(self.rows.len()), true);
                 self.changed.swap_remove(at);
             }
             None if exists => {
                 *keys += 1;
                 self.rows.insert(hash, group, key, &mut self.empty_cells);
+                self.checksums.push(0);
                 self.changed.push(true);
+                self.has_changes = true;
             }
             _ => {}
         }
     }
 
-    /// Returns the number of keys in a group and the fingerprint of its canonical encoding. The
-    /// encoding is the number of keys, then each key and its row in key order, both prefixed by a
-    /// 16-bit count.
+    /// Returns the number of keys in a group and its fingerprint: the wrapping sum of the checksums
+    /// of its rows. A row is encoded as its key and its cells, both prefixed by a 16-bit count.
     #[inline]
     pub(crate) fn group_fingerprint(&mut self, group: u16) -> (u32, u64) {
-        let Some(&GroupState { keys, fingerprint, .. }) = self.groups.get(usize::from(group))
-        else {
-            return (0, 0);
-        };
-        (keys, fingerprint.unwrap_or_else(|| self.encode(group.into())))
+        if std::mem::take(&mut self.has_changes) {
+            self.update_checksums();
+        }
+        self.groups.get(usize::from(group)).map_or((0, 0), |group| (group.keys, group.fingerprint))
     }
 
     #[inline(never)]
-    fn encode(&mut self, group: usize) -> u64 {
-        self.update_row_lists();
-        self.groups[group].sort(&self.rows);
-        if self.has_many_lists() {
-            let rows = self.groups[group].order.iter().map(|entry| entry.row as usize);
-            prefetch(rows.filter(|at| self.changed[*at]).map(|at| self.rows.key_and_cells(at)));
-        }
-        let OracleTable { rows, groups, changed, empty_cells, encode_buffer, .. } = self;
-        let GroupState { keys, order, encoding, fingerprint, .. } = &mut groups[group];
-        let mut out = std::mem::take(encode_buffer);
-        out.clear();
-        out.extend(keys.to_le_bytes());
-        // Copy unchanged rows from the last encoding, adjacent rows in one piece.
-        let mut unchanged = out.len()..out.len();
-        for RowEntry { row, bytes, .. } in order {
-            if !std::mem::take(&mut changed[*row as usize]) && *bytes > 0 {
-                unchanged.end += *bytes as usize;
-                continue;
+    fn update_checksums(&mut self) {
+        let flags = self.changed.iter().enumerate();
+        let changed = Vec::from_iter(flags.filter_map(|(at, changed)| changed.then_some(at)));
+        self.changed.fill(false);
+        let (mut encoding, has_many_lists) = (Vec::new(), self.has_many_lists());
+        for rows in changed.chunks(ENCODED_ROWS) {
+            if has_many_lists {
+                prefetch(rows.iter().map(|at| self.rows.key_and_cells(*at)));
             }
-            if !unchanged.is_empty() {
-                out.extend_from_slice(&encoding[unchanged.clone()]);
+            // Bytes that were written last are slow to read in other pieces.
+            let mut starts = [0; ENCODED_ROWS + 1];
+            encoding.clear();
+            for (at, next) in rows.iter().zip(&mut starts[1..]) {
+                let (key, cells) = self.row(*at);
+                encode_values(key, &mut encoding);
+                encode_values(cells, &mut encoding);
+                *next = encoding.len();
             }
-            let (after, start) = (unchanged.end + *bytes as usize, out.len());
-            let (key, rest) = rows.row(*row as usize);
-            encode_values(key, &mut out);
-            encode_values(&rest[..empty_cells.len()], &mut out);
-            (unchanged, *bytes) = (after..after, (out.len() - start) as u32);
-        }
-        out.extend_from_slice(encoding.get(unchanged).unwrap_or_default());
-        *encode_buffer = std::mem::replace(encoding, out);
-        encoding.shrink_to(2 * encoding.len());
-        *fingerprint.insert(hash::checksum(encoding))
-    }
-
-    /// Brings the row lists of all groups up to date.
-    fn update_row_lists(&mut self) {
-        if std::mem::take(&mut self.has_stale_group) {
-            let mut rebuilt = vec![Vec::new(); self.groups.len()];
-            for at in 0..self.listed_rows {
-                let group = usize::from(self.rows.header(at).group);
-                rebuilt[group]
-                    .extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
-            }
-            for (group, order) in
-                self.groups.iter_mut().zip(rebuilt).filter(|(group, _)| group.is_stale)
-            {
-                (group.order, group.sorted, group.is_stale) = (order, 0, false);
+            for (at, bounds) in rows.iter().zip(starts.windows(2)) {
+                let new = hash::checksum(&encoding[bounds[0]..bounds[1]]);
+                let old = std::mem::replace(&mut self.checksums[*at], new);
+                let sum = &mut self.groups[usize::from(self.rows.header(*at).group)].fingerprint;
+                *sum = sum.wrapping_add(new).wrapping_sub(old);
             }
         }
-        for at in self.listed_rows..self.rows.len() {
-            self.groups[usize::from(self.rows.header(at).group)]
-                .order
-                .push(RowEntry::new(&self.rows, at));
-        }
-        self.listed_rows = self.rows.len();
     }
 
     /// Returns the fingerprint of a key's row, or of an empty row if there is none. `key` is the

@@ -8,9 +8,11 @@
 //!
 //! With event time, each component processes all of its input in event-time order, and timers fire
 //! as if nothing had been out of order. Each tuple sees the watermark that it saw in the run, so
-//! tuples that were late in the run are late here too.
+//! tuples that were late in the run are late here too. A long input is evaluated in `time_slices`,
+//! so that few tuples are in memory at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
@@ -33,11 +35,17 @@ use super::user_code::{
     BoltTask, Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of,
 };
 
+mod time_slices;
+
+use time_slices::{Block, TimeSlices};
+
 /// A run whose checkpoints cover the whole log. Lists are by component.
 #[derive(Debug)]
 pub struct OrderedRun<'a> {
     /// Has evaluated each epoch in reverse order.
     pub reversed: Option<&'a ReorderedEvaluator>,
+    /// Has evaluated each epoch partition by partition.
+    pub by_partition: Option<&'a ReorderedEvaluator>,
     pub state: &'a [Option<Arc<OracleTable>>],
     pub results: &'a [SinkResults],
     pub watermarks: &'a TupleWatermarks,
@@ -58,18 +66,29 @@ pub fn compare(
     run: OrderedRun<'_>,
     findings: &mut Findings,
 ) -> Result<(), Skipped> {
-    let OrderedRun { reversed, state, results, watermarks, unread, waiting_sinks } = run;
+    let OrderedRun { reversed, by_partition, state, results, watermarks, unread, waiting_sinks } =
+        run;
     let compares_outputs = dataflow.topology.has_commutative_outputs();
     let mut pass = ReorderedEvaluator { unread, ..ReorderedEvaluator::new(dataflow) }.like(results);
     if compares_outputs && dataflow.has_timers() {
-        let mut pass = pass.by_event_time(log, watermarks);
-        for (why, table) in pass.incomparable.iter_mut().zip(state) {
-            *why = why.take().or_else(|| dependence_on_timing(table.as_ref()?));
-        }
-        for sink in waiting_sinks {
-            let why = if log.is_unbounded { Skipped::Endless } else { Skipped::InputRemoved };
-            pass.incomparable[usize::from(sink.0)] = Some(why);
-        }
+        let start = pass.with_watermarks(watermarks);
+        let evaluate = |slices: &TimeSlices| {
+            let mut pass = start.clone();
+            pass.run_slices(log, slices);
+            for (why, table) in pass.incomparable.iter_mut().zip(state) {
+                *why = why.take().or_else(|| dependence_on_timing(table.as_ref()?));
+            }
+            for sink in &waiting_sinks {
+                let why = if log.is_unbounded { Skipped::Endless } else { Skipped::InputRemoved };
+                pass.incomparable[usize::from(sink.0)] = Some(why);
+            }
+            pass
+        };
+        // Slices can differ from the whole, if a timer is set in the past or a spout has fields.
+        let sliced = start.time_slices(log).map(|slices| evaluate(&slices));
+        let pass = sliced
+            .filter(|pass| pass.confirms(results))
+            .unwrap_or_else(|| evaluate(&TimeSlices::default()));
         pass.compare_results(results, |again| again.run_by_event_time(log), findings);
         return pass.check_comparable();
     }
@@ -77,8 +96,10 @@ pub fn compare(
     if !compares_outputs && reversed_finding.is_none() {
         return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
     }
-    if compares_outputs {
-        pass.is_relevant.fill(true);
+    if let Some(begun) = by_partition.filter(|_| pass.unread.iter().all(BTreeSet::is_empty)) {
+        pass = begun.clone();
+    } else if compares_outputs {
+        pass = pass.with_sinks();
     }
     pass.run(log);
     if compares_outputs && pass.failure.is_none() {
@@ -134,7 +155,8 @@ pub(crate) struct QueuedTuple {
     pub time: i64,
 }
 
-/// By component: the watermarks that tuples saw, for tuples that arrived after a watermark.
+/// By component: the watermarks that tuples saw, for tuples that arrived after a watermark. Tuples
+/// of a spout that were ahead of it are left out, unless a reference reads their watermarks.
 pub type TupleWatermarks = Vec<Vec<TupleWatermark>>;
 
 /// The watermark of a bolt at the time when it executed a tuple.
@@ -169,17 +191,48 @@ impl TupleWatermark {
         fingerprint(values).wrapping_add(input.into())
     }
 
-    /// Returns the entry of a tuple that follows `earlier` equal tuples. `entries` must be sorted.
-    fn find(entries: &[TupleWatermark], tuple: u64, earlier: usize) -> Option<&TupleWatermark> {
-        let entry =
-            entries.get(entries.partition_point(|entry| entry.fingerprint < tuple) + earlier);
-        entry.filter(|entry| entry.fingerprint == tuple)
-    }
-
     /// Whether a tuple with this event time was on time only because a restart reset the watermark.
     /// The timers that had fired by then may have removed state that it needs.
     fn was_late_before_restart(&self, time: i64) -> bool {
         self.watermark < self.lost_watermark && time <= self.lost_watermark
+    }
+}
+
+/// The watermarks that the tuples of one bolt saw in the run.
+#[derive(Clone, Debug)]
+struct SeenWatermarks {
+    sorted: Arc<Vec<TupleWatermark>>,
+    /// At the first entry of each fingerprint: the number of its tuples that have got an entry.
+    taken: Vec<u32>,
+}
+
+impl SeenWatermarks {
+    /// Returns the index of each tuple's entry. Equal tuples get rising watermarks. Those of a spout
+    /// are served from the back, because the ones that were on time have no entries.
+    fn assign(
+        &mut self,
+        inbox: &[QueuedTuple],
+        feeds: &[TaskInput<'_>],
+        emitted: &[&[Value]],
+    ) -> Vec<Option<u32>> {
+        let mut assigned = vec![None; inbox.len()];
+        let is_timed = |at: &usize| feeds[usize::from(inbox[*at].input)].time_field.is_some();
+        let all = 0..if self.sorted.is_empty() { 0 } else { inbox.len() };
+        for at in all.clone().filter(|at| !is_timed(at)).chain(all.rev().filter(is_timed)) {
+            let QueuedTuple { input, arena_offset, arity, .. } = inbox[at];
+            let values = &emitted[feeds[usize::from(input)].from][arena_offset as usize..];
+            let tuple = TupleWatermark::fingerprint_of(input, &values[..usize::from(arity)]);
+            let first = self.sorted.partition_point(|entry| entry.fingerprint < tuple);
+            if self.sorted.get(first).is_none_or(|entry| entry.fingerprint != tuple) {
+                continue;
+            }
+            let equal = self.sorted[first..].partition_point(|entry| entry.fingerprint == tuple);
+            let (mut entries, taken) = (first..first + equal, self.taken[first] as usize);
+            let entry = if is_timed(&at) { entries.nth_back(taken) } else { entries.nth(taken) };
+            assigned[at] = entry.map(|entry| entry as u32);
+            self.taken[first] += 1;
+        }
+        assigned
     }
 }
 
@@ -212,8 +265,12 @@ pub struct ReorderedEvaluator {
     tried_bolt: Option<ComponentId>,
     /// First error of user code. The components that are not behind it go on.
     failure: Option<Failure>,
-    /// Sorted watermarks of the run, when evaluating in event-time order.
-    watermarks: Option<Arc<TupleWatermarks>>,
+    /// By component, when evaluating in event-time order; otherwise empty.
+    watermarks: Vec<SeenWatermarks>,
+    /// The event times that spouts emit now. Timers fire up to their end.
+    slice: RangeInclusive<i64>,
+    /// By partition: the next record, when evaluating partition by partition.
+    positions: Vec<u64>,
 }
 
 /// The index of the component that failed, the record, and the error.
@@ -227,8 +284,7 @@ pub fn fails_alone(
 ) -> Option<(usize, ComponentError)> {
     let log = log.partitions.get(usize::from(root.partition().0))?;
     let record = log.read(root.offset()..log.len().min(root.offset() + 1)).next()?;
-    let mut pass = ReorderedEvaluator::new(dataflow);
-    pass.is_relevant.fill(true);
+    let mut pass = ReorderedEvaluator::new(dataflow).with_sinks();
     pass.run_block(root.partition(), &record);
     pass.into_failure()
 }
@@ -280,8 +336,7 @@ pub fn error_of_bolt(
 /// Returns, by partition, the event times of the tuples that a spout emits, in order.
 pub fn event_times(dataflow: &Arc<Dataflow>, log: &InputLog, spout: &Component) -> Vec<Vec<i64>> {
     let partition_times = |(partition, log): (u16, &PartitionLog)| {
-        let mut pass = ReorderedEvaluator::new(dataflow);
-        pass.is_relevant.fill(true);
+        let mut pass = ReorderedEvaluator::new(dataflow).with_sinks();
         for records in log.read(0..log.len()) {
             pass.run_component(spout, &[], Some((Partition(partition), &records)));
         }
@@ -334,25 +389,45 @@ impl ReorderedEvaluator {
             unread: vec![BTreeSet::new(); components.len()],
             tried_bolt: None,
             failure: None,
-            watermarks: None,
+            watermarks: Vec::new(),
+            slice: i64::MIN..=END,
+            positions: Vec::new(),
         }
     }
 
     /// Keeps only a checksum of a sink's outputs if the run has done so.
-    fn like(mut self, of_run: &[SinkResults]) -> Self {
+    pub(crate) fn like(mut self, of_run: &[SinkResults]) -> Self {
         for (own, of_run) in self.results.iter_mut().zip(of_run) {
             own.outputs_checksum = of_run.outputs_checksum.map(|_| Default::default());
         }
         self
     }
 
-    fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
-        let mut watermarks = watermarks.clone();
-        watermarks.iter_mut().for_each(|times| times.cold_sort());
+    /// Evaluates all components, and not only those that lead to keyed state.
+    pub(crate) fn with_sinks(mut self) -> Self {
         self.is_relevant.fill(true);
-        self.watermarks = Some(Arc::new(watermarks));
-        self.run_by_event_time(log);
         self
+    }
+
+    fn with_watermarks(self, watermarks: &TupleWatermarks) -> Self {
+        let seen = watermarks.iter().cloned().map(|mut entries| {
+            entries.cold_sort();
+            SeenWatermarks { taken: vec![0; entries.len()], sorted: Arc::new(entries) }
+        });
+        ReorderedEvaluator { watermarks: seen.collect(), ..self.with_sinks() }
+    }
+
+    fn by_event_time(self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
+        let mut pass = self.with_watermarks(watermarks);
+        pass.run_by_event_time(log);
+        pass
+    }
+
+    /// Whether nothing has failed, and the comparable sinks have the outputs of a run.
+    fn confirms(&self, actual: &[SinkResults]) -> bool {
+        let mut both = self.results.iter().zip(actual).enumerate();
+        self.failure.is_none()
+            && both.all(|(at, (own, of_run))| !self.is_comparable(at) || own.has_outputs_of(of_run))
     }
 
     /// Whether the result of a component depends on nothing but the records.
@@ -404,8 +479,7 @@ impl ReorderedEvaluator {
             if outputs == 0 {
                 continue;
             }
-            let mut second_pass = ReorderedEvaluator::new(&self.dataflow);
-            second_pass.is_relevant.fill(true);
+            let mut second_pass = ReorderedEvaluator::new(&self.dataflow).with_sinks();
             second_pass.watermarks.clone_from(&self.watermarks);
             second_pass.unread.clone_from(&self.unread);
             second_pass.example =
@@ -418,27 +492,70 @@ impl ReorderedEvaluator {
         }
     }
 
-    /// Evaluates all records, partition by partition.
+    /// Evaluates the remaining records, partition by partition.
     fn run(&mut self, log: &InputLog) {
-        for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-            log.read(0..log.len()).for_each(|records| self.run_block(partition, &records));
+        self.run_until(log, &|partition| log.partitions[partition].len());
+    }
+
+    /// Evaluates the remaining records before the offset `end` of each partition.
+    pub(crate) fn run_until(&mut self, log: &InputLog, end: &dyn Fn(usize) -> u64) {
+        self.positions.resize(log.partitions.len(), 0);
+        for (at, log) in log.partitions.iter().enumerate() {
+            let offsets = self.positions[at]..end(at).max(self.positions[at]);
+            self.positions[at] = offsets.end;
+            log.read(offsets).for_each(|records| self.run_block(Partition(at as u16), &records));
         }
     }
 
     /// Evaluates all records in event-time order. Each component starts when it has all of its
     /// input.
     fn run_by_event_time(&mut self, log: &InputLog) {
+        self.run_slices(log, &TimeSlices::default());
+    }
+
+    /// Runs copies of the spouts to learn the event times. Returns `None` if one slice will do.
+    fn time_slices(&self, log: &InputLog) -> Option<TimeSlices> {
+        let count = time_slices::count_for(log.len())?;
+        let (mut pass, mut blocks) = (self.clone(), Vec::new());
+        for spout in self.dataflow.topology.spouts() {
+            let partitions = (0..=u16::MAX).map(Partition).zip(log.partitions.iter());
+            for (partition, log) in partitions.filter(|(id, _)| spout.partitions.contains(&id.0)) {
+                for records in log.read(0..log.len()) {
+                    pass.run_component(spout, &[], Some((partition, &records)));
+                    let tuples = pass.inboxes.iter_mut().flat_map(|inbox| inbox.drain(..));
+                    let times = Vec::from_iter(tuples.map(|tuple| tuple.time));
+                    blocks.extend(Block::new(spout.id, partition, records.offsets(), &times));
+                    pass.arenas.iter_mut().for_each(Vec::clear);
+                }
+            }
+        }
+        pass.check_comparable().is_ok().then(|| TimeSlices::new(blocks, count))
+    }
+
+    /// Evaluates one slice of event time after the other. Spouts start again for each.
+    fn run_slices(&mut self, log: &InputLog, slices: &TimeSlices) {
         let dataflow = Arc::clone(&self.dataflow);
-        for component in dataflow.topology.in_order() {
-            if component.inputs.is_empty() {
+        self.watermarks.iter_mut().for_each(|seen| seen.taken.fill(0));
+        for slice in slices.ranges() {
+            self.slice = slice;
+            self.arenas.iter_mut().for_each(Vec::clear);
+            for component in dataflow.topology.in_order() {
+                let id = usize::from(component.id.0);
+                if !component.inputs.is_empty() {
+                    self.inboxes[id].cold_sort_by_key(|tuple| tuple.time);
+                    self.run_component(component, &[], None);
+                    continue;
+                }
+                self.code[id] = UserCode::new(component, component.first_task);
+                self.operator_state[id].fill(Value::Null);
                 for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-                    for records in log.read(0..log.len()) {
+                    let needed = slices.offsets(component.id, partition, &self.slice);
+                    let needed = needed.unwrap_or(0..log.len());
+                    let first = if component.has_partition_state { 0 } else { needed.start };
+                    for records in log.read(first..needed.end) {
                         self.run_component(component, &[], Some((partition, &records)));
                     }
                 }
-            } else {
-                self.inboxes[usize::from(component.id.0)].cold_sort_by_key(|tuple| tuple.time);
-                self.run_component(component, &[], None);
             }
         }
     }
@@ -498,7 +615,6 @@ impl ReorderedEvaluator {
             operator_state,
             ..
         } = self;
-        let watermarks = self.watermarks.as_ref();
         let mut arena = std::mem::take(&mut arenas[id]);
         let mut replay = BlockReplay {
             component,
@@ -513,6 +629,7 @@ impl ReorderedEvaluator {
             arena: &mut arena,
             incomparable: &mut self.incomparable[id],
             unread: &self.unread[id],
+            slice: &self.slice,
             root: Root(0),
             time: BEGINNING,
             watermark: BEGINNING,
@@ -536,8 +653,7 @@ impl ReorderedEvaluator {
                     table,
                     operator_state: &mut operator_state[id],
                 };
-                let tuple_watermarks = watermarks.as_ref().map(|lists| &lists[id][..]);
-                replay.run_bolt(task, &inbox, tuple_watermarks, &emitted, dataflow)
+                replay.run_bolt(task, &inbox, self.watermarks.get_mut(id), &emitted, dataflow)
             }
             UserCode::Sink => {
                 let example = self.example.as_mut().filter(|(sink, ..)| *sink == id);
@@ -592,6 +708,7 @@ struct BlockReplay<'a> {
     arena: &'a mut Vec<Value>,
     incomparable: &'a mut Option<Skipped>,
     unread: &'a BTreeSet<Root>,
+    slice: &'a RangeInclusive<i64>,
     fires_processing_timers: bool,
     /// Root of the tuple being executed.
     root: Root,
@@ -637,7 +754,7 @@ impl BlockReplay<'_> {
         &mut self,
         BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
         inbox: &[QueuedTuple],
-        watermarks: Option<&[TupleWatermark]>,
+        watermarks: Option<&mut SeenWatermarks>,
         emitted: &[&'v [Value]],
         dataflow: &'v Dataflow,
     ) -> Result<(), (Root, ComponentError)> {
@@ -645,27 +762,24 @@ impl BlockReplay<'_> {
         if let Some(table) = &table {
             table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
         }
-        let mut occurrences: BTreeMap<u64, usize> = BTreeMap::new();
+        let watermarks = watermarks.map(|seen| (seen.assign(inbox, &feeds, emitted), &seen.sorted));
         // With event time, a timer may fire between any two tuples, so runs have length 1.
-        for run in inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none()) {
-            let QueuedTuple { input, time, arena_offset, arity, .. } = run[0];
+        let runs = inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none());
+        for (nth, run) in runs.enumerate() {
+            let QueuedTuple { input, time, .. } = run[0];
             let feed = &feeds[usize::from(input)];
-            if let Some(entries) = watermarks {
+            if let Some((assigned, entries)) = &watermarks {
                 self.fire_timers(
                     bolt,
                     table.as_deref_mut(),
                     operator_state,
                     time.saturating_sub(1),
                 )?;
-                let values = &emitted[feed.from][arena_offset as usize..][..usize::from(arity)];
-                let tuple = TupleWatermark::fingerprint_of(input, values);
-                let count = occurrences.entry(tuple).or_default();
-                let entry = TupleWatermark::find(entries, tuple, *count);
+                let entry = assigned[nth].map(|at| &entries[at as usize]);
                 if entry.is_some_and(|entry| entry.was_late_before_restart(time)) {
                     *self.incomparable = Some(Skipped::EventTimeLost);
                 }
                 let recorded = entry.map_or(BEGINNING, |entry| entry.watermark);
-                *count += 1;
                 (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
             }
             let table = table.as_deref_mut().filter(|_| feed.is_keyed);
@@ -680,7 +794,7 @@ impl BlockReplay<'_> {
             }
         }
         match watermarks {
-            Some(_) => self.fire_timers(bolt, table, operator_state, END),
+            Some(_) => self.fire_timers(bolt, table, operator_state, *self.slice.end()),
             None => Ok(()),
         }
     }
@@ -740,16 +854,17 @@ impl BlockReplay<'_> {
         until: i64,
     ) -> Result<bool, (Root, ComponentError)> {
         let slot = self.component.timing.timer_slot.unwrap_or_default();
-        let Some((at, hash, key)) = table.next_timer(domain, until, 0..table.group_count()) else {
+        let (groups, mut key) = (0..table.group_count(), Vec::new());
+        let Some((at, found)) = table.pop_timer(domain, until, groups, &mut key) else {
             return Ok(false);
         };
         if domain == TimeDomain::Event {
             (self.time, self.watermark) = (at, at);
         }
-        let outcome = table.with_row(hash, &key, |mut row| {
+        let outcome = table.change(found, |mut row| {
             row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
             let mut execution = Execution::new(&mut *self, Some(row), operator_state);
-            (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
+            (true, bolt.on_timer(&Timer { domain, at, key: found.key }, &mut execution))
         });
         outcome.map(|()| true).map_err(|error| (self.root, error))
     }
@@ -793,6 +908,7 @@ impl BlockReplay<'_> {
             root,
             time,
             event_time_error,
+            slice,
             ..
         } = &mut *self;
         if let Some(WatermarkSource { field, .. }) =
@@ -802,6 +918,9 @@ impl BlockReplay<'_> {
                 Value::Int(event_time) => *time = *event_time,
                 other => *event_time_error = Some(component.no_event_time(other)),
             }
+        }
+        if component.inputs.is_empty() && !slice.contains(&*time) {
+            return;
         }
         let (root, arena_offset, arity, time) =
             (*root, arena.len() as u32, values.len() as u16, *time);

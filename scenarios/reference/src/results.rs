@@ -116,6 +116,9 @@ impl SinkResults {
         rows.find(|(other, _)| other == row).map_or(0, |(_, times)| *times)
     }
 
+    pub(crate) fn has_outputs_of(&self, other: &SinkResults) -> bool {
+        self.outputs_checksum == other.outputs_checksum && self.outputs == other.outputs
+    }
     /// Returns the number of entries that are missing or different in `other`.
     pub(crate) fn missing_in(&self, other: &SinkResults) -> u64 {
         self.differing(other).count() as u64

@@ -59,6 +59,8 @@ pub(crate) struct TaskInput<'a> {
     pub(crate) is_keyed: bool,
     pub(crate) key_fields: &'a [u16],
     pub(crate) carries_watermarks: bool,
+    /// The field with the event time, if the input is the timed stream of a spout.
+    pub(crate) time_field: Option<usize>,
     /// The fields that all tuples of the input have in common.
     template: Tuple<'a>,
 }
@@ -70,7 +72,13 @@ impl<'a> TaskInput<'a> {
             let Stream { fields, name: stream, .. } =
                 &topology.component(input.from).streams[usize::from(input.stream.0)];
             let (source, root, id) = (input.from, Root(0), MessageId::default());
+            let timed = topology
+                .component(source)
+                .timing
+                .source
+                .filter(|timed| timed.stream == input.stream);
             TaskInput {
+                time_field: timed.map(|timed| usize::from(timed.field)),
                 from: usize::from(source.0),
                 is_keyed: matches!(input.grouping, Grouping::Fields(_)),
                 key_fields: key_fields(&input.grouping),

@@ -42,8 +42,17 @@ enum Bound {
 /// An event that waits for its comparison with the baseline.
 #[derive(Clone, Copy, Debug)]
 enum Deferred {
-    Execution { now: Instant, component: ComponentId, arrival: Instant },
-    Output { now: Instant, sink: ComponentId, is_transaction: bool, arrival: Option<Instant> },
+    Execution {
+        now: Instant,
+        component: ComponentId,
+        arrival: Instant,
+    },
+    Output {
+        now: Instant,
+        sink: ComponentId,
+        is_transaction: bool,
+        arrival: Option<Instant>,
+    },
     /// The time of the last failure, for the following events.
     Failure(Option<Instant>),
 }
@@ -171,7 +180,7 @@ impl Timeliness {
         Timeliness {
             baseline: None,
             recorded: Baseline { executions: empty.clone(), outputs: empty, ..Baseline::default() },
- deferred: None,
+            deferred: None,
             bucket_width: (NEIGHBOURHOOD + interval).scale(1, BUCKETS),
             max_checkpoint_wait: interval,
             mechanism: scenario.recovery,

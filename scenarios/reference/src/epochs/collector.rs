@@ -13,7 +13,7 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep, copy_state};
 use stormglass_verdict::expectations::Expectations;
 use stormglass_verdict::finding::{ElementKind, StreamElement, TupleId};
 
-use crate::dataflow::{ComponentRouting, FastPath, KeyGroupAssigner, Outlet, hash_fields, owner};
+use crate::dataflow::{ComponentRouting, KeyGroupAssigner, Outlet, hash_fields, owner};
 use crate::event_time::LateEntry;
 use crate::grouping::{ExpectedTargets, GroupingRouter};
 use crate::order_free::QueuedTuple;
@@ -253,11 +253,13 @@ impl ExecutionHost for OracleCollector<'_> {
 
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        let is_plain =
-            stream == Some(0) && direct.is_none() && self.digest.is_none() && self.step.is_none();
-        match self.emitter.routing.fast_path {
-            FastPath::ByKey(field) if is_plain => self.send_by_key(field, values),
-            FastPath::Shuffle if is_plain => self.send_shuffled(values),
+        let routing = self.emitter.routing;
+        let is_plain = stream == routing.default_stream
+            && direct.is_none()
+            && self.digest.is_none()
+            && self.step.is_none();
+        match routing.plain_outlet {
+            Some(nth) if is_plain => self.send_plain(nth, values),
             _ => self.send_to_each(stream, direct, values),
         }
     }
@@ -335,35 +337,39 @@ impl<'a> OracleCollector<'a> {
         }
     }
 
-    /// Sends a tuple over the only outlet, to the owner of its key.
-    #[inline(never)]
-    fn send_by_key(&mut self, field: u16, values: &[Value]) {
-        let Emitter { routing, assigner, .. } = self.emitter;
-        let hash = hash_fields(values, &[field]);
-        let index = owner(assigner.group(hash), routing.outlets[0].tasks, assigner.groups);
-        self.send_to(index, hash, values);
-    }
-
-    /// Sends a tuple over the only outlet, which has a shuffle grouping.
-    #[inline(never)]
-    fn send_shuffled(&mut self, values: &[Value]) {
-        let [GroupingRouter::Shuffle(shuffle)] = self.emitter.routers else {
-            unreachable!("it shuffles")
-        };
-        let index = shuffle.next_target();
-        self.send_to(index, 0, values);
-    }
-
+    /// Sends a tuple over the [`ComponentRouting::plain_outlet`].
     #[inline(always)]
-    fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
-        let (outlet, fingerprint_only) =
-            (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
+    fn send_plain(&mut self, nth: usize, values: &[Value]) {
+        let Emitter { routing, assigner, .. } = self.emitter;
+        let outlet = &routing.outlets[nth];
+        let (index, hash) = if let Grouping::Fields(fields) = &outlet.grouping {
+            let hash = hash_fields(values, fields);
+            (owner(assigner.group(hash), outlet.tasks, assigner.groups), hash)
+        } else if let (Grouping::Shuffle, GroupingRouter::Shuffle(shuffle)) =
+            (&outlet.grouping, &mut self.emitter.routers[nth])
+        {
+            (shuffle.next_target(), 0)
+        } else {
+            (0, 0)
+        };
+        self.note_event_time(outlet.stream, values);
+        let fingerprint_only = routing.fingerprint_only[usize::from(outlet.stream)];
         let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
-        self.streams_used |= 1;
+        self.streams_used |= 1 << (outlet.stream % 64);
         let channel = &mut self.emitter.channels[channel_index(outlet, self.emitter.index, index)];
         channel.sent.push(SentTuple { root, child, arity, contents, kind, input: outlet.input });
+    }
+
+    #[inline(always)]
+    fn note_event_time(&mut self, stream: u16, values: &[Value]) {
+        if let Some(WatermarkSource { stream: timed_stream, field, .. }) =
+            self.emitter.component.timing.source
+            && timed_stream.0 == stream
+        {
+            self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());
+        }
     }
 
     #[inline(always)]
@@ -387,12 +393,7 @@ impl<'a> OracleCollector<'a> {
         if stream == self.emitter.routing.late_stream {
             self.record_late(values);
         }
-        if let Some(WatermarkSource { stream: timed_stream, field, .. }) =
-            self.emitter.component.timing.source
-            && timed_stream.0 == stream
-        {
-            self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());
-        }
+        self.note_event_time(stream, values);
         let routing = self.emitter.routing;
         let contents =
             store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);

@@ -278,8 +278,8 @@ impl Oracle {
                 let shadow = instance.shadow.as_mut().filter(|_| !replay.component.is_hosted());
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
-                    let compares = topology.has_commutative_outputs()
-                        || topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks());
+                    let compares =
+                        topology.has_commutative_outputs() || replay.reference_reads_watermarks();
                     compares && replay.component.timing.watermark_slot.is_some()
                 });
                 replay.replay_bolt(task, shadow, &scratch.arenas, watermarks, &mut out)?;
@@ -524,15 +524,22 @@ impl EpochReplay<'_> {
                             .as_mut()
                             .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
                         {
-                            recorded.extend(inputs.clone().map(|(entry, sent)| {
-                                TupleWatermark::new(
-                                    entry.root,
-                                    sent.input,
-                                    sent.values(arena),
-                                    out.watermark,
-                                    lost_watermark,
-                                )
-                            }));
+                            let time_field =
+                                feed.time_field.filter(|_| !self.reference_reads_watermarks());
+                            let highest = out.watermark.max(lost_watermark);
+                            for (entry, sent) in inputs.clone() {
+                                let values = sent.values(arena);
+                                let time = time_field.and_then(|field| values[field].as_int());
+                                if time.is_none_or(|time| time <= highest) {
+                                    recorded.push(TupleWatermark::new(
+                                        entry.root,
+                                        sent.input,
+                                        values,
+                                        out.watermark,
+                                        lost_watermark,
+                                    ));
+                                }
+                            }
                         }
                         shadow.take_if(|shadow| shadow.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.is_keyed);
@@ -690,8 +697,7 @@ impl EpochReplay<'_> {
         {
             let groups =
                 owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
-            table.has_late_timer_input |=
-                table.next_timer(TimeDomain::Event, before, groups).is_some();
+            table.has_late_timer_input |= table.has_timer(TimeDomain::Event, before, groups);
         }
         let until = now.map(|now| (TimeDomain::Event, now));
         let (outcome, undeclared) = self.fire_timers(until, None, table, operator_state, out, bolt);
@@ -741,25 +747,27 @@ impl EpochReplay<'_> {
             table.prefetch_timers(domain, until, &owned);
         }
         let (mut outcome, mut undeclared) = (Ok(()), None);
-        let input_kind = out.kind;
+        let (input_kind, mut key_buffer) = (out.kind, Vec::new());
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()
-            && let Some((at, hash, key)) = table.next_timer(domain, until, owned.clone())
+            && let Some((at, found)) =
+                table.pop_timer(domain, until, owned.clone(), &mut key_buffer)
         {
+            let key = found.key;
             let slot = self.component.timing.timer_slot.unwrap_or_default();
             if domain == TimeDomain::Event && at <= table.lost_watermark {
-                table.refired_timers.push((at, key.clone()));
+                table.refired_timers.push((at, key.to_vec()));
             }
             if domain == TimeDomain::Event {
                 out.kind = ElementKind::TimerResult(at);
             }
-            table.with_row(hash, &key, |mut row| {
+            table.change(found, |mut row| {
                 row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
                 let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));
-                outcome = execution
-                    .step(describe, |cx| bolt.on_timer(&Timer { domain, at, key: &key }, cx));
+                outcome =
+                    execution.step(describe, |cx| bolt.on_timer(&Timer { domain, at, key }, cx));
                 (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
                 (true, ())
             });
@@ -774,6 +782,10 @@ impl EpochReplay<'_> {
             Some(row) if row == read.row => Ok(()),
             _ => Err(self.read_violation(read)),
         }
+    }
+
+    fn reference_reads_watermarks(&self) -> bool {
+        self.dataflow.topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks())
     }
 
     /// Returns the reference computation of this sink's table, if there is one.
@@ -804,7 +816,7 @@ impl EpochReplay<'_> {
                         (sent.root, sent.child, fingerprint(sent.values(arena)))
                     }
                 }));
-                if let Some(whole) = reference {
+                if let (Some(whole), TupleContents::Values { .. }) = (reference, run[0].contents) {
                     run.iter().for_each(|sent| results.apply_output(whole, sent.values(arena)));
                 }
             }

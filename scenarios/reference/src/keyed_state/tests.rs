@@ -45,14 +45,13 @@ fn row(value: i64) -> Vec<Value> {
 /// By key group: the rows, ordered by key.
 type Model = Vec<BTreeMap<Vec<Value>, Vec<Value>>>;
 
-/// Encodes a key group from scratch.
-fn encode_group(rows: &BTreeMap<Vec<Value>, Vec<Value>>) -> Vec<u8> {
-    let mut out = (rows.len() as u32).to_le_bytes().to_vec();
-    for values in rows.iter().flat_map(|(key, row)| [key, row]) {
+fn row_checksum((key, cells): (&Vec<Value>, &Vec<Value>)) -> u64 {
+    let mut out = Vec::new();
+    for values in [key, cells] {
         out.extend((values.len() as u16).to_le_bytes());
         values.iter().for_each(|value| value.encode(&mut out));
     }
-    out
+    hash::checksum(&out)
 }
 
 fn set(target: KeyRow<'_>, row: Option<&[Value]>) -> (bool, ()) {
@@ -83,8 +82,8 @@ proptest! {
             match step {
                 Step::Change(number, value) => change(&mut table, &mut model, number, value),
                 Step::Compare => for (group, rows) in (0..).zip(&model) {
-                    let expected = (rows.len() as u32, hash::checksum(&encode_group(rows)));
-                    prop_assert_eq!(table.group_fingerprint(group), expected);
+                    let sum = rows.iter().map(row_checksum).fold(0, u64::wrapping_add);
+                    prop_assert_eq!(table.group_fingerprint(group), (rows.len() as u32, sum));
                 },
             }
         }

@@ -32,9 +32,9 @@ use stormglass_reference::epochs::{self, Oracle, ReopenedWindow};
 use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, TransactionKey};
 use stormglass_reference::history::History;
 use stormglass_reference::order_free;
-use stormglass_reference::results::SinkResults;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
 use stormglass_verdict::pending::Pending;
@@ -657,10 +657,7 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn keep_only_checksums(&mut self) {
-        let topology = &self.dataflow.topology;
-        for sink in topology.sinks() {
-            self.oracle.results[usize::from(sink.id.0)] = SinkResults::checksums(topology, sink);
-        }
+        self.oracle.keep_only_checksums(JobOracle::of(&self.dataflow.topology).is_some());
     }
 
     fn history_mut(&mut self) -> Option<&mut History> {
