@@ -274,7 +274,7 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
     }
     let mut registry = registry.clone();
     if cli.allow_programs {
-        registry = registry.with_programs(Programs::Allowed);
+        registry = registry.with_programs(Programs::allowed());
     }
     if let Some(folder) = &cli.flink {
         registry = registry.with_flink(folder.clone());
@@ -365,7 +365,7 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
                 || has_programs && files::project::is_only_sql(name, &of_project)
         };
         if !names.is_empty() && names.iter().all(may_start) {
-            registry = registry.with_programs(Programs::Allowed);
+            registry = registry.with_programs(Programs::allowed());
         }
         // Cases and run folders record these arguments as settings.
         script.add_settings(names.first(), settings, &registry)?;

@@ -279,7 +279,7 @@ pub(crate) fn note_missing_secrets(scenario: &Scenario, registry: &Registry) {
     let Some(topology) = scenario.origin.document().and_then(|tree| tree.find("topology")) else {
         return;
     };
-    if !matches!(registry.programs(), Programs::Allowed) {
+    if !matches!(registry.programs(), Programs::Allowed(_)) {
         return;
     }
     let keys = ["storm", "components", "jar.arguments", "jar.options"];

@@ -101,7 +101,8 @@ impl Simulation {
     pub fn set(name: &str, settings: &[&str]) -> Simulation {
         let settings = Vec::from_iter(settings.iter().copied().map(Into::into));
         let (scenario, files) = or_panic(files::load_scenario(name, &settings));
-        let programs = if files::jar::is_jar(name) { Programs::Allowed } else { Programs::Refused };
+        let programs =
+            if files::jar::is_jar(name) { Programs::allowed() } else { Programs::Refused };
         Simulation {
             name: name.to_string(),
             scenario: Arc::new(scenario),

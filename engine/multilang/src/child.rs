@@ -8,9 +8,13 @@ use std::sync::Arc;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 
-use crate::process::ChildProcess;
-use crate::protocol::{Answer, ChildFailure, Connection, FRAMING, Request, last_lines};
+use crate::fork_server::lock;
+use crate::pool::{ChildPool, Interpreter, Invocation, Lease};
+use crate::protocol::{Answer, ChildFailure, Connection, Request, Turn, last_lines};
 use crate::secrets::Secrets;
+
+/// Number of requests that a pure child receives at once when it repeats a dialogue.
+const TURNS_AHEAD: usize = 256;
 
 /// The source of the answers of children.
 #[derive(Clone, Debug, Default)]
@@ -18,12 +22,24 @@ pub enum Programs {
     /// No program may start.
     #[default]
     Refused,
-    Allowed,
+    Allowed(ChildPool),
     /// The answers of an earlier run, by a fingerprint of all requests up to theirs.
     Recorded(Arc<BTreeMap<String, String>>),
 }
 
 impl Programs {
+    /// Allows programs. The runs with copies of this value share a [`ChildPool`].
+    pub fn allowed() -> Programs {
+        Programs::Allowed(ChildPool::default())
+    }
+
+    /// Returns the source for the job that consists of these programs.
+    #[must_use]
+    pub fn for_job(&self, all: &[ChildProgram]) -> Programs {
+        let Programs::Allowed(pool) = self else { return self.clone() };
+        Programs::Allowed(pool.for_job(all.iter().map(ChildProgram::invocation).collect()))
+    }
+
     /// Reads the lines of [`ChildJournal::answers`](crate::ChildJournal::answers).
     pub fn recorded(lines: &[String]) -> Programs {
         let pairs = lines.iter().filter_map(|line| line.split_once(' '));
@@ -64,19 +80,26 @@ impl fmt::Display for ChildProgram {
 }
 
 impl ChildProgram {
-    fn start(&self) -> Result<Connection, String> {
-        let name = self.command.first().map_or("", String::as_str);
-        if !matches!(self.programs, Programs::Allowed) {
-            return Err(format!("`{name}` may not be started: add --allow-programs"));
+    fn name(&self) -> &str {
+        self.command.first().map_or("", String::as_str)
+    }
+
+    fn invocation(&self) -> Invocation {
+        let ChildProgram { command, env, folder, timeout, secrets, .. } = self.clone();
+        Invocation { command, env, folder, timeout, secrets }
+    }
+
+    fn lease(&self) -> Result<Lease, String> {
+        match &self.programs {
+            Programs::Allowed(pool) => Ok(pool.lease(self.invocation(), self.seed)),
+            _ => Err(format!("`{}` may not be started: add --allow-programs", self.name())),
         }
-        let seeds = [("PYTHONHASHSEED", self.seed % (1 << 32)), ("STORMGLASS_SEED", self.seed)];
-        let seeds = seeds.map(|(name, seed)| (name.to_string(), seed.to_string()));
-        let mut secrets = self.secrets.clone();
-        let command = Vec::from_iter(self.command.iter().map(|word| secrets.reveal(word)));
-        let own = self.env.iter().map(|(name, value)| (name.clone(), secrets.reveal(value)));
-        let env = seeds.into_iter().chain(own).collect();
-        match ChildProcess::start(&command, &env, &self.folder, FRAMING) {
-            Ok(process) => Ok(Connection::new(process, self.timeout, secrets)),
+    }
+
+    fn start(&self, interpreter: Interpreter) -> Result<Connection, String> {
+        let name = self.name();
+        match self.lease()?.start(interpreter) {
+            Ok(connection) => Ok(connection),
             Err(error) if error.kind() == std::io::ErrorKind::Unsupported => Err(format!(
                 "`{name}` cannot be started: spouts, bolts and functions in other languages need \
                  Linux or macOS; on Windows, use WSL"
@@ -86,20 +109,6 @@ impl ChildProgram {
                 PathBuf::from(".").join(&self.folder).display()
             )),
         }
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct Turn {
-    pub(crate) request: Request,
-    pub(crate) answers: Vec<Answer>,
-    /// Logs may hold the real time, so they are neither compared nor recorded in cases.
-    pub(crate) logs: Vec<String>,
-}
-
-impl Turn {
-    pub(crate) fn failure(&self) -> Option<&ChildFailure> {
-        if let Answer::Broken(why) = self.answers.last()? { Some(why) } else { None }
     }
 }
 
@@ -131,15 +140,15 @@ pub(crate) struct Dialogue {
 }
 
 impl Dialogue {
-    /// Starts a process, and repeats at least this number of turns with it.
-    fn repeat(&self, turns: usize) -> Result<Connection, String> {
-        let mut connection = self.program.start()?;
-        let is_wanted = |(at, turn): &(usize, &Arc<Turn>)| {
-            *at < turns || matches!(turn.request, Request::Tasks(_))
-        };
-        for (_, turn) in self.turns.iter().enumerate().take_while(is_wanted) {
-            let first = &turn.answers;
-            let (second, _logs) = connection.exchange(&turn.request);
+    /// Starts a process, and repeats this number of turns with it.
+    fn repeat(&self, turns: usize, interpreter: Interpreter) -> Result<Connection, String> {
+        let mut connection = self.program.start(interpreter)?;
+        for (at, turn) in self.turns[..turns].iter().enumerate() {
+            if at % TURNS_AHEAD == 0 {
+                connection.send_ahead(&self.turns[at..turns.min(at + TURNS_AHEAD)]);
+            }
+            let (first, second) =
+                (&turn.answers, connection.exchange(turn.request.clone()).answers);
             let differs = |at: &usize| match (first.get(*at), second.get(*at)) {
                 // The last output may hold the time.
                 (Some(Answer::Broken(_)), Some(Answer::Broken(_))) => false,
@@ -160,8 +169,27 @@ impl Dialogue {
     /// Checks that a second child gives the same answers in the first turns, and is then silent for
     /// the time of `patience`.
     pub(crate) fn verify(&self, turns: usize, patience: Span) -> Result<(), String> {
-        match self.repeat(turns)?.listen(patience) {
-            None => Ok(()),
+        let is_wanted = |(at, turn): &(usize, &Arc<Turn>)| {
+            *at < turns || matches!(turn.request, Request::Tasks(_))
+        };
+        let turns = self.turns.iter().enumerate().take_while(is_wanted).count();
+        let lease = self.program.lease()?;
+        let shared = lease.tree.as_ref().and_then(|tree| {
+            let end = self.turns[..turns]
+                .iter()
+                .try_fold(0, |node, turn| lock(tree).insert(node, turn))?;
+            Some((tree, (end, patience)))
+        });
+        if shared.is_some_and(|(tree, check)| lock(tree).verified.contains(&check)) {
+            return Ok(());
+        }
+        match self.repeat(turns, Interpreter::Second)?.listen(patience) {
+            None => {
+                if let Some((tree, check)) = shared {
+                    lock(tree).verified.insert(check);
+                }
+                Ok(())
+            }
             late => Err(format!(
                 "the child {} outside of its turn, by a timer or in the background; do that on a \
                  tick",
@@ -179,18 +207,28 @@ impl Dialogue {
     }
 }
 
-/// A child. Dropping it kills its process, and a copy starts another when it is first asked.
+/// A child. Its process starts with the first request whose answers are not known, also in a copy.
+/// Dropping the child kills it.
 #[derive(Debug)]
 pub(crate) struct Child {
     pub(crate) dialogue: Dialogue,
     connection: Option<Connection>,
+    lease: Option<Lease>,
+    /// Position in the tree of the lease, until the dialogue leaves it.
+    node: Option<usize>,
     /// Key of the last turn, if the answers are recorded.
     key: String,
 }
 
 impl Clone for Child {
     fn clone(&self) -> Child {
-        Child { dialogue: self.dialogue.clone(), connection: None, key: self.key.clone() }
+        Child {
+            dialogue: self.dialogue.clone(),
+            connection: None,
+            lease: self.lease.clone(),
+            node: self.node,
+            key: self.key.clone(),
+        }
     }
 }
 
@@ -199,33 +237,56 @@ impl Child {
         Child {
             dialogue: Dialogue { program, turns: Vec::new() },
             connection: None,
+            lease: None,
+            node: Some(0),
             key: String::new(),
         }
     }
 
     /// Takes a turn. A child that has failed repeats its failure.
     pub(crate) fn ask(&mut self, request: Request) -> Arc<Turn> {
-        let (answers, logs) =
-            self.exchange(&request).unwrap_or_else(|why| (vec![Answer::Broken(why)], Vec::new()));
-        let turn = Arc::new(Turn { request, answers, logs });
+        let turn = self
+            .exchange(&request)
+            .unwrap_or_else(|why| Arc::new(Turn::new(request, vec![Answer::Broken(why)])));
         self.dialogue.turns.push(Arc::clone(&turn));
         turn
     }
 
-    fn exchange(&mut self, request: &Request) -> Result<(Vec<Answer>, Vec<String>), ChildFailure> {
-        if let Some(why) = self.dialogue.turns.last().and_then(|turn| turn.failure()) {
+    fn exchange(&mut self, request: &Request) -> Result<Arc<Turn>, ChildFailure> {
+        let Dialogue { program, turns } = &self.dialogue;
+        if let Some(why) = turns.last().and_then(|turn| turn.failure()) {
             return Err(why.clone());
         }
-        if let Programs::Recorded(recorded) = &self.dialogue.program.programs {
+        if let Programs::Recorded(recorded) = &program.programs {
             self.key = next_key(&self.key, request);
             let answers = recorded.get(&self.key).and_then(|json| serde_json::from_str(json).ok());
             let why = "the run has left the answers that the case records: add --allow-programs";
-            return Ok((answers.ok_or_else(|| why.to_string())?, Vec::new()));
+            return Ok(Arc::new(Turn::new(
+                request.clone(),
+                answers.ok_or_else(|| why.to_string())?,
+            )));
         }
+        let lease = match &mut self.lease {
+            Some(lease) => lease,
+            None => self.lease.insert(program.lease()?),
+        };
+        let position = lease.tree.as_ref().zip(self.node);
+        let is_stateless = position.is_some_and(|(tree, _)| lock(tree).is_stateless(request));
+        if (is_stateless || self.connection.is_none())
+            && let Some((node, turn)) =
+                position.and_then(|(tree, node)| lock(tree).next(node, request))
+        {
+            self.node = Some(node);
+            return Ok(turn);
+        }
+        // The first turn is the handshake.
+        let history = if is_stateless { 1 } else { turns.len() };
         let connection = match &mut self.connection {
             Some(connection) => connection,
-            None => self.connection.insert(self.dialogue.repeat(usize::MAX)?),
+            None => self.connection.insert(self.dialogue.repeat(history, Interpreter::First)?),
         };
-        Ok(connection.exchange(request))
+        let turn = Arc::new(connection.exchange(request.clone()));
+        self.node = position.and_then(|(tree, node)| lock(tree).insert(node, &turn));
+        Ok(turn)
     }
 }

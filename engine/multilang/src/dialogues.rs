@@ -9,9 +9,9 @@ use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::child::{ChildProgram, Dialogue, Programs, Turn};
+use crate::child::{ChildProgram, Dialogue, Programs};
 use crate::function::PythonFile;
-use crate::protocol::{Answer, ERROR_PREFIX, Request, last_lines};
+use crate::protocol::{Answer, ERROR_PREFIX, Request, Turn, last_lines};
 
 /// Number of turns that a second child repeats, unless it repeats all.
 const BRIEF_TURNS: usize = 2_000;
@@ -191,7 +191,7 @@ impl ChildJournal {
             (has_failed, dialogue.turns.len())
         });
         let can_start =
-            |dialogue: &&Dialogue| matches!(dialogue.program.programs, Programs::Allowed);
+            |dialogue: &&Dialogue| matches!(dialogue.program.programs, Programs::Allowed(_));
         let Some(dialogue) = chosen.filter(can_start) else { return Ok(()) };
         let is_mute = dialogue.turns.iter().all(|turn| turn.answers.is_empty());
         let result = match extent {

@@ -3,12 +3,13 @@
 #![allow(clippy::disallowed_types, reason = "the order of pure calls has no effect on a run")]
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde_json::value::RawValue;
 
-use crate::child::{Child, ChildProgram, Dialogue, Turn};
-use crate::protocol::{Answer, Request, last_lines};
+use crate::child::{Child, ChildProgram, Dialogue};
+use crate::fork_server::lock;
+use crate::protocol::{Answer, Request, Turn, last_lines};
 use crate::values::quoted;
 
 /// A Python file with functions. They must be pure: each distinct call is sent once.
@@ -36,12 +37,8 @@ impl PythonFile {
         PythonFile { name, calls: Mutex::new(calls) }
     }
 
-    fn calls(&self) -> MutexGuard<'_, Calls> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn dialogue(&self) -> Dialogue {
-        self.calls().child.dialogue.clone()
+        lock(&self.calls).child.dialogue.clone()
     }
 
     /// Returns the SQL type of each function that declares one. That of a table function is an
@@ -61,7 +58,7 @@ impl PythonFile {
     /// # Errors
     /// If the function raises an exception, does not return, or gives two results for one call.
     pub fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
-        let Calls { child, known } = &mut *self.calls();
+        let Calls { child, known } = &mut *lock(&self.calls);
         let file = quoted(&self.name);
         if known.is_empty() {
             child.ask(Request::Handshake(format!("\"file\":{file}")));

@@ -9,6 +9,7 @@
 //!   children that outlive this process. On other systems `unsupported` refuses to start a child.
 //! * `secrets` has the values that only programs receive.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
+//! * `pool` has the work that runs share: the answers of pure programs, and each `fork_server`.
 //! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
 //! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
 //! * `function` calls functions of a Python file.
@@ -16,8 +17,10 @@
 mod causes;
 mod child;
 mod dialogues;
+mod fork_server;
 mod function;
 mod handshake;
+mod pool;
 pub mod process;
 mod protocol;
 #[cfg(unix)]
@@ -35,6 +38,7 @@ pub use child::{ChildProgram, Programs};
 pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
 pub use function::PythonFile;
 pub use handshake::StormJob;
+pub use pool::ChildPool;
 pub use protocol::ChildFailure;
 pub use secrets::Secrets;
 pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};

@@ -35,10 +35,24 @@ pub struct Framing {
     pub max_turn_megabytes: usize,
 }
 
+/// A process that has forked a child for this one.
+pub(crate) trait Parent: std::fmt::Debug + Send + Sync {
+    /// Waits for the end of the child, and returns the status of `waitpid`.
+    fn wait(&self, id: u32) -> Option<i32>;
+}
+
+#[derive(Debug)]
+enum ProcessState {
+    Spawned(Child),
+    Forked(Box<dyn Parent>),
+    Ended(Option<ExitStatus>),
+}
+
 /// A child that is killed, with its descendants, when it is dropped or this process ends.
 #[derive(Debug)]
 pub struct ChildProcess {
-    child: Child,
+    pub(crate) id: u32,
+    state: ProcessState,
     framing: Framing,
     pub(crate) pid_dir: PathBuf,
     stdin: ChildStdin,
@@ -49,10 +63,9 @@ pub struct ChildProcess {
     output: Vec<u8>,
     /// Number of bytes of `output` that were returned as lines.
     consumed: usize,
-    errors: Vec<u8>,
+    pub(crate) errors: Vec<u8>,
     deadline: Instant,
     turn_bytes: usize,
-    status: Option<ExitStatus>,
 }
 
 /// Returns a private folder that is removed when this process ends, even by `SIGKILL`.
@@ -86,11 +99,38 @@ impl ChildProcess {
         command.args(arguments).envs(env).current_dir(Path::new(".").join(folder));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let (mut child, pid_dir) = system::spawn(&mut command)?;
+        let pipes = (
+            child.stdin.take().expect("it is piped"),
+            child.stdout.take().expect("it is piped"),
+            child.stderr.take().expect("it is piped"),
+        );
+        ChildProcess::new(child.id(), ProcessState::Spawned(child), pid_dir, pipes, framing)
+    }
+
+    /// Takes over a child of `parent`. `fork` receives the descriptors for its standard streams,
+    /// and returns its id, which is also that of its process group.
+    pub(crate) fn adopt(
+        parent: Box<dyn Parent>,
+        fork: impl FnOnce([i32; 3]) -> Option<u32>,
+        framing: Framing,
+    ) -> Option<ChildProcess> {
+        let (id, pid_dir, pipes) = system::adopt(fork)?;
+        ChildProcess::new(id, ProcessState::Forked(parent), pid_dir, pipes, framing).ok()
+    }
+
+    fn new(
+        id: u32,
+        state: ProcessState,
+        pid_dir: PathBuf,
+        (stdin, stdout, stderr): (ChildStdin, ChildStdout, ChildStderr),
+        framing: Framing,
+    ) -> io::Result<ChildProcess> {
         let process = ChildProcess {
-            stdin: child.stdin.take().expect("it is piped"),
-            stdout: child.stdout.take(),
-            stderr: child.stderr.take(),
-            child,
+            id,
+            state,
+            stdin,
+            stdout: Some(stdout),
+            stderr: Some(stderr),
             framing,
             pid_dir,
             unsent: Vec::new(),
@@ -99,7 +139,6 @@ impl ChildProcess {
             errors: Vec::new(),
             deadline: Instant::now(),
             turn_bytes: 0,
-            status: None,
         };
         system::set_nonblocking(&process.stdin)?;
         Ok(process)
@@ -178,11 +217,19 @@ impl ChildProcess {
 
     /// Kills the child and its descendants. The id of the group is reserved until the wait.
     pub fn kill(&mut self) -> Option<ExitStatus> {
-        if self.status.is_none() {
-            system::kill(&mut self.child);
-            self.status = self.child.wait().ok();
-        }
-        self.status
+        let status = match &mut self.state {
+            ProcessState::Spawned(child) => {
+                system::kill(self.id);
+                child.wait().ok()
+            }
+            ProcessState::Forked(parent) => {
+                system::kill(self.id);
+                parent.wait(self.id).map(system::exit_status)
+            }
+            ProcessState::Ended(status) => *status,
+        };
+        self.state = ProcessState::Ended(status);
+        status
     }
 }
 

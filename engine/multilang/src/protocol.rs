@@ -2,9 +2,10 @@
 //!
 //! A spout ends each turn with `sync`. A bolt has no such message, so each tuple is followed by
 //! heartbeats until one brings nothing but its `sync`. One heartbeat is not enough for the
-//! callbacks of storm.js.
+//! callbacks of storm.js. It is for a pure program, which has none.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -106,6 +107,43 @@ pub(crate) struct Emit {
     pub(crate) replays: Option<u64>,
 }
 
+#[derive(Debug)]
+pub(crate) struct Turn {
+    pub(crate) request: Request,
+    pub(crate) answers: Vec<Answer>,
+    /// Logs may hold the real time, so they are neither compared nor recorded in cases.
+    pub(crate) logs: Vec<String>,
+    /// A spout's own id of the message that the request names.
+    message_id: Option<String>,
+}
+
+impl Turn {
+    /// Returns a turn that no process has taken.
+    pub(crate) fn new(request: Request, answers: Vec<Answer>) -> Turn {
+        Turn { request, answers, logs: Vec::new(), message_id: None }
+    }
+
+    pub(crate) fn failure(&self) -> Option<&ChildFailure> {
+        if let Answer::Broken(why) = self.answers.last()? { Some(why) } else { None }
+    }
+
+    /// Estimates its bytes in memory.
+    pub(crate) fn size(&self) -> usize {
+        let request = match &self.request {
+            Request::Handshake(text)
+            | Request::Tuple { fields: text, .. }
+            | Request::Call(text) => Some(text),
+            _ => None,
+        };
+        let tuples = self.answers.iter().filter_map(|answer| match answer {
+            Answer::Emit(emit) => Some(&emit.tuple),
+            _ => None,
+        });
+        let texts: usize = tuples.chain(request).chain(&self.logs).map(String::len).sum();
+        texts + size_of::<Turn>() + self.answers.capacity() * size_of::<Answer>()
+    }
+}
+
 /// A message as a child writes it.
 #[derive(Deserialize)]
 struct Written<'a> {
@@ -139,6 +177,10 @@ pub(crate) struct Connection {
     process: ChildProcess,
     timeout: Span,
     secrets: Secrets,
+    /// Whether the output of the child is a function of its input, whenever that arrives.
+    is_pure: bool,
+    /// Number of requests that were sent before their turn.
+    sent_ahead: usize,
     has_greeted: bool,
     is_bolt: bool,
     /// Whether nothing has arrived since the last heartbeat was sent.
@@ -155,11 +197,18 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(process: ChildProcess, timeout: Span, secrets: Secrets) -> Connection {
+    pub(crate) fn new(
+        process: ChildProcess,
+        timeout: Span,
+        secrets: Secrets,
+        is_pure: bool,
+    ) -> Connection {
         Connection {
             process,
             timeout,
             secrets,
+            is_pure,
+            sent_ahead: 0,
             has_greeted: false,
             is_bolt: false,
             is_quiet: false,
@@ -172,9 +221,21 @@ impl Connection {
         }
     }
 
-    /// Sends a request, and returns the answers and the log lines.
-    pub(crate) fn exchange(&mut self, request: &Request) -> (Vec<Answer>, Vec<String>) {
-        self.send(request);
+    /// Sends a pure child the requests of the turns that it repeats next.
+    pub(crate) fn send_ahead(&mut self, turns: &[Arc<Turn>]) {
+        if self.is_pure {
+            turns.iter().for_each(|turn| self.send(&turn.request, turn.message_id.as_deref()));
+            self.sent_ahead += turns.len();
+        }
+    }
+
+    /// Sends a request, and reads its answers.
+    pub(crate) fn exchange(&mut self, request: Request) -> Turn {
+        let message_id = self.begin_turn(&request);
+        match self.sent_ahead {
+            0 => self.send(&request, message_id.as_deref()),
+            _ => self.sent_ahead -= 1,
+        }
         let mut answers = Vec::new();
         let result = self.receive(&mut answers);
         self.log_errors();
@@ -184,7 +245,7 @@ impl Connection {
             answers
                 .push(Answer::Broken(ChildFailure { why, last_output: self.last_output.clone() }));
         }
-        (answers, std::mem::take(&mut self.logs))
+        Turn { request, answers, logs: std::mem::take(&mut self.logs), message_id }
     }
 
     /// Returns an answer that arrives within this time, although nothing was asked.
@@ -195,10 +256,26 @@ impl Connection {
         answers.pop()
     }
 
-    fn send(&mut self, request: &Request) {
+    /// Returns a spout's own id of the message that the request names.
+    fn begin_turn(&mut self, request: &Request) -> Option<String> {
+        if !matches!(request, Request::Tasks(_)) {
+            self.process.begin_turn(self.timeout);
+        }
+        if matches!(request, Request::Tuple { .. } | Request::Settle) {
+            (self.is_bolt, self.is_quiet) = (true, false);
+        }
+        let Request::Command(name, Some(number)) = request else { return None };
+        let id = self.ids.remove(number)?;
+        if *name == "fail" {
+            self.failed.insert(id.clone(), *number);
+        }
+        Some(id)
+    }
+
+    fn send(&mut self, request: &Request, message_id: Option<&str>) {
         let process = &mut self.process;
         match request {
-            Request::Tasks(tasks) => return process.send(&format!("{tasks:?}")),
+            Request::Tasks(tasks) => process.send(&format!("{tasks:?}")),
             Request::Handshake(fields) => {
                 let fields = self.secrets.reveal_json(fields);
                 let folder = quoted(&process.pid_dir.to_string_lossy());
@@ -208,20 +285,16 @@ impl Connection {
                 let fields = self.secrets.reveal_json(fields);
                 process.send(&format!("{{{fields},\"task\":{task},\"id\":\"{id}\"}}"))
             }
-            Request::Command(name, number) => {
-                let id = number.and_then(|number| self.ids.remove(&number));
-                self.failed.extend(id.clone().zip(*number).filter(|_| *name == "fail"));
+            Request::Command(name, _) => {
                 process.send(&format!(
                     "{{\"command\":\"{name}\",\"id\":{}}}",
-                    self.secrets.reveal_json(id.as_deref().unwrap_or("\"\""))
+                    self.secrets.reveal_json(message_id.unwrap_or("\"\""))
                 ));
             }
             Request::Call(call) => process.send(call),
             Request::Settle => {}
         }
-        process.begin_turn(self.timeout);
         if matches!(request, Request::Tuple { .. } | Request::Settle) {
-            (self.is_bolt, self.is_quiet) = (true, false);
             process.send(HEARTBEAT);
         }
     }
@@ -318,7 +391,7 @@ impl Connection {
         let skips_sync = std::mem::take(&mut self.skips_sync);
         match message.command.ok_or_else(|| printed(&written))? {
             "sync" if skips_sync => {}
-            "sync" if was_quiet || !self.is_bolt => return Ok(true),
+            "sync" if was_quiet || self.is_pure || !self.is_bolt => return Ok(true),
             "sync" => {
                 self.is_quiet = true;
                 self.process.send(HEARTBEAT);

@@ -45,6 +45,12 @@ impl Reaper {
         Ok(Reaper { shell, groups: BTreeSet::new(), pid_dir: pid_dir.keep() })
     }
 
+    fn watch(&mut self, group: u32) -> PathBuf {
+        self.groups.insert(group);
+        self.publish();
+        self.pid_dir.clone()
+    }
+
     fn publish(&mut self) {
         let line: String = self.groups.iter().map(|group| format!("{group} ")).collect();
         if let Some(input) = &mut self.shell.stdin {
@@ -70,16 +76,20 @@ pub(crate) fn temporary_folder() -> io::Result<PathBuf> {
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, PathBuf)> {
     with_reaper(|reaper| {
         let child = command.process_group(0).spawn()?;
-        reaper.groups.insert(child.id());
-        reaper.publish();
-        Ok((child, reaper.pid_dir.clone()))
+        let pid_dir = reaper.watch(child.id());
+        Ok((child, pid_dir))
     })
 }
 
-pub(crate) fn forget(child: &Child) {
+/// Adds a process group that another process has started. Returns the folder for its pid file.
+pub(crate) fn watch(group: u32) -> io::Result<PathBuf> {
+    with_reaper(|reaper| Ok(reaper.watch(group)))
+}
+
+pub(crate) fn forget(group: u32) {
     if let Some(reaper) = &mut *REAPER.lock().unwrap_or_else(PoisonError::into_inner) {
-        reaper.groups.remove(&child.id());
+        reaper.groups.remove(&group);
         reaper.publish();
-        _ = std::fs::remove_file(reaper.pid_dir.join(child.id().to_string()));
+        _ = std::fs::remove_file(reaper.pid_dir.join(group.to_string()));
     }
 }

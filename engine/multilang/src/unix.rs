@@ -3,11 +3,14 @@
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "children are real")]
 
 use std::io;
-use std::process::{Child, ChildStderr, ChildStdin, ChildStdout};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::{ChildStderr, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::reaper;
 pub(crate) use crate::reaper::{spawn, temporary_folder};
@@ -37,8 +40,25 @@ pub(crate) fn await_pipes(
 }
 
 /// Kills the child and its process group.
-pub(crate) fn kill(child: &mut Child) {
-    _ = kill_process_group(Pid::from_child(child), Signal::KILL);
-    _ = child.kill();
-    reaper::forget(child);
+pub(crate) fn kill(id: u32) {
+    if let Some(pid) = Pid::from_raw(id.cast_signed()) {
+        _ = kill_process_group(pid, Signal::KILL);
+        _ = kill_process(pid, Signal::KILL);
+    }
+    reaper::forget(id);
+}
+
+pub(crate) fn exit_status(raw: i32) -> ExitStatus {
+    ExitStatus::from_raw(raw)
+}
+
+/// Passes the far ends of three pipes to `fork`. Returns the child's id, the folder for its pid
+/// file, and the near ends.
+pub(crate) fn adopt(
+    fork: impl FnOnce([i32; 3]) -> Option<u32>,
+) -> Option<(u32, PathBuf, (ChildStdin, ChildStdout, ChildStderr))> {
+    let pipe = || io::pipe().ok().map(|(from, to)| (OwnedFd::from(from), OwnedFd::from(to)));
+    let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
+    let id = fork([&input, &output, &errors].map(AsRawFd::as_raw_fd))?;
+    Some((id, reaper::watch(id).ok()?, (stdin.into(), stdout.into(), stderr.into())))
 }

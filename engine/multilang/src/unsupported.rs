@@ -4,7 +4,7 @@
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
-use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus};
 use std::time::Duration;
 
 pub(crate) fn spawn(_: &mut Command) -> io::Result<(Child, PathBuf)> {
@@ -28,6 +28,16 @@ pub(crate) fn await_pipes(
     unreachable!("no child starts")
 }
 
-pub(crate) fn kill(_: &mut Child) {
+pub(crate) fn kill(_: u32) {
     unreachable!("no child starts")
+}
+
+pub(crate) fn exit_status(_: i32) -> ExitStatus {
+    unreachable!("no child starts")
+}
+
+pub(crate) fn adopt(
+    _: impl FnOnce([i32; 3]) -> Option<u32>,
+) -> Option<(u32, PathBuf, (ChildStdin, ChildStdout, ChildStderr))> {
+    None
 }

@@ -28,7 +28,7 @@ pub(super) fn implied_scenario(
         let message = format!("cannot be read: {}", describe_io_error(&error));
         return Err(Diagnostic::new(file, message));
     }
-    let registry = registry.clone().with_programs(Programs::Allowed);
+    let registry = registry.clone().with_programs(Programs::allowed());
     let text = format!("topology.jar.file = {}\n", TreeNode::from(file));
     let scenario = Scenario::parse_job(&text, file, settings, read, &registry)?;
     print_notes(&scenario, &registry)?;

@@ -336,7 +336,7 @@ impl Project {
     fn file_settings(&self, registry: &Registry) -> Result<Vec<Override>, Diagnostic> {
         let (file, mut settings) = (&self.sources.file, Vec::new());
         for path in &file.functions {
-            if !matches!(registry.programs(), Programs::Allowed) {
+            if !matches!(registry.programs(), Programs::Allowed(_)) {
                 let help =
                     format!("add --allow-programs if you trust {}", file.functions.join(", "));
                 return Err(Diagnostic::new(&file.path, "this job would start programs").help(help));

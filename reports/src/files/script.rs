@@ -23,7 +23,7 @@ pub(super) fn implied_scenario(
 ) -> Result<Scenario, Diagnostic> {
     let keys = ScenarioScript::own_scenario(file, &read(file)?);
     let registry = match registry.flink() {
-        Some(_) => &registry.clone().with_programs(Programs::Allowed),
+        Some(_) => &registry.clone().with_programs(Programs::allowed()),
         None => registry,
     };
     let scenario = Scenario::job_from_tree(keys, file, settings, registry)?;

@@ -31,7 +31,7 @@ pub(crate) fn function_settings(file: &Path, path: &str) -> Result<Vec<Override>
         seed,
         secrets,
         timeout: Span::mins(1),
-        programs: Programs::Allowed,
+        programs: Programs::allowed(),
     });
     let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
     if types.is_empty() {

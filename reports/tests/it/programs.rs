@@ -259,6 +259,32 @@ def gross(price, at): return price * at.day";
     assert_says(&folder.shell("stormglass replay it.json"), 0, "reproduced: same digest");
 }
 
+/// A program that imports `os` is impure, so each of its children is a process.
+#[test]
+#[ignore = "slow: many child processes"]
+fn shared_answers_equal_those_of_separate_children() {
+    if !has_python("pystorm") {
+        return;
+    }
+    for words in ["tup.values.text.split()", "set(tup.values.text.split())"] {
+        let [shared, separate] = ["", "import os\n"].map(|import| {
+            let folder = Folder::new("programs-shared");
+            folder.shell("stormglass new words --python");
+            let path = "words/resources/split.py";
+            let split = folder.read(path).replace("tup.values.text.split()", words);
+            folder.write(path, &format!("{import}{split}"));
+            let line = "stormglass campaign words/in-memory.yaml --seeds 4 -j2 --no-shrink";
+            let output = folder.shell(line);
+            assert_says(&output, 1, "keeps state in the memory of its child");
+            // A case has the digest and all answers.
+            let cases = folder.shell("cat stormglass-runs/*.case.json").out;
+            assert!(cases.contains("digest"));
+            (output.out, cases)
+        });
+        assert!(shared == separate, "{words}");
+    }
+}
+
 /// Copies a job of pystorm components, with the modes of its bolts `price` and `store`.
 fn billing(price: &str, store: &str) -> Option<Folder> {
     let name = format!("programs-billing-{price}-{store}");

@@ -161,7 +161,7 @@ fn readme_and_guide_have_valid_examples() {
             let scenario = Scenario::parse(&format!("{base}{block}"), &place(line));
             let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
             let registry =
-                key_value::registry().with_programs(stormglass_multilang::Programs::Allowed);
+                key_value::registry().with_programs(stormglass_multilang::Programs::allowed());
             let setup = Setup::new(&scenario, &registry, &catalog::file, 0);
             assert!(setup.is_ok(), "{}: {}", place(line), setup.unwrap_err());
         }

@@ -75,7 +75,7 @@ impl JarSettings {
         origin: &SourceText,
         registry: &Registry,
     ) -> Result<Arc<LoadedJob>, Diagnostic> {
-        if !matches!(registry.programs(), Programs::Allowed) {
+        if !matches!(registry.programs(), Programs::Allowed(_)) {
             return Err(self.refusal(file, origin));
         }
         let written = self.flink.as_ref().map(|flink| folder_of(origin.source()).join(flink));

@@ -92,7 +92,7 @@ fn execute(case: &Value) -> Result<Outcome, &'static str> {
     let (scenario, _) =
         stormglass::files::load_scenario(file.to_str().unwrap(), &["fault=[]".into()]).unwrap();
     let setup =
-        setup_with(&Arc::new(scenario), &Registry::default().with_programs(Programs::Allowed), 0);
+        setup_with(&Arc::new(scenario), &Registry::default().with_programs(Programs::allowed()), 0);
     let (topology, outcome) = (Arc::clone(&setup.topology), setup.run());
     assert_holds(&outcome);
     let logs = outcome

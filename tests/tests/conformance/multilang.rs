@@ -342,7 +342,7 @@ pub(crate) fn run(case: &Json) -> Outcome {
         Scenario::parse(&scenario(case, is_old), &source).unwrap_or_else(|error| panic!("{error}"));
     CASE.set(case.clone());
     EVENTS.take();
-    let registry = Registry::default().with("case", java_side).with_programs(Programs::Allowed);
+    let registry = Registry::default().with("case", java_side).with_programs(Programs::allowed());
     let outcome = setup_with(&Arc::new(scenario), &registry, 0).run();
     let mut events = EVENTS.take();
     // Ticks never end, so the run counts only as far as the recording goes.

@@ -157,7 +157,7 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     }
     // A script names no program itself, so these are the files of the command line.
     let is_script = files::project::is_only_sql(&args.file, &settings);
-    let programs = if is_script { &Programs::Allowed } else { registry.programs() };
+    let programs = if is_script { &Programs::allowed() } else { registry.programs() };
     let scenario = with_script(scenario)?.with_programs(programs, 0)?;
     let registry = &registry.clone().with_programs(programs.clone());
     if let Some(folder) = &args.out {

@@ -132,7 +132,8 @@ impl Scenario {
         let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
         let shells = self.topology.components.values().filter(|spec| spec.kind.is_program());
         let all = shells.map(|spec| self.component_program(spec)).chain(files.values().cloned());
-        let commands: BTreeSet<String> = all.map(|program| format!("\n{program}")).collect();
+        let all = Vec::from_iter(all);
+        let commands: BTreeSet<String> = all.iter().map(|program| format!("\n{program}")).collect();
         if commands.is_empty() {
             return Ok(self);
         }
@@ -145,11 +146,12 @@ impl Scenario {
             let problem = Diagnostic::new(self.origin.source(), "this job would start programs");
             return Err(problem.help(help));
         }
+        let programs = programs.for_job(&all);
         let open = |program| {
             Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
         };
         let files = files.into_iter().map(|(name, program)| (name, open(program))).collect();
-        self.origin = self.origin.with_programs((programs.clone(), seed), files)?;
+        self.origin = self.origin.with_programs((programs, seed), files)?;
         Ok(self)
     }
 

@@ -31,7 +31,7 @@ pub(super) fn upgrade(
     registry: &Registry,
 ) -> Result<CommandResult, Diagnostic> {
     check_arguments(args)?;
-    let registry = registry.clone().with_programs(Programs::Allowed);
+    let registry = registry.clone().with_programs(Programs::allowed());
     let (scenario, inputs) = files::load_job(&args.old, &settings(args, &registry)?, &registry)?;
     let setup = Setup::new(&Arc::new(scenario), &registry, &|name| inputs.load(name), args.seed)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));

@@ -1,0 +1,154 @@
+"""Decides from its source on what the answers of a program depend. In doubt, it is impure."""
+
+import sys
+
+# A file of the user must not replace one of these modules.
+sys.path.remove("")
+import ast, builtins, functools, gc, json, os, warnings
+
+# As `Purity` in Rust.
+IMPURE, SEEDED, PURE, STATELESS = range(4)
+
+# The modules that a pure program may import. If some members are listed, it may use only those.
+PURE_MODULES = {
+    **dict.fromkeys("""__future__ abc base64 bisect collections collections.abc copy csv dataclasses
+        datetime decimal enum fractions functools hashlib heapq itertools json math re string struct
+        typing unicodedata urllib.parse zlib""".split()),
+    **dict.fromkeys(
+        "pystorm pystorm.bolt pystorm.spout streamparse streamparse.bolt streamparse.spout".split(),
+        {"BatchingBolt", "Bolt", "ReliableSpout", "Spout", "Stream", "Tuple"},
+    ),
+    **dict.fromkeys(
+        ["pyflink.common", "pyflink.table", "pyflink.table.udf"],
+        {"DataTypes", "Row", "ScalarFunction", "TableFunction", "udf", "udtf"},
+    ),
+    "logging": {"getLogger", "debug", "info", "warning", "error", "exception"},
+    "operator": {"itemgetter"},
+    "pathlib": {"Path"},
+    "sys": {"argv", "exit", "maxsize", "stderr"},
+    "time": {"sleep"},
+}
+PURE_BUILTINS = set("""abs all any bin bool bytearray bytes chr classmethod dict divmod enumerate
+    filter float format hex int isinstance iter len list map max min next object ord pow print
+    property range repr reversed round slice sorted staticmethod str sum super tuple zip
+    __name__""".split())
+HASHING_BUILTINS = {"frozenset", "hash", "set"}
+# Members of the allowed modules and their objects that reach the clock, the file system, the
+# process, the protocol, or another module.
+IMPURE_MEMBERS = set("""now today utcnow
+    chmod copy_into glob hardlink_to iterdir lchmod link_to lstat mkdir move move_into open rename
+    rglob rmdir stat symlink_to touch unlink walk write_bytes write_text
+    addFilter addHandler handlers makeRecord pid
+    _run is_heartbeat read_command read_handshake read_message read_tuple send_message serializer
+    _os _sys _thread bltns builtins codecs inspect logging operator os sys time""".split())
+
+
+def read_source(path):
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def parse(source):
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        return ast.parse(source)
+
+
+def imported(node):
+    if isinstance(node, ast.ImportFrom):
+        return ["." * node.level + (node.module or "")]
+    return [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
+
+
+def is_pure_member(name, module=None):
+    if PURE_MODULES.get(module):
+        return name in PURE_MODULES[module]
+    is_special = name.startswith("__") and name not in ("__init__", "__name__")
+    return not (is_special or name == "*" or name in IMPURE_MEMBERS)
+
+
+def only_reads(call):
+    """Whether a call of `open` has a mode that reads."""
+    modes = call.args[1:2] + [named.value for named in call.keywords if named.arg in ("mode", None)]
+    is_plain = not any(isinstance(argument, ast.Starred) for argument in call.args)
+    return is_plain and all(getattr(mode, "value", None) in ("r", "rb", "rt") for mode in modes)
+
+
+def is_pure(node, parent, modules):
+    """`modules` has the imported modules by their names in the file."""
+    is_called = getattr(parent, "func", None) is node
+    if isinstance(node, ast.ImportFrom):
+        return all(is_pure_member(alias.name, node.module) for alias in node.names)
+    if isinstance(node, ast.FunctionDef):
+        return node.name not in IMPURE_MEMBERS | {"__del__"}
+    if isinstance(node, ast.Attribute):
+        # `Path.replace` moves a file, and `str.replace` has two arguments.
+        moves = node.attr == "replace" and not (is_called and len(parent.args) != 1)
+        return is_pure_member(node.attr) and not moves
+    if isinstance(node, ast.Constant):
+        return not str(node.value).startswith(("/dev", "/proc", "/sys"))
+    if not isinstance(node, ast.Name):
+        return True
+    if node.id in modules:
+        return isinstance(parent, ast.Attribute) and is_pure_member(parent.attr, modules[node.id])
+    if node.id == "open":
+        return is_called and only_reads(parent)
+    is_builtin = node.id.islower() and hasattr(builtins, node.id) or node.id == "__builtins__"
+    return not is_builtin or node.id in PURE_BUILTINS | HASHING_BUILTINS
+
+
+def may_hash(node, parent):
+    """Whether a node may make a set, whose order depends on the seed. `a.keys() - b` is one."""
+    if isinstance(node, ast.Call) and getattr(node.func, "attr", None) in ("keys", "items"):
+        consumer = getattr(getattr(parent, "func", None), "id", None)
+        return getattr(parent, "iter", None) is not node and consumer not in PURE_BUILTINS
+    return isinstance(node, (ast.Set, ast.SetComp)) or getattr(node, "id", None) in HASHING_BUILTINS
+
+
+def is_immutable(node):
+    if not isinstance(node, ast.Call):
+        is_tuple = isinstance(node, ast.Tuple) and all(map(is_immutable, node.elts))
+        return is_tuple or isinstance(node, (ast.Constant, ast.Lambda, ast.Name))
+    functions = node.args[:1] + [named.value for named in node.keywords if named.arg in ("f", None)]
+    is_known = ast.unparse(node.func) in ("Decimal", "decimal.Decimal", "re.compile", "udf", "udtf")
+    return is_known and all(map(is_immutable, functions))
+
+
+def may_remember(node, parent):
+    """Whether a node may keep something from one call of a function for the next."""
+    if isinstance(node, ast.FunctionDef):
+        return not all(isinstance(of, ast.Call) and is_immutable(of) for of in node.decorator_list)
+    if isinstance(node, ast.arguments):
+        return not all(map(is_immutable, filter(None, node.defaults + node.kw_defaults)))
+    if isinstance(parent, ast.Module):
+        return not (imported(node) or is_immutable(getattr(node, "value", None)))
+    if isinstance(node, ast.Attribute):
+        return not isinstance(node.ctx, ast.Load) or node.attr == "setcontext"
+    return isinstance(node, (ast.Global, ast.Nonlocal)) or getattr(node, "id", "") == "setcontext"
+
+
+def purity(script):
+    """Inspects a script, and the modules beside it that it imports."""
+    folder, paths, result = os.path.dirname(os.path.realpath(script)), [script], STATELESS
+    for path in paths:
+        nodes, modules = list(ast.walk(parse(read_source(path)))), {}
+        for node in nodes:
+            for name in imported(node):
+                own = os.path.join(folder, name.partition(".")[0])
+                if os.path.isdir(own):
+                    return IMPURE
+                if os.path.exists(own + ".py"):
+                    paths += {own + ".py"} - set(paths)
+                elif name not in PURE_MODULES:
+                    return IMPURE
+            for alias in node.names if isinstance(node, ast.Import) else []:
+                modules[alias.asname or alias.name.partition(".")[0]] = alias.name
+        for parent in nodes:
+            for node in ast.iter_child_nodes(parent):
+                if not is_pure(node, parent, modules):
+                    return IMPURE
+                if may_hash(node, parent):
+                    result = SEEDED
+                elif may_remember(node, parent):
+                    result = min(result, PURE)
+    return result
