@@ -3,15 +3,15 @@
 //! * A task that has input, room for its output and an idle thread executes something, unless it is
 //!   aligning barriers or affected by a fault.
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
-//!   latest when broken connections have timed out. Stateful bolts hold their input while they
-//!   prepare, so that time starts again when such a step expires. If all do, `progress` decides.
+//!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
+//!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.
 //!
 //! Does not verify: throughput, which only thresholds demand, or that a source resumes after
 //! waiting for slower sources (see `progress`).
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::{CheckpointStep, Observation};
-use stormglass_format::scenario::RecoveryMechanism;
+use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
@@ -30,7 +30,7 @@ const MAX_TASK_IDLE: Span = Span::secs(1);
 pub(crate) struct StallChecker {
     max_task_idle: Span,
     max_job_idle: Span,
-    has_stateful_bolts: bool,
+    abort_drops_rows: bool,
     /// Tasks that were runnable at the last snapshot: the execution count of each, and the time
     /// since which it is unchanged.
     runnable: SortedMap<TaskId, (u64, Instant)>,
@@ -55,7 +55,8 @@ impl Checker for StallChecker {
         StallChecker {
             max_task_idle: MAX_TASK_IDLE + batch_time * 2,
             max_job_idle: run.scenario.network.patience + MAX_JOB_IDLE + batch_time * 2,
-            has_stateful_bolts: run.scenario.recovery == RecoveryMechanism::StatefulBolts,
+            abort_drops_rows: run.scenario.recovery == RecoveryMechanism::StatefulBolts
+                && run.scenario.state.backend == StateBackend::Remote,
             last_progress: (0, Instant::ZERO),
             ..Default::default()
         }
@@ -79,7 +80,7 @@ impl Checker for StallChecker {
             Observation::Cut { task, .. } => _ = self.aligning.remove(&task),
             Observation::CheckpointAborted { checkpoint, .. } => {
                 self.aligning.retain(|_, id| *id != checkpoint);
-                if self.has_stateful_bolts {
+                if self.abort_drops_rows {
                     self.last_progress.1 = event.at;
                 }
             }
