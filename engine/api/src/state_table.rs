@@ -1,12 +1,12 @@
 //! Keyed state, by key group.
 //!
 //! A key's row holds one value for each declared cell. All rows are in one table, and a snapshot
-//! encodes only the groups that changed since the previous one.
+//! encodes only the rows that changed since the previous one.
 //!
 //! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
 //! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
-//! an unset cell). All integers are little-endian. The fingerprint of a group is `hash::checksum`
-//! of that encoding.
+//! an unset cell). All integers are little-endian. The fingerprint of a group is the wrapping sum
+//! of the `hash::checksum` of each encoded key with its row, so only changed rows are hashed.
 //!
 //! A group's simulated size is that of its encoding, unless a cell declares a weight. Then it is
 //! the sum of the weights of the set cells, plus the encodings of cells without a weight; the
@@ -23,12 +23,12 @@ use core::ops::Range;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::units::Size;
 
-use crate::codec::{Decode, Encode};
+use crate::codec::{Decode, Encode, Reader};
 use crate::grouping::java;
 use crate::ids::KeyGroup;
 use crate::state::cell::Cell;
 use crate::state::key_groups::KeyGroups;
-use crate::value::Value;
+use crate::value::{Value, clear_row, push_row};
 
 pub mod delta;
 mod keyed_table;
@@ -38,6 +38,7 @@ pub mod schema;
 #[cfg(test)]
 mod tests;
 mod timer_heap;
+mod timer_queue;
 mod timers;
 pub mod values;
 
@@ -83,13 +84,21 @@ pub struct KeyedState {
     timers: Option<Timers>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode)]
 #[hot]
 pub struct GroupSnapshot {
     pub group: KeyGroup,
     pub keys: u32,
     /// Canonical encoding of the group.
     pub data: Payload,
+}
+
+impl Decode for GroupSnapshot {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        let (group, keys, size) = Decode::take(reader)?;
+        let data = values::group_payload(reader.bytes()?.to_vec()).with_logical_size(size);
+        Some(GroupSnapshot { group, keys, data })
+    }
 }
 
 /// Inserts a group's snapshot into a list that is sorted by key group.
@@ -197,8 +206,8 @@ impl KeyedState {
     #[inline(never)]
     fn store_key(&mut self, hash: i32, key: &[Value]) -> u16 {
         self.hash = hash;
-        self.key.clear();
-        self.key.extend_from_slice(key);
+        clear_row(&mut self.key);
+        push_row(&mut self.key, key);
         let foreign =
             || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
         self.local_group(hash).unwrap_or_else(foreign)
@@ -262,19 +271,25 @@ impl KeyedState {
     pub fn update(&mut self, slot: u16, change: &mut (impl FnMut(&mut Value) + ?Sized)) {
         self.check_slot(slot);
         let Some(position) = self.position else {
-            let mut value = Value::Null;
-            change(&mut value);
-            if !matches!(value, Value::Null) {
-                self.put(slot, value);
-            }
-            return;
+            return self.update_new(slot, &mut |value| change(value));
         };
         self.note_change();
         self.groups[usize::from(self.current_group)].changed = true;
-        let row = self.rows.row_mut(position);
-        change(&mut row[usize::from(slot)]);
-        if row[usize::from(slot)] == Value::Null && row.iter().all(|value| *value == Value::Null) {
+        let cell = self.rows.cell_mut(position, slot);
+        change(cell);
+        let is_null = |value: &Value| matches!(value, Value::Null);
+        if is_null(cell) && self.rows.row(position).iter().all(is_null) {
             self.clear();
+        }
+    }
+
+    /// As [`KeyedState::update`], for a key without a row.
+    #[inline(never)]
+    fn update_new(&mut self, slot: u16, change: &mut dyn FnMut(&mut Value)) {
+        let mut value = Value::Null;
+        change(&mut value);
+        if !matches!(value, Value::Null) {
+            self.put(slot, value);
         }
     }
 
@@ -290,14 +305,24 @@ impl KeyedState {
         }
         if let Some(position) = self.position.take() {
             self.groups[usize::from(self.current_group)].changed = true;
-            (self.hash, self.key) = self.rows.remove(position);
+            self.hash = self.rows.hash(position);
+            clear_row(&mut self.key);
+            push_row(&mut self.key, self.rows.key(position));
+            self.rows.remove(position);
         }
     }
 
     /// Records a change of the current key's row, if changes are tracked.
     #[inline]
     fn note_change(&mut self) {
-        let Some(changes) = self.changes.as_mut().filter(|_| !self.is_change_noted) else { return };
+        if self.changes.is_some() && !self.is_change_noted {
+            self.insert_change();
+        }
+    }
+
+    #[inline(never)]
+    fn insert_change(&mut self) {
+        let Some(changes) = &mut self.changes else { return };
         self.is_change_noted = true;
         let key = self.position.map_or(&self.key[..], |position| self.rows.key(position));
         changes.insert((KeyGroup(self.first_group + self.current_group), key.to_vec()));
@@ -312,13 +337,12 @@ impl KeyedState {
             return Arc::clone(last);
         }
         let mut snapshots = Vec::with_capacity(self.groups.len().min(self.rows.len()));
-        let mut scratch = Vec::new();
         for local_group in 0..self.groups.len() as u16 {
             match self.rows.key_count(local_group) {
                 0 => self.groups[usize::from(local_group)] = GroupCache::default(),
                 keys => {
                     let group = KeyGroup(self.first_group + local_group);
-                    let data = self.encode(local_group, &mut scratch);
+                    let data = self.encode(local_group);
                     snapshots.push(GroupSnapshot { group, keys, data });
                 }
             }
@@ -326,23 +350,21 @@ impl KeyedState {
         Arc::clone(self.last_snapshot.insert(snapshots.into()))
     }
 
-    fn encode(&mut self, local_group: u16, scratch: &mut Vec<u8>) -> Payload {
+    fn encode(&mut self, local_group: u16) -> Payload {
         let group = &self.groups[usize::from(local_group)];
         let last = match &group.encoded {
             Some(encoded) if !group.changed => return encoded.clone(),
             last => last.as_ref().map_or(&[][..], Payload::bytes),
         };
-        scratch.clear();
-        scratch.reserve(2 * last.len());
-        self.rows.encode(local_group, last, scratch);
-        let encoded = self.apply_size(local_group, Payload::new(&scratch[..]));
+        let encoded = self.rows.encode(local_group, last);
+        let encoded = self.apply_size(local_group, encoded);
         self.groups[usize::from(local_group)] =
             GroupCache { encoded: Some(encoded.clone()), changed: false };
         encoded
     }
 
     /// Gives a group's encoding the simulated size of its rows.
-    fn apply_size(&mut self, local_group: u16, encoding: Payload) -> Payload {
+    fn apply_size(&self, local_group: u16, encoding: Payload) -> Payload {
         match &self.sizes {
             RowSizes::Encoded => encoding,
             sizes => encoding.with_logical_size(

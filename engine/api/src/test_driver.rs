@@ -415,7 +415,9 @@ impl BoltHarness {
             foreign_rows: &[],
             answer: None,
         };
-        while let Some((at, key)) = cx.keyed.as_mut().and_then(|all| all.pop_timer(domain, now)) {
+        let mut key = Vec::new();
+        while let Some(at) = cx.keyed.as_mut().and_then(|all| all.pop_timer(domain, now, &mut key))
+        {
             let timer = Timer { domain, at, key: &key };
             match &mut self.recorder {
                 Some(recorder) => recorder.on_timer(&mut *self.bolt, &timer, &mut cx)?,

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
+use core::mem::ManuallyDrop;
 
 use smol_str::SmolStr;
 use stormglass_sim::hash::QuickMixer;
@@ -27,14 +28,15 @@ pub enum Value {
     // Declared first: it shares a byte with the tag, and is recognized faster in this position.
     /// A string; up to 23 bytes are stored inline.
     Str(SmolStr),
+    Bytes(Arc<[u8]>),
+    /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
+    List(Arc<Vec<Value>>),
+    // Declared after all kinds that own memory, so that one comparison tells them apart.
     Null,
     Bool(bool),
     /// A 64-bit integer (Java's `long`).
     Int(i64),
     Float(f64),
-    Bytes(Arc<[u8]>),
-    /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
-    List(Arc<Vec<Value>>),
 }
 
 /// Implemented by hand: the derived version copies a short string in overlapping pieces, which
@@ -49,9 +51,35 @@ impl Clone for Value {
             other => other.clone_slow(),
         }
     }
+
+    /// Fast if both have the same kind, as two values of one column mostly do.
+    #[inline(always)]
+    fn clone_from(&mut self, source: &Self) {
+        if let (Value::Int(old), Value::Int(new)) = (&mut *self, source) {
+            *old = *new;
+        } else if !(matches!(self, Value::Null) & matches!(source, Value::Null)) {
+            self.clone_from_slow(source);
+        }
+    }
 }
 
 impl Value {
+    #[inline(never)]
+    fn clone_from_slow(&mut self, source: &Self) {
+        match source {
+            Value::Str(s) if !s.is_heap_allocated() => self.set(Value::Str(s.clone())),
+            Value::Int(n) => self.set(Value::Int(*n)),
+            _ => self.set(source.clone_slow()),
+        }
+    }
+
+    /// Whether the value needs its destructor.
+    #[inline(always)]
+    fn owns_memory(&self) -> bool {
+        matches!(self, Value::Str(s) if s.is_heap_allocated())
+            | matches!(self, Value::Bytes(_) | Value::List(_))
+    }
+
     #[inline(never)]
     fn clone_slow(&self) -> Self {
         match self {
@@ -83,21 +111,20 @@ impl Value {
         values.push(self.clone());
     }
 
-    /// Assigns `value`; faster than `=` if an integer replaces an integer.
+    /// Assigns `value`; faster than `=`, which always calls the destructor.
     #[inline(always)]
     pub fn set(&mut self, value: Value) {
-        match (&mut *self, &value) {
-            (Value::Int(old), Value::Int(new)) => {
-                *old = *new;
-                core::mem::forget(value);
-            }
-            _ => self.replace(value),
+        // Without a destructor for the case of a panic, the value can stay in registers.
+        let value = ManuallyDrop::new(value);
+        if self.owns_memory() {
+            self.release();
         }
+        core::mem::forget(core::mem::replace(self, ManuallyDrop::into_inner(value)));
     }
 
     #[inline(never)]
-    fn replace(&mut self, value: Value) {
-        *self = value;
+    fn release(&mut self) {
+        *self = Value::Null;
     }
 
     #[inline]
@@ -170,6 +197,8 @@ impl Value {
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
             (Value::Int(a), Value::Int(b)) => a.cmp(b),
             (Value::Float(a), Value::Float(b)) => a.total_cmp(b),
+            // Most keys differ early, so a byte loop is faster than the library's comparison.
+            (Value::Str(a), Value::Str(b)) if a.len() <= 8 => a.bytes().cmp(b.bytes()),
             (Value::Str(a), Value::Str(b)) => a.as_str().cmp(b.as_str()),
             (Value::Bytes(a), Value::Bytes(b)) => a.cmp(b),
             (Value::List(a), Value::List(b)) if Arc::ptr_eq(a, b) => Ordering::Equal,
@@ -260,18 +289,18 @@ impl Value {
         match self {
             Value::Str(s) => hasher.text(u64::from(STR_TAG), s.as_bytes()),
             Value::Int(n) => hasher.add(u64::from(INT_TAG), *n as u64),
+            Value::Null => hasher.add(u64::from(NULL_TAG), 0),
             // Passed by value, so that the caller's hasher can stay in a register.
             other => *hasher = other.hash_slow(*hasher),
         }
     }
 
-    #[cold]
+    #[inline(never)]
     fn hash_slow(&self, mut hasher: QuickMixer) -> QuickMixer {
         let tag = u64::from(self.tag());
         match self {
-            Value::Null => hasher.add(tag, 0),
             Value::Bool(b) => hasher.add(tag, u64::from(*b)),
-            Value::Int(_) | Value::Str(_) => self.hash_into(&mut hasher),
+            Value::Null | Value::Int(_) | Value::Str(_) => self.hash_into(&mut hasher),
             Value::Float(x) => hasher.add(tag, x.to_bits()),
             Value::Bytes(b) => hasher.text(tag, b),
             Value::List(items) => {
@@ -290,6 +319,46 @@ pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
     for value in row {
         value.push_to(values);
     }
+}
+
+/// Removes all values; faster than `clear`, which calls the destructor of each.
+#[inline]
+pub fn clear_row(values: &mut Vec<Value>) {
+    truncate_row(values, 0);
+}
+
+/// As [`clear_row`], but keeps the first `len` values.
+#[inline]
+pub fn truncate_row(values: &mut Vec<Value>, len: usize) {
+    while let Some([.., last]) = values.get_mut(len..) {
+        if last.owns_memory() {
+            last.release();
+        }
+        core::mem::forget(values.pop());
+    }
+}
+
+/// As [`clear_row`], for a range of the values.
+#[inline]
+pub fn remove_values(values: &mut Vec<Value>, range: core::ops::Range<usize>) {
+    values[range.clone()].iter_mut().filter(|value| value.owns_memory()).for_each(Value::release);
+    values.drain(range).for_each(core::mem::forget);
+}
+
+/// Moves past `count` encoded values. Returns `None` if there are fewer.
+pub(crate) fn skip_encoded(bytes: &mut &[u8], mut count: u64) -> Option<()> {
+    while count > 0 {
+        match take_array(bytes)? {
+            [NULL_TAG] => {}
+            [BOOL_TAG] => _ = take_array::<1>(bytes)?,
+            [INT_TAG | FLOAT_TAG] => _ = take_array::<8>(bytes)?,
+            [STR_TAG | BYTES_TAG] => _ = take_bytes(bytes)?,
+            [LIST_TAG] => count += u64::from(u32::from_le_bytes(take_array(bytes)?)),
+            _ => return None,
+        }
+        count -= 1;
+    }
+    Some(())
 }
 
 /// Loads rows and the lists in them into the CPU cache. It reads level by level, so that the cache
@@ -425,8 +494,6 @@ impl Ord for Value {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            // Most keys differ early, so a byte loop is faster than the library's comparison.
-            (Value::Str(a), Value::Str(b)) if a.len() <= 8 => a.bytes().cmp(b.bytes()),
             (Value::Int(a), Value::Int(b)) => a.cmp(b),
             _ => self.cmp_slow(other),
         }

@@ -149,7 +149,8 @@ impl BoltTask {
         }
         begin_round(&mut self.timer_rounds, &mut cx);
         let mut fired = 0;
-        while let Some((at, key)) = cx.next_processing_timer() {
+        let mut key = Key::new();
+        while let Some(at) = cx.next_processing_timer(&mut key) {
             fired += 1;
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
             fire(&mut *self.bolt, recorder, &timer, &mut cx).map_err(|error| cx.on_error(error))?;
@@ -370,8 +371,8 @@ fn on_time_mark(
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
-        cx.prefetch_timers(now);
-        while let Some((at, key)) = cx.next_event_timer(now) {
+        let mut key = Key::new();
+        while let Some(at) = cx.next_event_timer(now, &mut key) {
             fired += 1;
             fire(bolt, recorder, &Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
         }

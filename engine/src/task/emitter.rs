@@ -377,17 +377,13 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.input.child_increment = parallelism.into();
     }
 
-    pub(crate) fn prefetch_timers(&self, now: i64) {
-        self.keyed.iter().for_each(|keyed| keyed.prefetch_timers(now));
-    }
-
     /// Pops the next event-time timer that is due at `now`, and makes its key current.
-    pub(crate) fn next_event_timer(&mut self, now: i64) -> Option<(i64, Key)> {
+    pub(crate) fn next_event_timer(&mut self, now: i64, key: &mut Key) -> Option<i64> {
         self.count_timer();
         let too_late = self.env.cx.bug(bugs::TIMER_TOO_LATE);
         let until = if too_late { now - 1 } else { now };
-        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Event, until);
-        if let (Some((at, _)), Some(keyed)) = (&timer, &mut self.keyed)
+        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Event, until, key);
+        if let (Some(at), Some(keyed)) = (&timer, &mut self.keyed)
             && self.env.cx.bug(bugs::CALLED_TIMER_KEPT)
         {
             keyed.keep_timer(*at);
@@ -397,11 +393,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     }
 
     /// Pops the next processing-time timer that is due, and makes its key current.
-    pub(crate) fn next_processing_timer(&mut self) -> Option<(i64, Key)> {
+    pub(crate) fn next_processing_timer(&mut self, key: &mut Key) -> Option<i64> {
         self.count_timer();
         let now = self.stamp() / 1_000_000;
         let now = self.component.timing.fires_until(now);
-        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Processing, now);
+        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Processing, now, key);
         self.input.is_broadcast = timer.is_none();
         timer
     }

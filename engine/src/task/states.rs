@@ -21,7 +21,6 @@ use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::step::{SnapshotScope, TaskStep};
 use stormglass_sim::hash::Mixer;
-use stormglass_sim::payload::Payload;
 
 use super::links::Env;
 use crate::task::bugs;
@@ -222,7 +221,9 @@ impl States {
         let changed = self.keyed().map_or(Vec::new(), |keyed| {
             let keys = keyed.take_changes();
             let mut changed = keyed.delta(&keys);
-            changed.iter_mut().for_each(|group| group.data = Payload::new(group.data.bytes()));
+            for group in &mut changed {
+                group.data = group.data.clone().with_logical_size(group.data.bytes().len() as u64);
+            }
             changed
         });
         let operator = self.operator.as_mut().map(OperatorState::snapshot);

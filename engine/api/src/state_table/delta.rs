@@ -14,7 +14,7 @@ use stormglass_sim::sorted::SortedMap;
 use super::{GroupSnapshot, Key, KeyedState, RowSizes};
 use crate::grouping::java;
 use crate::ids::KeyGroup;
-use crate::state_table::values::{decode_values, encode_values};
+use crate::state_table::values::{decode_values, encode_values, group_payload};
 use crate::storage_engine::{EntryChange, KeyRange, StoredEntry};
 use crate::value::Value;
 
@@ -76,7 +76,7 @@ impl GroupMerger {
                     encode_values(&key, &mut out);
                     out.extend_from_slice(&row);
                 }
-                GroupSnapshot { group, keys, data: Payload::new(out) }
+                GroupSnapshot { group, keys, data: group_payload(out) }
             })
             .collect()
     }
@@ -174,7 +174,7 @@ impl KeyedState {
                 }
             }
             out[..4].copy_from_slice(&count.to_le_bytes());
-            let data = Payload::new(out);
+            let data = group_payload(out);
             let data = match self.sizes {
                 RowSizes::Encoded => data,
                 _ => data.with_logical_size(weight),

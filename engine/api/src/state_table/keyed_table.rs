@@ -1,30 +1,35 @@
 //! Hash table of a task's rows that can also list the keys of each key group in order.
 //!
 //! The entries of all groups share one vector, so that a lookup touches little memory. An
-//! open-addressing index, which is never iterated, maps hashes to entries. Keys are sorted lazily,
-//! when a snapshot is taken. Each entry records its byte range in the last encoding of its group,
-//! so that the next encoding can copy unchanged rows.
+//! open-addressing index, which is never iterated, maps hashes to entries. Each group lists its
+//! members in the order of its last encoding, and then the new ones. The next encoding sorts only
+//! those, and copies the bytes and checksums of unchanged rows.
 
 use alloc::vec;
 use alloc::vec::Vec;
-use core::cmp::Ordering;
+
+use stormglass_sim::hash::checksum;
+use stormglass_sim::payload::Payload;
 
 use super::schema::Mapping;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};
-use crate::value::{Value, compare_keys, needs_prefetch, prefetch, rank};
+use crate::value::{Value, compare_keys, needs_prefetch, prefetch, push_row, rank, truncate_row};
 
 /// Marks an unused bucket of the index.
 const EMPTY: u32 = 0;
+/// Position of a member that is only in the last encoding.
+const REMOVED: u32 = u32::MAX;
 
 /// Keys and their rows.
 ///
 /// Invariants: `index.len()` is zero, or a power of two and at least twice the number of entries.
-/// `values` has `width` elements per entry. Each of the first `listed` entries is in the `order` of
-/// its group, unless that group is stale.
+/// `values` has `width` elements per entry. An entry and its member refer to each other.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     entries: Vec<Entry>,
+    /// By entry: whether its row has changed since the last encoding.
+    changed: Vec<bool>,
     /// The key of each entry followed by its row, padded with nulls to `width`.
     values: Vec<Value>,
     width: usize,
@@ -33,18 +38,29 @@ pub(super) struct Table {
     index: Vec<u32>,
     cells: usize,
     groups: Vec<GroupEntries>,
-    listed: usize,
-    has_stale_group: bool,
+    /// Buffer for merging the members of a group.
+    spare: Vec<Member>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct GroupEntries {
     keys: u32,
-    /// The [`rank`] of each key, and its position. The first `sorted` of them are in key order.
-    order: Vec<(u32, u32)>,
+    /// The first `sorted` of them are in key order.
+    members: Vec<Member>,
     sorted: usize,
-    /// Whether an entry was removed or moved, so that `order` must be rebuilt.
-    is_stale: bool,
+}
+
+/// An entry as a part of its group's encoding.
+#[derive(Clone, Copy, Debug, Default)]
+struct Member {
+    /// The [`rank`] of the key.
+    rank: u32,
+    /// Position of the entry, or [`REMOVED`].
+    position: u32,
+    /// Place and checksum in the last encoding. Valid unless the row has changed.
+    offset: u32,
+    len: u32,
+    checksum: u64,
 }
 
 /// Metadata of a key and its row.
@@ -54,10 +70,8 @@ struct Entry {
     /// Key group, relative to the task's first group.
     group: u16,
     key_len: u16,
-    /// Offset of the entry in the last encoding of its group.
-    encoded_offset: u32,
-    /// Length of the entry in the last encoding; 0 if the row has changed since.
-    encoded_len: u32,
+    /// Index among the members of the group.
+    member: u32,
 }
 
 impl Table {
@@ -65,13 +79,13 @@ impl Table {
     pub(super) fn new(groups: usize, cells: u16) -> Self {
         Table {
             entries: Vec::new(),
+            changed: Vec::new(),
             values: Vec::new(),
             width: 0,
             index: Vec::new(),
             cells: cells.into(),
             groups: vec![GroupEntries::default(); groups],
-            listed: 0,
-            has_stale_group: false,
+            spare: Vec::new(),
         }
     }
 
@@ -90,32 +104,17 @@ impl Table {
                 self.remove(position);
             }
         }
-        let in_order = !self.has_stale_group;
         let first = self.len();
-        self.groups[usize::from(group)].order.reserve(entries.len() + entries.len() / 4);
         // The other groups will probably be restored next and have a similar size.
         let others = if first == 0 { entries.len() * self.groups.len() } else { 0 };
         self.reserve(entries.len() + others.min(1 << 16));
-        let width = entries.first().map_or(0, |entry| usize::from(entry.key_len) + self.cells);
-        if first == 0 {
-            self.width = width;
-            self.values.reserve(self.entries.capacity() * width);
+        let mut values = values.into_iter();
+        for (entry, encoded) in entries {
+            self.values.extend(values.by_ref().take(usize::from(entry.key_len) + self.cells));
+            self.push(entry, encoded);
         }
-        if width == self.width && entries.iter().all(|entry| entry.key_len == entries[0].key_len) {
-            self.values.append(&mut values);
-            entries.into_iter().for_each(|entry| self.push_unchecked(entry));
-        } else {
-            let mut values = values.into_iter();
-            for entry in entries {
-                self.values.extend(values.by_ref().take(usize::from(entry.key_len) + self.cells));
-                self.push(entry);
-            }
-        }
-        if in_order {
-            self.update_group_lists();
-            let members = &mut self.groups[usize::from(group)];
-            members.sorted = members.order.len();
-        }
+        let group = &mut self.groups[usize::from(group)];
+        group.sorted = group.members.len();
         true
     }
 
@@ -125,7 +124,7 @@ impl Table {
         group: u16,
         data: &[u8],
         mapping: Option<&Mapping>,
-        entries: &mut Vec<Entry>,
+        entries: &mut Vec<(Entry, Member)>,
         values: &mut Vec<Value>,
     ) -> Option<()> {
         let stored = mapping.map_or(self.cells, Mapping::stored_cells);
@@ -157,8 +156,10 @@ impl Table {
                 compare_keys(&values[last], current_key).is_lt().then_some(())?;
             }
             let hash = java::deep_hash_code(current_key.iter());
-            let (key_len, encoded_offset, encoded_len) = (key_len as u16, from as u32, len as u32);
-            entries.push(Entry { hash, group, key_len, encoded_offset, encoded_len });
+            let entry = Entry { hash, group, key_len: key_len as u16, member: 0 };
+            let (offset, checksum) = (from as u32, checksum(&data[from..from + len]));
+            entries
+                .push((entry, Member { offset, len: len as u32, checksum, ..Member::default() }));
         }
         bytes.is_empty().then_some(())
     }
@@ -214,6 +215,7 @@ impl Table {
         self.len() > 0 && needs_prefetch(self.len(), self.key_and_row(self.len() / 2))
     }
 
+    #[inline]
     fn key_and_row(&self, position: usize) -> &[Value] {
         &self.values[position * self.width..][..self.width]
     }
@@ -248,17 +250,26 @@ impl Table {
     }
 
     /// Returns the position of the entry that a bucket value refers to.
+    #[inline]
     fn position_in(&self, link: u32) -> usize {
         (link as usize & (self.index.len() - 1)) - 1
     }
 
+    /// The positions of all entries with a hash.
+    #[inline]
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
-        let mask = self.index.len().wrapping_sub(1);
-        let buckets =
-            (0..self.index.len()).map(move |n| (spread(hash) & mask).wrapping_add(n) & mask);
-        let links = buckets.map(|at| self.index[at]).take_while(|link| *link != EMPTY);
-        let positions = links.map(|link| self.position_in(link));
-        positions.filter(move |position| self.entries[*position].hash == hash)
+        let (mask, spread) = (self.index.len().wrapping_sub(1), spread(hash));
+        let mut at = spread;
+        core::iter::from_fn(move || {
+            loop {
+                let link = *self.index.get(at & mask).filter(|link| **link != EMPTY)?;
+                at = at.wrapping_add(1);
+                let position = self.position_in(link);
+                if link as usize ^ spread <= mask && self.entries[position].hash == hash {
+                    return Some(position);
+                }
+            }
+        })
     }
 
     #[inline(always)]
@@ -285,15 +296,8 @@ impl Table {
     #[inline(always)]
     pub(super) fn cell_mut(&mut self, position: usize, slot: u16) -> &mut Value {
         let at = self.row_start(position) + usize::from(slot);
-        self.entries[position].encoded_len = 0;
+        self.changed[position] = true;
         &mut self.values[at]
-    }
-
-    /// Returns a row for writing, and marks it as changed.
-    pub(super) fn row_mut(&mut self, position: usize) -> &mut [Value] {
-        let start = self.row_start(position);
-        self.entries[position].encoded_len = 0;
-        &mut self.values[start..][..self.cells]
     }
 
     /// All keys and rows with their groups, in no particular order.
@@ -302,27 +306,24 @@ impl Table {
     }
 
     /// The rows of a group, in no particular order.
-    pub(super) fn rows_of(&mut self, group: u16) -> impl Iterator<Item = &[Value]> {
-        self.update_group_lists();
-        self.groups[usize::from(group)].order.iter().map(|(_, at)| self.row(*at as usize))
+    pub(super) fn rows_of(&self, group: u16) -> impl Iterator<Item = &[Value]> {
+        let positions =
+            self.groups[usize::from(group)].members.iter().map(|member| member.position);
+        positions.filter(|at| *at != REMOVED).map(|at| self.row(at as usize))
     }
 
     /// Inserts a new key with a row of nulls, and returns its position.
     pub(super) fn insert(&mut self, hash: i32, group: u16, key: &[Value]) -> usize {
-        self.values.extend_from_slice(key);
+        push_row(&mut self.values, key);
         self.values.extend(core::iter::repeat_with(|| Value::Null).take(self.cells));
-        self.push(Entry {
-            hash,
-            group,
-            key_len: key.len() as u16,
-            encoded_offset: 0,
-            encoded_len: 0,
-        });
+        self.push(Entry { hash, group, key_len: key.len() as u16, member: 0 }, Member::default());
         self.len() - 1
     }
 
     /// Adds the entry for the values just appended, padding them or widening the table as needed.
-    fn push(&mut self, entry: Entry) {
+    /// `encoded` has its place in the last encoding, or no length.
+    #[inline(always)]
+    fn push(&mut self, entry: Entry, encoded: Member) {
         let (position, needed) = (self.len(), usize::from(entry.key_len) + self.cells);
         match position {
             0 => self.width = needed,
@@ -333,15 +334,16 @@ impl Table {
             _ => {}
         }
         self.reserve(1);
-        self.push_unchecked(entry);
-    }
-
-    /// Adds an entry whose values are already laid out. The index must have room.
-    #[inline(always)]
-    fn push_unchecked(&mut self, entry: Entry) {
-        self.groups[usize::from(entry.group)].keys += 1;
-        self.insert_bucket(entry.hash, self.len());
-        self.entries.push(entry);
+        self.insert_bucket(entry.hash, position);
+        let GroupEntries { keys, members, .. } = &mut self.groups[usize::from(entry.group)];
+        *keys += 1;
+        self.entries.push(Entry { member: members.len() as u32, ..entry });
+        members.push(Member {
+            rank: rank(&self.values[position * self.width..][..usize::from(entry.key_len)]),
+            position: position as u32,
+            ..encoded
+        });
+        self.changed.push(encoded.len == 0);
     }
 
     /// Increases the number of values per entry to `width`.
@@ -377,23 +379,22 @@ impl Table {
         }
     }
 
-    /// Removes the entry at a position and returns its hash and key.
-    pub(super) fn remove(&mut self, position: usize) -> (i32, Vec<Value>) {
-        let (hash, key) = (self.entries[position].hash, self.key(position).to_vec());
-        let last = self.len() - 1;
+    /// Removes the entry at a position. The last entry takes its place.
+    pub(super) fn remove(&mut self, position: usize) {
+        let (last, width) = (self.len() - 1, self.width);
         self.remove_bucket(position);
+        self.remove_member(position);
         if position != last {
             let bucket = self.bucket_of(last);
             self.index[bucket] = self.bucket_value(self.entries[last].hash, position);
+            let Entry { group, member, .. } = self.entries[last];
+            self.groups[usize::from(group)].members[member as usize].position = position as u32;
+            let (others, moved) = self.values.split_at_mut(last * width);
+            others[position * width..][..width].swap_with_slice(moved);
         }
-        for at in 0..self.width {
-            self.values.swap(position * self.width + at, last * self.width + at);
-        }
-        self.values.truncate(last * self.width);
-        self.groups[usize::from(self.entries[last].group)].is_stale = true;
-        let members = &mut self.groups[usize::from(self.entries.swap_remove(position).group)];
-        (members.keys, members.is_stale) = (members.keys - 1, true);
-        (self.listed, self.has_stale_group) = (self.listed.min(last), true);
+        truncate_row(&mut self.values, last * width);
+        self.entries.swap_remove(position);
+        self.changed.swap_remove(position);
         if 8 * last + 64 < self.entries.capacity() {
             // Release the memory of removed entries.
             self.entries.shrink_to_fit();
@@ -401,7 +402,24 @@ impl Table {
             self.index = Vec::new();
             self.reserve(0);
         }
-        (hash, key)
+    }
+
+    fn remove_member(&mut self, position: usize) {
+        let Entry { group, member, .. } = self.entries[position];
+        let (group, at) = (&mut self.groups[usize::from(group)], member as usize);
+        group.keys -= 1;
+        if group.keys == 0 {
+            group.sorted = 0;
+            group.members.clear();
+            group.members.shrink_to(8);
+        } else if at < group.sorted {
+            group.members[at].position = REMOVED;
+        } else {
+            group.members.swap_remove(at);
+            if let Some(moved) = group.members.get(at) {
+                self.entries[moved.position as usize].member = member;
+            }
+        }
     }
 
     fn bucket_of(&self, position: usize) -> usize {
@@ -429,93 +447,72 @@ impl Table {
         self.index[hole] = EMPTY;
     }
 
-    /// Adds new entries to the `order` of their groups, and rebuilds that of stale groups.
-    fn update_group_lists(&mut self) {
-        let stale = core::mem::take(&mut self.has_stale_group);
-        if stale {
-            for members in self.groups.iter_mut().filter(|members| members.is_stale) {
-                members.order.clear();
-                members.sorted = 0;
-            }
-        }
-        for position in if stale { 0 } else { self.listed }..self.len() {
-            let group = usize::from(self.entries[position].group);
-            if self.groups[group].is_stale || position >= self.listed {
-                let member = (rank(self.key(position)), position as u32);
-                self.groups[group].order.push(member);
-            }
-        }
-        if stale {
-            self.groups.iter_mut().for_each(|members| members.is_stale = false);
-        }
-        self.listed = self.len();
-    }
-
-    #[inline(never)]
-    fn compare(&self, one: usize, other: usize) -> Ordering {
-        compare_keys(self.key(one), self.key(other))
-    }
-
-    /// Brings the order of a group's keys up to date.
-    fn sort(&mut self, group: usize) {
-        self.update_group_lists();
-        let GroupEntries { order, sorted, .. } = &mut self.groups[group];
-        let (mut order, sorted_len) = (core::mem::take(order), *sorted);
-        let compare = |&(a_rank, a): &(u32, u32), &(b_rank, b): &(u32, u32)| {
-            a_rank.cmp(&b_rank).then_with(|| self.compare(a as usize, b as usize))
+    /// Sorts the members from `sorted` on, and merges them into the others.
+    fn sort(&mut self, members: &mut [Member], mut sorted: usize) {
+        let mut new = core::mem::take(&mut self.spare);
+        let compare = |a: &Member, b: &Member| {
+            let key = |member: &Member| self.key(member.position as usize);
+            a.rank.cmp(&b.rank).then_with(|| compare_keys(key(a), key(b)))
         };
-        if order.len() - sorted_len > 32 {
-            // Keys are unique, so stability does not matter, but this sort exploits sorted runs.
-            order.sort_by(compare);
-        } else {
-            for new in sorted_len..order.len() {
-                let member = order[new];
-                let place = order[..new].partition_point(|other| compare(other, &member).is_lt());
-                order.copy_within(place..new, place + 1);
-                order[place] = member;
-            }
+        new.extend_from_slice(&members[sorted..]);
+        new.sort_unstable_by(compare);
+        while let Some(member) = new.pop() {
+            let place = members[..sorted].partition_point(|old| compare(old, &member).is_lt());
+            members.copy_within(place..sorted, place + new.len() + 1);
+            members[place + new.len()] = member;
+            sorted = place;
         }
-        (self.groups[group].sorted, self.groups[group].order) = (order.len(), order);
+        self.spare = new;
     }
 
-    /// Writes the canonical encoding of a group to `out`, which must be empty. Unchanged rows are
-    /// copied from `previous`, the encoding that was last produced or restored.
-    pub(super) fn encode(&mut self, group: u16, previous: &[u8], out: &mut Vec<u8>) {
-        self.sort(group.into());
-        let GroupEntries { keys, order, .. } = &self.groups[usize::from(group)];
-        if self.has_many_lists() {
-            let changed = order
-                .iter()
-                .map(|(_, at)| *at as usize)
-                .filter(|at| self.entries[*at].encoded_len == 0);
-            prefetch(changed.map(|at| self.key_and_row(at)));
+    /// Returns the canonical encoding of a group that has keys. Unchanged rows are copied from
+    /// `previous`, the encoding that was last produced or restored.
+    pub(super) fn encode(&mut self, group: u16, previous: &[u8]) -> Payload {
+        let GroupEntries { keys, mut members, sorted } =
+            core::mem::take(&mut self.groups[usize::from(group)]);
+        let new = members.len() - sorted;
+        if new > 0 || sorted != keys as usize {
+            members.retain(|member| member.position != REMOVED);
+            members.shrink_to(4 * members.len());
+            self.sort(&mut members, keys as usize - new);
+            for (at, member) in members.iter().enumerate() {
+                self.entries[member.position as usize].member = at as u32;
+            }
         }
+        if self.has_many_lists() {
+            let positions = members.iter().map(|member| member.position as usize);
+            prefetch(positions.filter(|at| self.changed[*at]).map(|at| self.key_and_row(at)));
+        }
+        let mut out = Vec::with_capacity(previous.len() + previous.len() / 4 + 64);
         out.extend_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
-        let mut run = 0..0;
-        for (_, at) in order {
-            let entry = &mut self.entries[*at as usize];
-            let last_from = entry.encoded_offset as usize;
-            let changed = entry.encoded_len == 0;
-            if changed || last_from != run.end {
-                out.extend_from_slice(&previous[run]);
-                run = last_from..last_from;
+        let (mut run, mut sum) = (0..0, 0_u64);
+        for member in &mut members {
+            let (position, last_start) = (member.position as usize, member.offset as usize);
+            let is_changed = core::mem::take(&mut self.changed[position]);
+            if is_changed || last_start != run.end {
+                if !run.is_empty() {
+                    out.extend_from_slice(&previous[run]);
+                }
+                run = last_start..last_start;
             }
-            let from = out.len() + run.len();
-            if changed {
-                let values = &self.values[*at as usize * self.width..]
-                    [..usize::from(entry.key_len) + self.cells];
-                let (key, row) = values.split_at(usize::from(entry.key_len));
-                encode_values(key, out);
-                encode_values(row, out);
-                run = 0..0;
-                entry.encoded_len = (out.len() - from) as u32;
+            let start = out.len() + run.len();
+            if is_changed {
+                encode_values(self.key(position), &mut out);
+                encode_values(self.row(position), &mut out);
+                (member.len, member.checksum) =
+                    ((out.len() - start) as u32, checksum(&out[start..]));
             } else {
-                run.end += entry.encoded_len as usize;
+                run.end += member.len as usize;
             }
-            entry.encoded_offset = from as u32;
+            (member.offset, sum) = (start as u32, sum.wrapping_add(member.checksum));
         }
-        out.extend_from_slice(&previous[run]);
+        if !run.is_empty() {
+            out.extend_from_slice(&previous[run]);
+        }
+        out.shrink_to(out.len() + out.len() / 2 + 256);
+        self.groups[usize::from(group)] = GroupEntries { keys, sorted: members.len(), members };
+        Payload::with_fingerprint(out, sum)
     }
 }
 

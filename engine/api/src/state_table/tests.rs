@@ -8,6 +8,7 @@ use stormglass_sim::payload::Payload;
 
 use super::delta::Keys;
 use super::{GroupSnapshot, KeyedState};
+use crate::codec::Decode;
 use crate::grouping::java;
 use crate::ids::KeyGroup;
 use crate::state::ValueState;
@@ -380,9 +381,46 @@ proptest! {
                         (0..).zip(row).for_each(|(slot, value)| fresh.put(slot, value.clone()));
                     }
                     prop_assert_eq!(state.snapshot(), fresh.snapshot());
+                    for group in state.snapshot().iter() {
+                        let read = GroupSnapshot::decode(&group.encode()).unwrap();
+                        prop_assert_eq!(read.data.fingerprint(), group.data.fingerprint());
+                    }
                 }
             }
         }
+    }
+
+    /// Keys of any kind come and go between snapshots, and the groups stay sorted.
+    #[test]
+    fn new_keys_are_merged_among_removed_ones(
+        keys in prop::collection::vec(keys(), 24),
+        rounds in prop::collection::vec(prop::collection::vec(0usize..24, 0..24), 4),
+    ) {
+        let mut state = state();
+        for round in rounds {
+            for key in round.into_iter().map(|at| &keys[at]) {
+                match state.row(key) {
+                    Some(_) => prop_assert!(state.unload(key)),
+                    None => state.load(key, vec![true.into(), key[0].clone()]),
+                }
+            }
+            let mut restored = self::state();
+            for group in state.snapshot().iter() {
+                let read = GroupSnapshot::decode(&group.encode()).unwrap();
+                prop_assert_eq!(read.data.fingerprint(), group.data.fingerprint());
+                prop_assert!(restored.restore(&read));
+            }
+            prop_assert!(keys.iter().all(|key| state.row(key) == restored.row(key)));
+        }
+    }
+
+    #[test]
+    fn overwritten_and_cleared_values_are_released(old in values(), new in values()) {
+        let list = Arc::new(vec![Value::Null]);
+        let mut row = vec![old, Value::List(list.clone()), Value::List(list.clone())];
+        row[..2].iter_mut().for_each(|value| value.clone_from(&new));
+        crate::value::truncate_row(&mut row, 2);
+        prop_assert_eq!((row, Arc::strong_count(&list)), (vec![new; 2], 1));
     }
 
     /// Equal contents have equal encodings, regardless of history.
@@ -453,7 +491,9 @@ proptest! {
                     let due = model.first().filter(|(at, _)| *at <= until).cloned();
                     due.iter().for_each(|first| _ = model.remove(first));
                     let due = due.map(|(at, (_, key))| (at, vec![Value::from(key)]));
-                    prop_assert_eq!(state.pop_timer(TimeDomain::Event, until), due);
+                    let mut key = Vec::new();
+                    let popped = state.pop_timer(TimeDomain::Event, until, &mut key);
+                    prop_assert_eq!(popped.map(|at| (at, key)), due);
                 }
                 TimerStep::Restore => {
                     let snapshot = state.snapshot();

@@ -6,33 +6,25 @@
 //! so that the order does not depend on history. The index is rebuilt from the rows on first use
 //! after a restore.
 
-use alloc::collections::BinaryHeap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use super::timer_heap::TimerHeap;
+use super::timer_queue::TimerQueue;
 use super::{Key, KeyedState};
 use crate::time::{TimeDomain, Timer};
-use crate::value::Value;
+use crate::value::{Value, clear_row, push_row};
 
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     slot: u16,
-    /// By time domain; `None` until the rows have been scanned.
+    /// By time domain; `None` until the rows have been scanned. A deleted timer stays until it is
+    /// the first.
     index: Option<[TimerQueue; 2]>,
     /// Number of timers that were deleted since the scan.
     deleted: usize,
     /// The event-time timers again, if those of equal time fire in Flink's order.
     heap: Option<TimerHeap>,
-}
-
-/// Time and key hash of each timer, as one number. A deleted timer stays until it is the first.
-type TimerQueue = BinaryHeap<Reverse<i128>>;
-
-/// Flips the sign bit of the hash, so that its unsigned bits sort as the signed hash does.
-fn queue_entry(at: i64, hash: i32) -> Reverse<i128> {
-    Reverse(i128::from(at) << 64 | i128::from((hash ^ i32::MIN) as u32))
 }
 
 const fn encode_time(domain: TimeDomain, at: i64) -> Value {
@@ -59,32 +51,45 @@ fn times(cell: &Value) -> &[Value] {
 }
 
 /// Searches a time like `binary_search`. The first time fires next, and most new ones are last.
-#[inline]
-fn find_time(cell: &Value, at: &Value) -> Result<usize, usize> {
-    match times(cell) {
-        [first, ..] if first == at => Ok(0),
-        sorted @ [.., last] if last < at => Err(sorted.len()),
-        sorted => sorted.binary_search(at),
+#[inline(always)]
+fn find_time(cell: &Value, domain: TimeDomain, at: i64) -> Result<usize, usize> {
+    let sorted = times(cell);
+    match (domain, sorted) {
+        (_, []) => Err(0),
+        (TimeDomain::Event, [Value::Int(first), ..]) if *first == at => Ok(0),
+        (TimeDomain::Event, [.., Value::Int(last)]) if *last < at => Err(sorted.len()),
+        _ => search_time(sorted, domain, at),
     }
 }
 
+#[inline(never)]
+fn search_time(sorted: &[Value], domain: TimeDomain, at: i64) -> Result<usize, usize> {
+    sorted.binary_search(&encode_time(domain, at))
+}
+
 /// Adds a time to a cell or removes it. Returns whether the cell changed.
-fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
-    let place = match find_time(cell, &at) {
+fn update_times(cell: &mut Value, domain: TimeDomain, at: i64, is_set: bool) -> bool {
+    let place = match find_time(cell, domain, at) {
         Err(place) if is_set => place,
         Ok(place) if !is_set => place,
         _ => return false,
     };
     match cell {
-        Value::List(sorted) if is_set => Arc::make_mut(sorted).insert(place, at),
+        Value::List(sorted) if is_set => {
+            let sorted = Arc::make_mut(sorted);
+            sorted.insert(place, Value::Null);
+            sorted[place].set(encode_time(domain, at));
+        }
         Value::List(sorted) if sorted.len() == 2 => *cell = sorted[1 - place].clone(),
         Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
-        Value::Null => *cell = at,
+        Value::Null => cell.set(encode_time(domain, at)),
         _ if is_set => {
-            let sorted = if place == 0 { [at, cell.clone()] } else { [cell.clone(), at] };
-            *cell = Value::List(Arc::new(Vec::from(sorted)));
+            let mut sorted = Vec::with_capacity(4);
+            (0..2).for_each(|_| cell.push_to(&mut sorted));
+            sorted[place].set(encode_time(domain, at));
+            cell.set(Value::List(Arc::new(sorted)));
         }
-        _ => *cell = Value::Null,
+        _ => cell.set(Value::Null),
     }
     true
 }
@@ -114,7 +119,7 @@ impl KeyedState {
             let heap = self.timer_heap(domain)?;
             let (at, hash) = heap.first().filter(|(at, _)| *at <= earliest)?;
             heap.remove((at, hash));
-            if let Some(position) = self.timer_owner(&Value::Int(at), hash) {
+            if let Some(position) = self.timer_owner(domain, at, hash) {
                 return Some(position);
             }
         }
@@ -147,15 +152,23 @@ impl KeyedState {
     /// Planted bug: puts a fired timer back into the current key's row.
     pub fn keep_timer(&mut self, at: i64) {
         if let Some(slot) = self.timers_cell() {
-            self.update(slot, &mut |cell| _ = update_times(cell, Value::Int(at), true));
+            self.update(slot, &mut |cell| _ = update_times(cell, TimeDomain::Event, at, true));
         }
     }
 
     /// Returns the position of the lowest key with this hash that has a timer at this time.
-    fn timer_owner(&self, at: &Value, hash: i32) -> Option<usize> {
+    #[inline]
+    fn timer_owner(&self, domain: TimeDomain, at: i64, hash: i32) -> Option<usize> {
         let (slot, rows) = (self.timers_cell()?, &self.rows);
-        let has_timer = |position: &usize| find_time(rows.cell(*position, slot), at).is_ok();
-        rows.with_hash(hash).filter(has_timer).min_by_key(|position| rows.key(*position))
+        let mut owner = None;
+        for position in rows.with_hash(hash) {
+            if find_time(rows.cell(position, slot), domain, at).is_ok()
+                && owner.is_none_or(|other| rows.key(position) < rows.key(other))
+            {
+                owner = Some(position);
+            }
+        }
+        owner
     }
 
     /// Sets or deletes a timer of the current key. Returns false if no timers are declared.
@@ -163,15 +176,13 @@ impl KeyedState {
         let Some(slot) = self.timers_cell() else { return false };
         let hash = self.position.map_or(self.hash, |position| self.rows.hash(position));
         let mut has_changed = false;
-        self.update(slot, &mut |cell| {
-            has_changed = update_times(cell, encode_time(domain, at), is_set)
-        });
+        self.update(slot, &mut |cell| has_changed = update_times(cell, domain, at, is_set));
         if has_changed && let Some(heap) = self.timer_heap(domain) {
             if is_set { heap.insert((at, hash)) } else { heap.remove((at, hash)) }
         }
         if has_changed && let Some(Timers { index: Some(index), deleted, .. }) = &mut self.timers {
             match is_set {
-                true => index[domain as usize].push(queue_entry(at, hash)),
+                true => index[domain as usize].push(at, hash),
                 false => *deleted += 1,
             }
             // A new scan drops the deleted timers, at a constant cost for each.
@@ -188,72 +199,64 @@ impl KeyedState {
     }
 
     /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
-    /// current.
-    pub fn pop_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
+    /// current. Returns its time, and writes its key to `key`.
+    pub fn pop_timer(&mut self, domain: TimeDomain, until: i64, key: &mut Key) -> Option<i64> {
         let (at, mut position) = self.due_timer(domain, until)?;
         self.timer_heap(domain).into_iter().for_each(|heap| heap.flush(until));
-        match self.pop_heap(domain, at) {
+        let first_in_heap = self.pop_heap(domain, at);
+        let queue = &mut self.timers.as_mut()?.index.as_mut()?[domain as usize];
+        match first_in_heap {
             Some(first) => position = first,
-            None => _ = self.timer_queue(domain)?.pop(),
+            None => queue.pop(),
         }
-        let key = self.rows.key(position).to_vec();
-        self.select(self.rows.hash(position), &key);
-        self.update(self.timers_cell()?, &mut |cell| {
-            _ = update_times(cell, encode_time(domain, at), false)
-        });
-        Some((at, key))
+        if let Some(hashes) = queue.take_upcoming(until) {
+            self.rows.prefetch(hashes);
+        }
+        clear_row(key);
+        push_row(key, self.rows.key(position));
+        (self.position, self.is_change_noted) = (Some(position), false);
+        self.current_group = self.rows.group(position);
+        self.update(self.timers_cell()?, &mut |cell| _ = update_times(cell, domain, at, false));
+        Some(at)
     }
 
     /// Returns the row of a timer's key as it was before [`KeyedState::pop_timer`] returned it.
     pub(crate) fn row_before(&self, popped: &Timer<'_>) -> Option<Vec<Value>> {
         let mut row = self.row(popped.key).unwrap_or_default().to_vec();
         row.resize(self.cells.into(), Value::Null);
-        let time = encode_time(popped.domain, popped.at);
-        update_times(&mut row[usize::from(self.timers_cell()?)], time, true);
+        update_times(&mut row[usize::from(self.timers_cell()?)], popped.domain, popped.at, true);
         Some(row)
-    }
-
-    /// Loads the rows of most event-time timers up to `until` into the CPU cache.
-    pub fn prefetch_timers(&self, until: i64) {
-        if let Some(Timers { index: Some(index), .. }) = &self.timers
-            && self.rows.has_many_lists()
-        {
-            let (queue, last) = (&index[TimeDomain::Event as usize], queue_entry(until, i32::MAX));
-            // Entries are reversed, so `>=` means "not later". Early ones are near the heap's top.
-            let limit = if queue.peek() >= Some(&last) { 512 } else { 0 };
-            let due = queue.iter().take(limit).filter(|timer| **timer >= last);
-            self.prefetch(due.map(|Reverse(entry)| *entry as i32 ^ i32::MIN));
-        }
     }
 
     /// Returns the earliest timer up to `until`: its time, and the position of its row.
     fn due_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, usize)> {
         loop {
-            let Reverse(first) = *self.timer_queue(domain)?.peek()?;
-            let (at, hash) = ((first >> 64) as i64, first as i32 ^ i32::MIN);
-            if at > until {
-                return None;
-            }
-            if let Some(position) = self.timer_owner(&encode_time(domain, at), hash) {
+            let (at, hash) = self.timer_queue(domain)?.first(until)?;
+            if let Some(position) = self.timer_owner(domain, at, hash) {
                 return Some((at, position));
             }
             self.timer_queue(domain)?.pop();
         }
     }
 
+    #[inline(always)]
     fn timer_queue(&mut self, domain: TimeDomain) -> Option<&mut TimerQueue> {
-        let (Timers { slot, index, deleted, .. }, rows) = (self.timers.as_mut()?, &self.rows);
-        let scan = || {
-            let mut index = <[TimerQueue; 2]>::default();
-            for position in 0..rows.len() {
-                for (domain, at) in times(rows.cell(position, *slot)).iter().filter_map(decode_time)
-                {
-                    index[domain as usize].push(queue_entry(at, rows.hash(position)));
-                }
+        if self.timers.as_ref()?.index.is_none() {
+            self.scan_timers();
+        }
+        Some(&mut self.timers.as_mut()?.index.as_mut()?[domain as usize])
+    }
+
+    #[cold]
+    fn scan_timers(&mut self) {
+        let (Some(timers), rows) = (&mut self.timers, &self.rows) else { return };
+        let index = timers.index.insert(Default::default());
+        for position in 0..rows.len() {
+            let times = times(rows.cell(position, timers.slot));
+            for (domain, at) in times.iter().filter_map(decode_time) {
+                index[domain as usize].push(at, rows.hash(position));
             }
-            *deleted = 0;
-            index
-        };
-        Some(&mut index.get_or_insert_with(scan)[domain as usize])
+        }
+        timers.deleted = 0;
     }
 }

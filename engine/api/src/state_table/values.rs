@@ -2,7 +2,35 @@
 
 use alloc::vec::Vec;
 
-use crate::value::Value;
+use stormglass_sim::hash::checksum;
+use stormglass_sim::payload::Payload;
+
+use crate::value::{Value, skip_encoded};
+
+/// Wraps the encoding of a key group or of a delta with its fingerprint. That is the sum of the
+/// checksums of its rows, or one checksum if it has anything else.
+pub(super) fn group_payload(bytes: Vec<u8>) -> Payload {
+    match sum_of_rows(&bytes) {
+        Some(sum) => Payload::with_fingerprint(bytes, sum),
+        None => Payload::new(bytes),
+    }
+}
+
+fn sum_of_rows(bytes: &[u8]) -> Option<u64> {
+    let (keys, mut rest) = bytes.split_first_chunk::<4>()?;
+    let (keys, mut sum) = (u32::from_le_bytes(*keys), 0_u64);
+    for _ in 0..keys {
+        let row = rest;
+        // The key, and its cells.
+        for _ in 0..2 {
+            let (count, values) = rest.split_first_chunk::<2>()?;
+            rest = values;
+            skip_encoded(&mut rest, u16::from_le_bytes(*count).into())?;
+        }
+        sum = sum.wrapping_add(checksum(&row[..row.len() - rest.len()]));
+    }
+    (keys > 0 && rest.is_empty()).then_some(sum)
+}
 
 /// Appends a row: the number of values as `u16`, then each one.
 #[inline(always)]

@@ -523,7 +523,7 @@ impl Cluster {
             }
         }
         for snapshot in task.state.as_mut().map(KeyedState::snapshot).unwrap_or_default().iter() {
-            let print = hash::checksum(snapshot.data.bytes());
+            let print = snapshot.data.fingerprint();
             let (group, keys) = (snapshot.group, snapshot.keys);
             let what = O::GroupCut { task: id, generation, checkpoint, group, keys, print };
             mini.report(node(id), what);
