@@ -207,7 +207,7 @@ pub struct Accumulators {
 #[inline]
 pub fn list_mut(state: &mut Value) -> &mut Vec<Value> {
     if !matches!(state, Value::List(_)) {
-        *state = Value::List(Arc::default());
+        state.set(Value::List(Arc::default()));
     }
     match state {
         Value::List(items) => Arc::make_mut(items),
@@ -300,6 +300,25 @@ impl Accumulators {
         row: &[Value],
         adds: bool,
     ) -> Outcome {
+        let value = match call.args.first() {
+            Some(arg) => arg.as_column().map_or(&Value::Null, |at| &row[at]),
+            None => &Value::Bool(true),
+        };
+        let is_plain = call.filter.is_none() && !call.distinct && !matches!(value, Value::Null);
+        match is_plain && self.update_integer(call, state, value, if adds { 1 } else { -1 }) {
+            true => Ok(()),
+            false => self.update_evaluated(call, state, row, adds),
+        }
+    }
+
+    #[inline(never)]
+    fn update_evaluated(
+        &self,
+        call: &AggregateCall,
+        state: &mut Value,
+        row: &[Value],
+        adds: bool,
+    ) -> Outcome {
         if let Some(filter) = &call.filter
             && !filter.holds(row)?
         {
@@ -371,6 +390,18 @@ impl Accumulators {
                 };
                 *count += delta;
                 *sum = call.sum_type().wrap(sum.wrapping_add(new.wrapping_mul(delta)));
+            }
+            // The sum has the scale of its terms, and more digits than any `i64`.
+            (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Int(new))
+                if matches!((call.sum_type(), call.args[0].ty),
+                    (SqlType::Decimal(19.., a), SqlType::Decimal(_, b)) if a == b) =>
+            {
+                let [Value::Int(count), Value::Int(sum)] = &mut Arc::make_mut(fields)[..] else {
+                    return false;
+                };
+                let total = new.checked_mul(delta).and_then(|term| sum.checked_add(term));
+                let Some(total) = total else { return false };
+                (*count, *sum) = (*count + delta, total);
             }
             _ => return false,
         }
@@ -541,6 +572,11 @@ impl Accumulators {
             // An accumulator that is one integer is its own result.
             Value::Int(_) => state.push_to(row),
             Value::List(fields) if call.distinct => row.push(self.result(call, &fields[0])),
+            Value::List(fields)
+                if let (Aggregate::Sum, [Value::Int(1..), sum]) = (call.function, &fields[..]) =>
+            {
+                sum.push_to(row)
+            }
             _ => row.push(self.result(call, state)),
         }
     }

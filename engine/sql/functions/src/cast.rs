@@ -64,6 +64,12 @@ pub fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
 pub fn to_float(value: &Value, ty: SqlType) -> f64 {
     match (value, ty) {
         (Value::Float(number), _) => *number,
+        // Both operands are exact, so the division rounds only once.
+        (Value::Int(units), SqlType::Decimal(_, scale @ ..=18))
+            if units.unsigned_abs() < 1 << f64::MANTISSA_DIGITS =>
+        {
+            *units as f64 / 10_i64.pow(scale.into()) as f64
+        }
         // Going through text rounds only once.
         (_, SqlType::Decimal(_, scale)) => {
             decimal::to_text(decimal::unpack(value), scale).parse().unwrap_or(f64::NAN)
@@ -78,6 +84,7 @@ pub fn from_float(number: f64, ty: SqlType) -> Value {
         SqlType::BigInt => Value::Int(number as i64),
         ty if ty.is_integer() => Value::Int(ty.wrap(i64::from(number as i32))),
         SqlType::Float => Value::Float(f64::from(number as f32)),
+        SqlType::Decimal(..) if number == 0.0 => Value::Int(0),
         SqlType::Decimal(..) => {
             let parsed = decimal::parse_wide(&float_text(number));
             parsed.map_or(Value::Null, |(units, scale)| from_exact(units, scale, ty))
@@ -94,6 +101,7 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
         SqlType::Decimal(digits, to) => decimal::rescale(units, scale, to.into())
             .filter(|units| decimal::fits(*units, digits))
             .map_or(Value::Null, decimal::pack_wide),
+        ty if scale == 0 => Value::Int(ty.wrap(units.as_i64())),
         ty => Value::Int(ty.wrap((units / decimal::pow10(scale as u8).unwrap_or(1)).as_i64())),
     }
 }
@@ -365,6 +373,21 @@ fn compare_nested(a: &[Value], b: &[Value], ty: SqlType) -> Ordering {
 
 /// Formats a value for display. Decimals and times become strings.
 pub fn format_value(value: &mut Value, ty: SqlType) {
+    match (&*value, ty) {
+        (&Value::Int(time), SqlType::Timestamp(_) | SqlType::Date | SqlType::Time(_)) => {
+            value.set(Value::Str(datetime::to_text(time, ty)));
+        }
+        (&Value::Int(units), SqlType::Decimal(_, scale))
+            if let Some(text) = decimal::to_short_text(units, scale) =>
+        {
+            value.set(Value::Str(text))
+        }
+        _ => format_other(value, ty),
+    }
+}
+
+#[inline(never)]
+fn format_other(value: &mut Value, ty: SqlType) {
     *value = match &*value {
         Value::Float(number) if !number.is_finite() => to_text(value, ty).into(),
         Value::Float(_) if ty == SqlType::Float => {
@@ -381,9 +404,6 @@ pub fn format_value(value: &mut Value, ty: SqlType) {
             }
             item
         })),
-        Value::Int(time) if matches!(ty, SqlType::Timestamp(_)) => {
-            Value::Str(datetime::to_text(*time, ty))
-        }
         Value::Int(_) | Value::Bytes(_) if !ty.is_integer() && ty != SqlType::Bytes => {
             let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
             Value::from(to_text(value, ty) + zone)

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use ethnum::{I256, U256};
+use smol_str::SmolStr;
 use stormglass_api::value::Value;
 
 /// Encodes an unscaled number as a value.
@@ -47,15 +48,24 @@ pub fn fits(units: I256, digits: u8) -> bool {
 }
 
 fn pow10_wide(exponent: u32) -> Option<I256> {
-    match 10_i128.checked_pow(exponent) {
+    match u8::try_from(exponent).ok().and_then(pow10) {
         Some(power) => Some(power.into()),
         None => (exponent <= WIDE_PRECISION).then(|| I256::new(10).pow(exponent)),
     }
 }
 
 /// Returns a power of ten, or `None` on overflow.
+#[inline]
 pub fn pow10(exponent: u8) -> Option<i128> {
-    10_i128.checked_pow(exponent.into())
+    const POWERS: [i128; 39] = {
+        let (mut powers, mut at) = ([1; 39], 1);
+        while at < powers.len() {
+            powers[at] = 10 * powers[at - 1];
+            at += 1;
+        }
+        powers
+    };
+    POWERS.get(usize::from(exponent)).copied()
 }
 
 /// Changes the scale of a number, rounding half up. Returns `None` on overflow.
@@ -89,6 +99,20 @@ pub fn to_text(units: i128, scale: u8) -> String {
     let sign = if units < 0 { "-" } else { "" };
     let point = if scale == 0 { "" } else { "." };
     format!("{sign}{whole}{point}{fraction}")
+}
+
+/// As [`to_text`], without an allocation. Returns `None` if the text could be too long for that.
+pub(crate) fn to_short_text(units: i64, scale: u8) -> Option<SmolStr> {
+    let mut text = [b'-'; 23];
+    let point = text.len().checked_sub(1 + usize::from(scale)).filter(|point| *point >= 2)?;
+    let (mut rest, mut start) = (units.unsigned_abs(), text.len());
+    while rest > 0 || start >= point {
+        start -= 1;
+        (text[start], rest) =
+            if start == point { (b'.', rest) } else { (b'0' + (rest % 10) as u8, rest / 10) };
+    }
+    let shown = start - usize::from(units < 0)..text.len() - usize::from(scale == 0);
+    str::from_utf8(&text[shown]).ok().map(SmolStr::new)
 }
 
 /// Formats a number like Java's `BigDecimal.toString()`, which writes some with an exponent.

@@ -13,7 +13,7 @@ use crate::column::Column;
 use crate::datetime::zone::Zone;
 use crate::datetime::{self, Unit};
 use crate::environment::{Environment, FixedEnvironment, Reading};
-use crate::scalar::BoundFunction;
+use crate::scalar::{Argument, BoundFunction};
 use crate::types::{Arithmetic, SqlType};
 use crate::user_function::UserFunction;
 use crate::{cast, decimal, regex, stand_in};
@@ -104,7 +104,7 @@ pub const AT_MOST: Operation = Operation::Compare([true, true, false]);
 
 /// Selects one of the results of [`Operation::Compare`] for less, equal and greater.
 #[inline(always)]
-fn result_for(results: &[bool; 3], order: Ordering) -> bool {
+pub(crate) fn result_for(results: &[bool; 3], order: Ordering) -> bool {
     results[(order as i8 + 1) as usize]
 }
 
@@ -382,38 +382,7 @@ impl Expression {
     }
 
     pub fn holds_in(&self, row: &[Value], environment: &dyn Environment) -> Outcome<bool> {
-        if let Node::Call(Operation::Compare(orders), args) = &self.node
-            && let Some(a) = args[0].eval_integer(row)
-            && let Some(b) = args[1].eval_integer(row)
-        {
-            return Ok(result_for(orders, a.cmp(&b)));
-        }
         Ok(self.eval_in(row, environment)? == Value::Bool(true))
-    }
-
-    /// A shortcut for sums and products of integers and timestamps, which stay in registers.
-    /// Returns `None` for anything else, also for a null and an overflow.
-    fn eval_integer(&self, row: &[Value]) -> Option<i64> {
-        let Node::Call(operation, args) = &self.node else { return self.leaf(row)?.as_int() };
-        let result = match (operation, &args[..]) {
-            (Operation::Cast { .. }, [arg]) if arg.ty.is_integer() => arg.eval_integer(row),
-            (Operation::Arithmetic(op), [a, b]) => {
-                let (a, b) = (a.eval_integer(row)?, b.eval_integer(row)?);
-                match op {
-                    Arithmetic::Plus => a.checked_add(b),
-                    Arithmetic::Minus => a.checked_sub(b),
-                    Arithmetic::Times => a.checked_mul(b),
-                    Arithmetic::Divide | Arithmetic::Remainder => None,
-                }
-            }
-            _ => None,
-        };
-        match self.ty {
-            ty if ty.is_integer() => result.map(|number| ty.wrap(number)),
-            ty => {
-                result.filter(|time| ty.is_timestamp() && datetime::FOUR_DIGIT_YEARS.contains(time))
-            }
-        }
     }
 
     /// Evaluates an expression that [is deterministic](Expression::is_deterministic).
@@ -446,22 +415,6 @@ impl Expression {
             Some(value) => Ok(value),
             None => Ok(spare.insert(self.eval_call(row, environment)?)),
         }
-    }
-
-    /// Like [`Expression::eval_in`], but appends the result to `values`.
-    #[inline(always)]
-    pub fn eval_onto(
-        &self,
-        row: &[Value],
-        environment: &dyn Environment,
-        values: &mut Vec<Value>,
-    ) -> Outcome {
-        match self.leaf(row) {
-            Some(value) => value.push_to(values),
-            None if let Some(number) = self.eval_integer(row) => Value::Int(number).push_to(values),
-            None => values.push(self.eval_call(row, environment)?),
-        }
-        Ok(())
     }
 
     /// Returns the value of a column or a literal.
@@ -574,7 +527,11 @@ impl Expression {
                 Value::Null
             }
             Operation::Like => {
-                let values = args.iter().map(eval).collect::<Result<Vec<_>, _>>()?;
+                let mut values = [Value::Null, Value::Null, Value::Null];
+                for (value, arg) in values.iter_mut().zip(args) {
+                    value.set(eval(arg)?);
+                }
+                let values = &values[..args.len()];
                 let text = |at: usize| values.get(at).and_then(Value::as_str);
                 let escape = text(2).map(regex::escape_character).transpose().map_err(error)?;
                 match (text(0), text(1)) {
@@ -603,20 +560,23 @@ impl Expression {
                     None => stand_in::eval(&call.name.to_lowercase(), &values, self.ty),
                 }
             }
-            Operation::Function(function) if args.len() == 1 => match eval(&args[0])? {
-                Value::Null if function.is_strict() => Value::Null,
-                value => function.eval(&[(value, args[0].ty)], self.ty).map_err(error)?,
-            },
             Operation::Function(function) => {
-                let mut values = Vec::with_capacity(args.len());
-                for arg in args {
-                    let value = eval(arg)?;
-                    if function.is_strict() && value == Value::Null {
-                        return Ok(Value::Null);
+                const UNSET: Argument = (Value::Null, SqlType::Null);
+                let call = |values: &mut [Argument]| {
+                    for ((value, ty), arg) in values.iter_mut().zip(args) {
+                        value.clone_from(arg.eval_ref(row, environment, &mut None)?);
+                        if function.is_strict() && matches!(value, Value::Null) {
+                            return Ok(Value::Null);
+                        }
+                        *ty = arg.ty;
                     }
-                    values.push((value, arg.ty));
-                }
-                function.eval(&values, self.ty).map_err(error)?
+                    function.eval(values, self.ty).map_err(error)
+                };
+                return match args.len() {
+                    1 => call(&mut [UNSET]),
+                    count @ ..=3 => call(&mut [UNSET; 3][..count]),
+                    count => call(&mut vec![UNSET; count]),
+                };
             }
         })
     }

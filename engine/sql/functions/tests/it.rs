@@ -2,10 +2,17 @@
 //!
 //! These are the recorded expressions that need no parser and no planner, so that a change of a
 //! function is tested at once. The crate `stormglass-sql-reference` tests all of them.
+//!
+//! Compiled expressions and other fast paths have the results of the general code.
 
+use proptest::prelude::*;
+use proptest::sample::select;
 use regex_lite::Regex;
+use stormglass_api::value::Value;
+use stormglass_sql_functions::compiled::CompiledExpression;
+use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::{Expression, Operation};
-use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, scalar};
 
 const LITERAL: &str = r"(?:TIMESTAMP |DATE )?'(?:[^']|'')*'|-?\d{1,9}\b";
@@ -62,4 +69,87 @@ fn calls_with_literals_have_the_values_of_flink() {
     }
     assert!(wrong.is_empty(), "of {compared}:\n{}", wrong.join("\n"));
     assert!(compared >= 200, "only {compared} calls were compared");
+}
+
+fn words() -> impl Strategy<Value = i64> {
+    let edges = select(vec![i64::MIN, i64::MAX, 127, -128, 999, 1_000, -99_999, 1 << 31]);
+    prop_oneof![-3_i64..4, edges, (any::<i64>(), 0..64).prop_map(|(word, shift)| word >> shift)]
+}
+
+fn exact_types() -> impl Strategy<Value = SqlType> {
+    use SqlType::{BigInt, Decimal, Int, TinyInt};
+    select(vec![TinyInt, Int, BigInt, Decimal(3, 0), Decimal(5, 2), Decimal(19, 4), Decimal(38, 9)])
+}
+
+/// Numbers and conditions over a row of three numbers and a text.
+fn expressions() -> impl Strategy<Value = Expression> {
+    use Arithmetic::{Divide, Minus, Plus, Remainder, Times};
+    let column = (0_usize..3, exact_types()).prop_map(|(at, ty)| Expression::column(at, ty));
+    let number = column.prop_recursive(2, 8, 2, |inner| {
+        let operators = select(vec![Plus, Minus, Times, Divide, Remainder]);
+        let arithmetic = (inner.clone(), operators, inner.clone()).prop_map(|(a, op, b)| {
+            let ty = a.ty.arithmetic_type(op, b.ty).unwrap();
+            Expression::call(Operation::Arithmetic(op), vec![a, b], ty)
+        });
+        prop_oneof![arithmetic, (inner, exact_types()).prop_map(|(arg, ty)| arg.cast(ty))]
+    });
+    (prop::array::uniform2(number.boxed()), any::<[bool; 3]>(), 0..8).prop_map(
+        |([a, b], results, kind)| {
+            let compare = |a, b| Expression::predicate(Operation::Compare(results), vec![a, b]);
+            let (ty, b) = (a.ty, b.cast(a.ty));
+            let conditions = vec![
+                compare(a.clone(), b.clone()),
+                compare(Expression::column(3, STRING), Expression::literal("b", STRING)).negated(),
+                Expression::predicate(Operation::IsNull, vec![Expression::column(2, ty)]).negated(),
+            ];
+            match kind {
+                0 => Expression::predicate(Operation::And, conditions),
+                1 => Expression::predicate(Operation::Or, conditions[..2].to_vec()),
+                2 => Expression::predicate(Operation::Is(results[0]), vec![compare(a, b)]),
+                3 => Expression::call(Operation::Case, vec![conditions[0].clone(), a, b], ty),
+                4 => Expression::call(Operation::Coalesce, vec![a, b], ty),
+                5 => {
+                    let ty = if results[0] { SqlType::Date } else { SqlType::Timestamp(3) };
+                    let args =
+                        vec![Expression::column(0, ty), Expression::column(1, SqlType::Interval)];
+                    Expression::call(Operation::Arithmetic(Minus), args, ty)
+                }
+                _ => a,
+            }
+        },
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(2_000))]
+
+    #[test]
+    fn compiled_expressions_have_the_results_of_the_interpreter(
+        expression in expressions(),
+        numbers in prop::array::uniform3(prop::option::weighted(0.9, words())),
+        text in select(vec![Value::Null, "a".into(), "b".into(), "ba".into()]),
+    ) {
+        let mut row = numbers.map(|number| number.map_or(Value::Null, Value::Int)).to_vec();
+        row.push(text);
+        let (compiled, mut found) = (CompiledExpression::new(expression.clone()), Value::Null);
+        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut found);
+        prop_assert_eq!(outcome.ok().map(|()| found), expression.eval(&row).ok());
+    }
+
+    #[test]
+    fn short_decimals_convert_as_their_text_does(units in words(), scale in 0_u8..24) {
+        let (mut value, ty) = (Value::Int(units), SqlType::Decimal(38, scale));
+        let text = cast::to_text(&value, ty);
+        prop_assert_eq!(Ok(cast::to_float(&value, ty)), text.parse::<f64>());
+        cast::format_value(&mut value, ty);
+        prop_assert_eq!(value, Value::from(text));
+    }
+}
+
+#[test]
+fn arithmetic_on_decimals_needs_no_interpreter() {
+    let args = vec![Expression::column(0, SqlType::Decimal(5, 2)), literal("3")];
+    let sum =
+        Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Decimal(13, 2));
+    assert_eq!(CompiledExpression::new(sum).word(&[Value::Int(150)]), Some(450));
 }

@@ -14,7 +14,7 @@ use stormglass_api::time::LateKind;
 use stormglass_api::time::{BEGINNING, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, clear_row, push_row};
 use stormglass_sql_functions::aggregate::list_mut;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
@@ -27,6 +27,7 @@ pub(crate) fn encode_kind(kind: RowKind) -> Value {
 }
 
 /// Decodes the first value of a tuple between operators.
+#[inline]
 pub fn decode_kind(value: &Value) -> RowKind {
     let at = value.as_int().and_then(|at| usize::try_from(at).ok()).unwrap_or(0);
     RowKind::ALL.get(at).copied().unwrap_or(RowKind::Insert)
@@ -185,7 +186,7 @@ impl OperatorContext<'_> {
     ) -> Outcome {
         let mut buffer = std::mem::take(self.buffer);
         let outcome = work(self, &mut buffer);
-        buffer.clear();
+        clear_row(&mut buffer);
         *self.buffer = buffer;
         outcome
     }
@@ -255,10 +256,13 @@ impl OperatorContext<'_> {
 }
 
 pub fn pack_row(row: &[Value]) -> Value {
-    Value::List(Arc::new(row.to_vec()))
+    let mut values = Vec::with_capacity(row.len());
+    push_row(&mut values, row);
+    Value::List(Arc::new(values))
 }
 
 /// Returns the row in a list value; empty for any other value.
+#[inline]
 pub fn unpack_row(value: &Value) -> &[Value] {
     value.items()
 }

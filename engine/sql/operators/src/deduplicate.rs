@@ -43,7 +43,7 @@ impl StreamOperator for KeepLastRow {
 
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         let InputChange { change, row, .. } = input;
-        let before = cx.bolt.get(ROW).filter(|before| **before != Value::Null);
+        let before = cx.bolt.cell(&ROW).filter(|before| **before != Value::Null);
         let change = match &self.filter {
             Some(filter) if change.adds() && !filter.holds(row)? => RowKind::Delete,
             _ => change,

@@ -4,7 +4,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, clear_row, push_row, remove_values};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -103,7 +103,7 @@ impl OverTime {
             push_row(partition, row);
             total += 1;
         }
-        rows.clear();
+        clear_row(rows);
         let [Value::Int(count), Value::Int(groups), states, Value::Int(last), history @ ..] =
             &mut partition[..]
         else {
@@ -154,7 +154,7 @@ impl OverTime {
             _ => (0..total).filter(is_in_range).count(),
         };
         (*count, *groups, *last) = (*count + (total - old) as i64, *groups + 1, at);
-        partition.drain(HEADER..HEADER + total.saturating_sub(in_frame.max(lag)) * stride);
+        remove_values(partition, HEADER..HEADER + total.saturating_sub(in_frame.max(lag)) * stride);
         Ok(())
     }
 }

@@ -34,6 +34,7 @@ impl WindowAssigner {
         let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
         let (first, count) = match is_cumulative {
             true => ((timestamp - last_start) / step, size / step),
+            false if size == step => (0, 1),
             false => (0, (size - (timestamp - last_start) - 1).div_euclid(step) + 1),
         };
         (first..count).map(move |n| match is_cumulative {

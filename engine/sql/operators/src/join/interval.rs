@@ -5,7 +5,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row, truncate_row};
 use stormglass_sim::sorted::ColdSort;
 
 use super::{JoinSpec, JoinType};
@@ -109,11 +109,11 @@ impl IntervalJoin {
         cx: &mut OperatorContext<'_>,
         mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Outcome<bool>,
     ) -> Outcome<Option<i64>> {
-        if cx.bolt.cell(&ROWS[side]).is_none() {
+        let len = cx.list(&ROWS[side]).len();
+        if len == 0 {
             return Ok(None);
         }
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
-        let count = cx.list(&ROWS[side]).len() / stride;
         cx.with_buffer(|cx, output| {
             cx.update_list(&ROWS[side], |buffered| -> Outcome {
                 let (mut kept_end, mut start) = (0, 0);
@@ -135,11 +135,12 @@ impl IntervalJoin {
                     start += stride;
                 }
                 assert_eq!(start, buffered.len(), "all rows of a state have the same columns");
-                buffered.truncate(kept_end);
+                truncate_row(buffered, kept_end);
                 Ok(())
             })?;
             let width = self.spec.widths[0] + self.spec.widths[1];
-            let Some(times) = self.times.filter(|_| output.len() > width && count <= MAX_ORDERED)
+            let Some(times) =
+                self.times.filter(|_| output.len() > width && len <= MAX_ORDERED * stride)
             else {
                 return cx.insert_all(output, width);
             };

@@ -1,20 +1,26 @@
-//! The stateless steps that follow an operator or a spout. They borrow their input, and build each
-//! result in a buffer of their own, so a row needs no allocation.
+//! The stateless steps that follow an operator or a spout, compiled to stages.
+//!
+//! Consecutive steps that select, append or compute columns become one stage, as in Flink's `Calc`.
+//! It overwrites the values of its previous tuple, so a row needs no allocation and no destructor.
 
 use std::sync::Arc;
 
 use smol_str::SmolStr;
 use stormglass_api::component::{Collector, Outcome};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, clear_row, push_row};
 use stormglass_sql_functions::cast::format_value;
+use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
 
-use super::{Step, drops_update_before};
+use super::constraints::SinkConstraints;
+use super::unnest::Unnest;
+use super::{SinkEncoder, Step, drops_update_before};
 use crate::bolt::{decode_kind, encode_kind};
 use crate::join::JoinType;
+use crate::window::WindowAssigner;
 
 /// The first value of a sink's tuples, by [`RowKind`].
 static KIND_NAMES: [Value; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
@@ -26,34 +32,198 @@ const fn kind_name(at: usize) -> Value {
 /// Steps that are prepared for execution.
 #[derive(Clone, Debug)]
 pub struct Chain {
-    steps: Arc<[Step]>,
+    /// The last one is a [`Calc`].
+    stages: Arc<[Stage]>,
     pub(crate) drops_update_before: bool,
-    /// A tuple for each step, and one for the end.
-    buffers: Vec<Vec<Value>>,
+    /// Whether each change is emitted as it is.
+    is_identity: bool,
+    /// The last result of each stage.
+    tuples: Vec<Vec<Value>>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Calc(Calc),
+    Filter(CompiledExpression),
+    Repeat(Expression),
+    Unnest(Box<Unnest>),
+    LookUp {
+        rows: Arc<[Vec<Value>]>,
+        on: Option<CompiledExpression>,
+        join_type: JoinType,
+        width: usize,
+    },
+}
+
+/// Builds a tuple from a row. The fields take effect in their order.
+#[derive(Debug, Default)]
+struct Calc {
+    /// The time column and its windows, if each window gets a tuple.
+    windows: Option<(usize, WindowAssigner)>,
+    outputs: Vec<Output>,
+    constraints: Option<Arc<SinkConstraints>>,
+    format: Option<SinkFormat>,
+}
+
+#[derive(Clone, Debug)]
+enum Output {
+    Column(usize),
+    Literal(Value),
+    Computed(Arc<CompiledExpression>),
+    /// An index into start, end and time of the window.
+    Window(usize),
+}
+
+#[derive(Debug)]
+struct SinkFormat {
+    encoder: Option<SinkEncoder>,
+    /// Number of columns that the sink gets.
+    width: usize,
+    /// The columns that are not displayed as they are.
+    formatted: Vec<(usize, SqlType)>,
+}
+
+impl Output {
+    fn new(expr: Expression) -> Output {
+        match expr.node {
+            Node::Column(at) => Output::Column(at),
+            Node::Literal(value) => Output::Literal(value),
+            _ => Output::Computed(Arc::new(CompiledExpression::new(expr))),
+        }
+    }
+
+    fn as_leaf(&self) -> Option<Node> {
+        match self {
+            Output::Column(at) => Some(Node::Column(*at)),
+            Output::Literal(value) => Some(Node::Literal(value.clone())),
+            _ => None,
+        }
+    }
+}
+
+impl Calc {
+    fn identity(width: usize) -> Calc {
+        Calc { outputs: (0..width).map(Output::Column).collect(), ..Calc::default() }
+    }
+
+    fn ends_with_outputs(&self) -> bool {
+        self.constraints.is_none() && self.format.is_none()
+    }
+
+    /// Returns the outputs that also apply a projection. Expressions can fail or draw random
+    /// numbers, so this is `None` unless each would still be evaluated once, in the same order.
+    fn fused(&self, exprs: &[Expression]) -> Option<Vec<Output>> {
+        let is_computed = |at: &usize| matches!(self.outputs[*at], Output::Computed(_));
+        let (mut pending, mut fused) = ((0..self.outputs.len()).filter(is_computed), Vec::new());
+        let source = |node: &Node, ty| match node {
+            Node::Column(at) => Some(Expression::new(self.outputs[*at].as_leaf()?, ty)),
+            _ => None,
+        };
+        for expr in exprs {
+            fused.push(match expr.node {
+                Node::Column(at) if is_computed(&at) && pending.next() != Some(at) => return None,
+                Node::Column(at) => self.outputs[at].clone(),
+                Node::Call(..) if pending.next().is_some() => return None,
+                _ if expr.reads_column(&|at| self.outputs[at].as_leaf().is_none()) => return None,
+                _ => Output::new(expr.transform(&source)),
+            });
+        }
+        (self.ends_with_outputs() && pending.next().is_none()).then_some(fused)
+    }
+}
+
+/// Turns steps into stages.
+struct StageBuilder {
+    stages: Vec<Stage>,
+    /// Number of columns after the stages.
+    width: usize,
+}
+
+impl StageBuilder {
+    fn add(&mut self, step: Step) {
+        let stage = match step {
+            Step::DropUpdateBefore => return,
+            Step::Project(exprs) => return self.project(exprs),
+            Step::Extend(more) => {
+                for expr in more {
+                    let kept = (0..self.width).map(|at| Expression::column(at, SqlType::Null));
+                    self.project(kept.chain([expr]).collect());
+                }
+                return;
+            }
+            Step::Windows(time, windows) => {
+                let copies = |calc: &Calc| {
+                    calc.windows.is_none()
+                        && calc.ends_with_outputs()
+                        && calc.outputs.iter().all(|output| output.as_leaf().is_some())
+                        && matches!(calc.outputs[time], Output::Column(_))
+                };
+                let mut calc = self.take_calc(&copies);
+                let Output::Column(time) = calc.outputs[time] else { unreachable!("it is copied") };
+                calc.outputs.extend((0..3).map(Output::Window));
+                self.width += 3;
+                Stage::Calc(Calc { windows: Some((time, windows)), ..calc })
+            }
+            Step::Enforce(constraints) => {
+                let calc = self.take_calc(&Calc::ends_with_outputs);
+                Stage::Calc(Calc { constraints: Some(constraints), ..calc })
+            }
+            Step::Format(columns, encoder) => {
+                let calc = self.take_calc(&|calc| calc.format.is_none());
+                self.width = self.width.min(columns.len());
+                let types = columns[..self.width].iter().map(|(_, ty)| *ty).enumerate();
+                let formatted = types.filter(|(_, ty)| needs_format(*ty)).collect();
+                let format = Some(SinkFormat { encoder, width: self.width, formatted });
+                Stage::Calc(Calc { format, ..calc })
+            }
+            Step::Filter(condition) => Stage::Filter(CompiledExpression::new(condition)),
+            Step::Repeat(times) => Stage::Repeat(times),
+            Step::Unnest(unnest) => {
+                self.width += unnest.width;
+                Stage::Unnest(unnest)
+            }
+            Step::LookUp { rows, on, join_type, width } => {
+                self.width += if join_type.has_right_columns() { width } else { 0 };
+                Stage::LookUp { rows, on: on.map(CompiledExpression::new), join_type, width }
+            }
+        };
+        self.stages.push(stage);
+    }
+
+    fn project(&mut self, exprs: Vec<Expression>) {
+        self.width = exprs.len();
+        if let Some(Stage::Calc(calc)) = self.stages.last_mut()
+            && let Some(outputs) = calc.fused(&exprs)
+        {
+            calc.outputs = outputs;
+        } else {
+            let outputs = exprs.into_iter().map(Output::new).collect();
+            self.stages.push(Stage::Calc(Calc { outputs, ..Calc::default() }));
+        }
+    }
+
+    /// Removes and returns the last stage if it `fits`. Otherwise returns one that only copies.
+    fn take_calc(&mut self, fits: &dyn Fn(&Calc) -> bool) -> Calc {
+        match self.stages.pop_if(|stage| matches!(&*stage, Stage::Calc(calc) if fits(calc))) {
+            Some(Stage::Calc(calc)) => calc,
+            _ => Calc::identity(self.width),
+        }
+    }
 }
 
 impl Chain {
-    /// Fuses each step that only copies values into the projection after it. Input rows have
-    /// `width` columns.
+    /// Compiles steps for input rows of `width` columns.
     pub fn new(width: usize, steps: Vec<Step>) -> Chain {
-        let (drops_update_before, mut fused) = (drops_update_before(&steps), Vec::new());
-        for mut step in steps.into_iter().filter(|step| *step != Step::DropUpdateBefore) {
-            while let Step::Project(exprs) = &mut step
-                && let Some((kept, added)) = copied_columns(&fused, width)
-            {
-                let source = |node: &Node, ty| match node {
-                    Node::Column(at) => {
-                        Some(Expression::new(added[at.checked_sub(kept)?].node.clone(), ty))
-                    }
-                    _ => None,
-                };
-                exprs.iter_mut().for_each(|expr| *expr = expr.transform(&source));
-                fused.pop();
-            }
-            fused.push(step);
-        }
-        let buffers = vec![Vec::new(); fused.len() + 1];
-        Chain { steps: fused.into(), drops_update_before, buffers }
+        let (drops_update_before, is_identity) = (drops_update_before(&steps), steps.is_empty());
+        let mut builder = StageBuilder { stages: Vec::new(), width };
+        steps.into_iter().for_each(|step| builder.add(step));
+        let last = builder.take_calc(&|_| true);
+        builder.stages.push(Stage::Calc(last));
+        let tuples = Vec::from_iter(builder.stages.iter().map(|stage| match stage {
+            Stage::Calc(calc) => vec![Value::Null; 1 + calc.outputs.len()],
+            _ => Vec::new(),
+        }));
+        Chain { stages: builder.stages.into(), drops_update_before, is_identity, tuples }
     }
 
     /// Applies the steps to a change, and emits each result as a tuple: its kind, then its row.
@@ -70,48 +240,34 @@ impl Chain {
         let task = TaskEnvironment::new(out);
         let mut pass =
             ChainPass { change, environment: &task, emit: &mut |tuple| task.emit(tuple) };
-        pass.apply(&self.steps, row, &mut self.buffers)
+        pass.apply(&self.stages, row, &mut self.tuples)
     }
 
     /// Like [`Chain::emit`], for a change that is a tuple already.
     #[inline]
     pub fn forward(&mut self, tuple: &[Value], out: &mut (impl Collector + ?Sized)) -> Outcome {
-        if self.steps.is_empty() && !self.drops_update_before {
+        if self.is_identity {
             out.emit(tuple);
             return Ok(());
         }
         self.emit(decode_kind(&tuple[0]), &tuple[1..], out)
     }
-}
 
-/// Returns the number of columns that the last step keeps and those that it adds, if it computes
-/// nothing.
-fn copied_columns(steps: &[Step], width: usize) -> Option<(usize, &[Expression])> {
-    match steps {
-        [.., Step::Project(exprs)]
-            if exprs.iter().all(|expr| !matches!(expr.node, Node::Call(..))) =>
-        {
-            Some((0, exprs))
-        }
-        [Step::Extend(more)] if more.iter().all(|expr| expr.as_literal().is_some()) => {
-            Some((width, more))
-        }
-        _ => None,
+    /// Returns the rows that the steps make of an inserted row.
+    pub fn rows(
+        &mut self,
+        row: &[Value],
+        environment: &dyn Environment,
+    ) -> Outcome<Vec<Vec<Value>>> {
+        let mut rows = Vec::new();
+        let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
+        let mut pass = ChainPass { change: RowKind::Insert, environment, emit };
+        pass.apply(&self.stages, row, &mut self.tuples)?;
+        Ok(rows)
     }
 }
 
-pub fn apply_steps(
-    steps: &[Step],
-    row: &[Value],
-    environment: &dyn Environment,
-) -> Outcome<Vec<Vec<Value>>> {
-    let (mut rows, mut buffers) = (Vec::new(), vec![Vec::new(); steps.len() + 1]);
-    let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
-    ChainPass { change: RowKind::Insert, environment, emit }.apply(steps, row, &mut buffers)?;
-    Ok(rows)
-}
-
-/// The way of one change through the steps.
+/// The way of one change through the stages.
 struct ChainPass<'a> {
     change: RowKind,
     environment: &'a dyn Environment,
@@ -119,119 +275,129 @@ struct ChainPass<'a> {
 }
 
 impl ChainPass<'_> {
-    /// Makes `tuple` the change with this row.
-    #[inline(always)]
-    fn begin(&self, tuple: &mut Vec<Value>, row: &[Value]) {
-        tuple.clear();
-        encode_kind(self.change).push_to(tuple);
-        push_row(tuple, row);
+    #[inline]
+    fn apply(&mut self, stages: &[Stage], row: &[Value], tuples: &mut [Vec<Value>]) -> Outcome {
+        match stages {
+            [Stage::Calc(calc), rest @ ..] if calc.windows.is_none() => {
+                self.calculate(calc, &[], rest, row, tuples)
+            }
+            _ => self.expand(stages, row, tuples),
+        }
     }
 
-    fn apply(&mut self, steps: &[Step], row: &[Value], buffers: &mut [Vec<Value>]) -> Outcome {
-        let (tuple, buffers) = buffers.split_first_mut().expect("each step has a buffer");
-        let (rest, environment) = (steps.get(1..).unwrap_or_default(), self.environment);
-        match steps.first() {
-            Some(Step::Filter(condition)) if !condition.holds_in(row, environment)? => Ok(()),
-            Some(Step::Filter(_) | Step::DropUpdateBefore) => self.apply(rest, row, buffers),
-            Some(Step::Project(exprs)) => {
-                self.begin(tuple, &[]);
-                for expr in exprs {
-                    expr.eval_onto(row, environment, tuple)?;
+    /// Builds the first of the `tuples`, and passes it to the `rest` of the stages.
+    #[inline(never)]
+    fn calculate(
+        &mut self,
+        calc: &Calc,
+        window: &[i64],
+        rest: &[Stage],
+        row: &[Value],
+        tuples: &mut [Vec<Value>],
+    ) -> Outcome {
+        let (tuple, tuples) = tuples.split_first_mut().expect("each stage has a tuple");
+        let (kind, values) = tuple.split_first_mut().expect("a tuple has a kind");
+        for (value, output) in values.iter_mut().zip(&calc.outputs) {
+            match output {
+                Output::Column(at) => value.clone_from(&row[*at]),
+                Output::Literal(literal) => value.clone_from(literal),
+                Output::Computed(expr) => expr.eval_into(row, self.environment, value)?,
+                Output::Window(at) => value.set(Value::Int(window[*at])),
+            }
+        }
+        if let Some(constraints) = &calc.constraints
+            && !constraints.enforce(values)?
+        {
+            return Ok(());
+        }
+        let width = match &calc.format {
+            Some(SinkFormat { encoder, width, formatted }) => {
+                if let Some(encoder) = encoder {
+                    encoder.0.write(self.change, values)?;
                 }
-                self.apply_in_place(rest, tuple, buffers)
+                kind.clone_from(&KIND_NAMES[self.change as usize]);
+                formatted.iter().for_each(|(at, ty)| format_value(&mut values[*at], *ty));
+                *width
             }
-            None | Some(Step::Extend(_) | Step::Enforce(_) | Step::Format(..)) => {
-                self.begin(tuple, row);
-                self.apply_in_place(steps, tuple, buffers)
+            None => {
+                kind.set(encode_kind(self.change));
+                values.len()
             }
-            Some(Step::Windows(time, windows)) => {
+        };
+        if !rest.is_empty() {
+            return self.apply(rest, &values[..width], tuples);
+        }
+        (self.emit)(&tuple[..1 + width]);
+        Ok(())
+    }
+
+    /// Applies stages of which the first has any number of results.
+    #[inline(never)]
+    fn expand(&mut self, stages: &[Stage], row: &[Value], tuples: &mut [Vec<Value>]) -> Outcome {
+        let (rest, environment) = (&stages[1..], self.environment);
+        match &stages[0] {
+            Stage::Calc(calc) => {
+                let (time, windows) = calc.windows.as_ref().expect("others have one result");
                 let Some(time) = row[*time].as_int() else { return Ok(()) };
                 for (start, end) in windows.assign(time) {
                     let last = windows.zone.map_or(end - 1, |zone| zone.to_instant(end - 1));
-                    self.begin(tuple, row);
-                    tuple.extend([start, end, last].into_iter().map(Value::Int));
-                    self.apply_in_place(rest, tuple, buffers)?;
+                    self.calculate(calc, &[start, end, last], rest, row, tuples)?;
                 }
                 Ok(())
             }
-            Some(Step::Repeat(times)) => {
+            Stage::Filter(condition) => match condition.holds(row, environment)? {
+                true => self.apply(rest, row, &mut tuples[1..]),
+                false => Ok(()),
+            },
+            Stage::Repeat(times) => {
                 let times = times.eval_in(row, environment)?.as_int().unwrap_or(0);
-                (0..times).try_for_each(|_| self.apply(rest, row, buffers))
+                (0..times).try_for_each(|_| self.apply(rest, row, &mut tuples[1..]))
             }
-            Some(Step::Unnest(unnest)) => {
+            Stage::Unnest(unnest) => {
                 let collection = unnest.collection.eval_in(row, environment)?;
-                unnest.join(row.to_vec(), &collection, &mut |row| self.apply(rest, &row, buffers))
+                let tuples = &mut tuples[1..];
+                unnest.join(row.to_vec(), &collection, &mut |row| self.apply(rest, &row, tuples))
             }
-            Some(Step::LookUp { rows, on, join_type, width }) => {
+            Stage::LookUp { rows, on, join_type, width } => {
+                let (joined, tuples) = tuples.split_first_mut().expect("each stage has a tuple");
                 let mut has_match = false;
+                clear_row(joined);
+                push_row(joined, row);
                 for other in rows.iter() {
-                    self.begin(tuple, row);
-                    push_row(tuple, other);
-                    if on.as_ref().map_or(Ok(true), |on| on.holds_in(&tuple[1..], environment))? {
+                    push_row(joined, other);
+                    if on.as_ref().map_or(Ok(true), |on| on.holds(joined, environment))? {
                         has_match = true;
                         if join_type.has_right_columns() {
-                            self.apply_in_place(rest, tuple, buffers)?;
+                            self.apply(rest, joined, tuples)?;
                         }
                     }
+                    joined.truncate(row.len());
                 }
                 match (join_type, has_match) {
                     (JoinType::Left | JoinType::Full, false) => {
-                        self.begin(tuple, row);
-                        tuple.resize(tuple.len() + width, Value::Null);
-                        self.apply_in_place(rest, tuple, buffers)
+                        joined.resize(row.len() + width, Value::Null);
+                        self.apply(rest, joined, tuples)
                     }
                     (JoinType::Semi, true) | (JoinType::Anti, false) => {
-                        self.apply(rest, row, buffers)
+                        self.apply(rest, row, tuples)
                     }
                     _ => Ok(()),
                 }
             }
         }
     }
+}
 
-    /// Applies the leading steps that can change a tuple in place, and then the others.
-    fn apply_in_place(
-        &mut self,
-        steps: &[Step],
-        tuple: &mut Vec<Value>,
-        buffers: &mut [Vec<Value>],
-    ) -> Outcome {
-        for (at, step) in steps.iter().enumerate() {
-            match step {
-                Step::Extend(more) => {
-                    for expr in more {
-                        match expr.as_literal() {
-                            Some(value) => value.push_to(tuple),
-                            None => tuple.push(expr.eval_in(&tuple[1..], self.environment)?),
-                        }
-                    }
-                }
-                Step::Enforce(constraints) => {
-                    if !constraints.enforce(&mut tuple[1..])? {
-                        return Ok(());
-                    }
-                }
-                Step::Format(types, encoder) => {
-                    if let Some(encoder) = encoder {
-                        encoder.0.write(self.change, &tuple[1..])?;
-                    }
-                    tuple.truncate(1 + types.len());
-                    tuple[0] = KIND_NAMES[self.change as usize].clone();
-                    format_row(&mut tuple[1..], types);
-                }
-                _ => return self.apply(&steps[at..], &tuple[1..], buffers),
-            }
-        }
-        (self.emit)(tuple);
-        Ok(())
-    }
+#[inline]
+fn needs_format(ty: SqlType) -> bool {
+    !ty.is_integer() && !ty.is_text()
 }
 
 /// Formats the values of a sink's row for display.
 #[inline]
 pub fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
     for (value, (_, ty)) in row.iter_mut().zip(types) {
-        if !ty.is_integer() && !ty.is_text() {
+        if needs_format(*ty) {
             format_value(value, *ty);
         }
     }

@@ -18,7 +18,7 @@ use crate::bolt::{
 use crate::bugs;
 use crate::state::SqlCell;
 use crate::stateless::Step;
-use crate::stateless::chain::apply_steps;
+use crate::stateless::chain::Chain;
 
 /// The changes of open windows in arrival order, as a flat list of (time, kind, row) triples.
 const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
@@ -84,6 +84,7 @@ impl StreamOperator for ClockAggregate {
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let (entries, mut kept, mut next) = (cx.take_list(&ROWS), Vec::new(), i64::MAX);
+        let mut chain = None;
         let mut groups = BTreeMap::<Vec<Value>, (i64, Vec<Value>)>::new();
         for (index, entry @ [_, kind, row]) in entries.as_chunks().0.iter().enumerate() {
             let windows = self.windows(&entries, index);
@@ -97,7 +98,8 @@ impl StreamOperator for ClockAggregate {
             for [start, end, _] in windows.into_iter().filter(|&[.., closes]| closes == at) {
                 let added = [time_of(entry), start, end, at - 1].map(Value::Int);
                 let row = [unpack_row(row), &added].concat();
-                rows.extend(apply_steps(&self.steps, &row, &TaskEnvironment::new(cx.bolt))?);
+                let chain = chain.get_or_insert_with(|| Chain::new(row.len(), self.steps.to_vec()));
+                rows.extend(chain.rows(&row, &TaskEnvironment::new(cx.bolt))?);
             }
             let adds = decode_kind(kind).adds();
             for row in rows {

@@ -8,7 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, clear_row, push_row, remove_values, truncate_row};
 use stormglass_sql_functions::aggregate::Accumulators;
 
 use super::slicing::Slicing;
@@ -49,7 +49,7 @@ fn rows_of(summary: &[Value]) -> i64 {
 }
 
 fn next_end(cx: &OperatorContext<'_>) -> Option<i64> {
-    cx.bolt.get(NEXT_END).and_then(Value::as_int)
+    cx.bolt.cell(&NEXT_END).and_then(Value::as_int)
 }
 
 impl SliceAggregate {
@@ -64,9 +64,13 @@ impl SliceAggregate {
 
     /// Returns the slices that end at or before a time.
     #[inline]
-    fn until<'a>(&self, slices: &'a [Value], time: i64) -> &'a [Value] {
-        if time_of(self.last(slices)) <= Some(time) {
-            return slices;
+    fn until<'a>(&self, mut slices: &'a [Value], time: i64) -> &'a [Value] {
+        // Rows and watermarks are mostly near the newest slice.
+        for _ in 0..3 {
+            if time_of(self.last(slices)) <= Some(time) {
+                return slices;
+            }
+            slices = &slices[..slices.len().saturating_sub(self.width())];
         }
         let is_before = |at: usize| time_of(&slices[at * self.width()..]) <= Some(time);
         &slices[..partition_point(slices.len() / self.width(), is_before) * self.width()]
@@ -109,9 +113,10 @@ impl SliceAggregate {
             merged[0].set(end.into());
             self.merge(merged, window)?;
             while merged.len() > 2 * width && time_of(self.last(merged)) <= Some(start) {
-                merged.truncate(merged.len() - width);
+                let len = merged.len() - width;
+                truncate_row(merged, len);
             }
-            window.clear();
+            clear_row(window);
             push_row(window, self.last(merged));
             self.merge(window, &merged[..width])
         })
@@ -154,7 +159,7 @@ impl SliceAggregate {
         let Some(next) = next_end(cx) else { return };
         let count = self.until(cx.list(&SLICES), self.slicing.start(next)).len();
         if count > 0 {
-            cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
+            cx.update_list(&SLICES, |slices| remove_values(slices, 0..count));
         }
     }
 
@@ -216,10 +221,11 @@ impl StreamOperator for SliceAggregate {
             }
             _ => {}
         }
-        let count = cx.list(&SLICES).len();
+        let mut is_further_slice = false;
         cx.update_list(&SLICES, |slices| {
             let mut end = self.until(slices, slice).len();
             if time_of(self.last(&slices[..end])) != Some(slice) {
+                is_further_slice = !slices.is_empty();
                 self.push_empty(slice, slices);
                 slices[end..].rotate_right(self.width());
                 end += self.width();
@@ -227,7 +233,7 @@ impl StreamOperator for SliceAggregate {
             self.add(&mut slices[end - self.width()..], row, change.adds())
         })?;
         // With the timers that Flink has, the keys of a window are emitted in Flink's order.
-        if count > 0 && cx.list(&SLICES).len() > count {
+        if is_further_slice {
             cx.set_timer(self.slicing.deadline(first_end));
         }
         Ok(())
@@ -260,7 +266,7 @@ impl StreamOperator for SliceAggregate {
                 }
             } else {
                 next = time_of(&slices[count..]);
-                cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
+                cx.update_list(&SLICES, |slices| remove_values(slices, 0..count));
                 cx.take_list(&MERGED);
                 if slicing.is_shared()
                     && !slicing.windows.is_cumulative

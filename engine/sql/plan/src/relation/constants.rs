@@ -10,7 +10,7 @@ use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_operators::stateless::chain::apply_steps;
+use stormglass_sql_operators::stateless::chain::Chain;
 
 use super::{Operator, Relation};
 
@@ -63,8 +63,9 @@ fn evaluate(relation: &Relation) -> Option<Vec<Row>> {
 }
 
 fn apply(step: &Step, rows: &[Row]) -> Option<Vec<Row>> {
-    let steps = std::slice::from_ref(step);
-    let results = rows.iter().map(|row| apply_steps(steps, row, &FixedEnvironment).ok());
+    let Some(first) = rows.first() else { return Some(Vec::new()) };
+    let mut chain = Chain::new(first.len(), vec![step.clone()]);
+    let results = rows.iter().map(|row| chain.rows(row, &FixedEnvironment).ok());
     Some(results.collect::<Option<Vec<_>>>()?.concat())
 }
 

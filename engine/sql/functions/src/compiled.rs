@@ -1,0 +1,217 @@
+//! Expressions as closures over machine words, for which all types are resolved in advance.
+//!
+//! Integers, times, booleans and decimals of up to 64 bits are words. A closure gives up on a null,
+//! an overflow or an error, and the interpreter of [`Expression`] then evaluates the row.
+
+use std::fmt;
+use std::sync::Arc;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::value::Value;
+
+use crate::datetime::{DAY, MAX_TIME_MS};
+use crate::environment::Environment;
+use crate::expression::{Expression, Node, Operation, result_for};
+use crate::types::{Arithmetic, SqlType};
+
+#[derive(Clone)]
+pub struct CompiledExpression {
+    source: Expression,
+    code: Option<Code>,
+}
+
+impl fmt::Debug for CompiledExpression {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.source.fmt(f)
+    }
+}
+
+impl CompiledExpression {
+    pub fn new(source: Expression) -> Self {
+        CompiledExpression { code: compile(&source), source }
+    }
+
+    /// Returns the result as a word, unless the row needs the interpreter.
+    #[inline]
+    pub fn word(&self, row: &[Value]) -> Option<i64> {
+        self.code.as_ref()?.run(row)
+    }
+
+    /// As [`Expression::holds_in`].
+    #[inline]
+    pub fn holds(&self, row: &[Value], environment: &dyn Environment) -> Outcome<bool> {
+        match self.word(row) {
+            Some(word) => Ok(word != 0),
+            None => self.source.holds_in(row, environment),
+        }
+    }
+
+    /// As [`Expression::eval_in`], but overwrites `result`.
+    #[inline]
+    pub fn eval_into(
+        &self,
+        row: &[Value],
+        environment: &dyn Environment,
+        result: &mut Value,
+    ) -> Outcome {
+        match self.word(row) {
+            Some(word) if is_boolean(&self.source) => result.set(Value::Bool(word != 0)),
+            Some(word) => result.set(Value::Int(word)),
+            None => result.set(self.source.eval_in(row, environment)?),
+        }
+        Ok(())
+    }
+}
+
+type Closure = dyn Fn(&[Value]) -> Option<i64> + Send + Sync;
+
+#[derive(Clone)]
+enum Code {
+    Column(usize),
+    Constant(i64),
+    Call(Arc<Closure>),
+}
+
+impl Code {
+    #[inline]
+    fn run(&self, row: &[Value]) -> Option<i64> {
+        match self {
+            Code::Column(at) => as_word(&row[*at]),
+            Code::Constant(word) => Some(*word),
+            Code::Call(closure) => closure(row),
+        }
+    }
+}
+
+fn call(closure: impl Fn(&[Value]) -> Option<i64> + Send + Sync + 'static) -> Option<Code> {
+    Some(Code::Call(Arc::new(closure)))
+}
+
+#[inline]
+fn as_word(value: &Value) -> Option<i64> {
+    match value {
+        Value::Int(number) => Some(*number),
+        Value::Bool(truth) => Some(i64::from(*truth)),
+        _ => None,
+    }
+}
+
+#[inline]
+fn is_boolean(expression: &Expression) -> bool {
+    matches!(expression.ty, SqlType::Boolean)
+}
+
+fn compile(expression: &Expression) -> Option<Code> {
+    let ty = expression.ty;
+    let is_word = ty.precision_scale().is_some()
+        || ty.is_timestamp()
+        || matches!(ty, SqlType::Boolean | SqlType::Date | SqlType::Time(_) | SqlType::Interval);
+    let (operation, args) = match &expression.node {
+        _ if !is_word => return None,
+        Node::Outer(_) => return None,
+        Node::Column(at) => return Some(Code::Column(*at)),
+        Node::Literal(value) => return as_word(value).map(Code::Constant),
+        Node::Call(operation, args) => (operation, &args[..]),
+    };
+    let compile_all = || args.iter().map(compile).collect::<Option<Vec<Code>>>();
+    match (operation, args) {
+        (Operation::And | Operation::Or, _) => {
+            let (parts, decisive) = (compile_all()?, i64::from(*operation == Operation::Or));
+            call(move |row| {
+                for part in &parts {
+                    if part.run(row)? == decisive {
+                        return Some(decisive);
+                    }
+                }
+                Some(decisive ^ 1)
+            })
+        }
+        (Operation::Not | Operation::Is(false), [arg]) => {
+            let arg = compile(arg)?;
+            call(move |row| Some(arg.run(row)? ^ 1))
+        }
+        (Operation::Is(true) | Operation::Coalesce, [first, ..]) => compile(first),
+        (Operation::IsNull, [arg]) => {
+            let at = arg.as_column()?;
+            call(move |row| Some(matches!(row[at], Value::Null).into()))
+        }
+        (&Operation::Compare(results), [a, b]) if a.ty.is_text() => {
+            let (at, text) = (a.as_column()?, b.as_literal()?.as_str()?.to_owned());
+            call(move |row| Some(result_for(&results, row[at].as_str()?.cmp(text.as_str())).into()))
+        }
+        (&Operation::Compare(results), [a, b]) => {
+            let (a, b) = (compile(a)?, compile(b)?);
+            call(move |row| Some(result_for(&results, a.run(row)?.cmp(&b.run(row)?)).into()))
+        }
+        (Operation::Case, _) => {
+            let parts = compile_all()?;
+            call(move |row| {
+                for [condition, result] in parts.as_chunks().0 {
+                    if condition.run(row)? != 0 {
+                        return result.run(row);
+                    }
+                }
+                parts.last()?.run(row)
+            })
+        }
+        (Operation::Cast { .. }, [arg]) => {
+            let (factor, max) = (factor(arg.ty, ty)?, max_magnitude(ty));
+            let arg = compile(arg)?;
+            call(move |row| fit(arg.run(row)?.checked_mul(factor)?, ty, max))
+        }
+        (Operation::Arithmetic(op), [a, b]) => compile_arithmetic(*op, a, b, ty),
+        _ => None,
+    }
+}
+
+fn compile_arithmetic(op: Arithmetic, a: &Expression, b: &Expression, ty: SqlType) -> Option<Code> {
+    let [a_factor, b_factor] = match (op, ty) {
+        (Arithmetic::Plus | Arithmetic::Minus, SqlType::Decimal(..)) => {
+            [factor(a.ty, ty)?, factor(b.ty, ty)?]
+        }
+        (Arithmetic::Times, SqlType::Decimal(_, to)) if scale(a.ty)? + scale(b.ty)? != to => {
+            return None;
+        }
+        (Arithmetic::Divide | Arithmetic::Remainder, _) if !ty.is_integer() => return None,
+        _ => [1, 1],
+    };
+    let (a, b, max) = (compile(a)?, compile(b)?, max_magnitude(ty));
+    match op {
+        Arithmetic::Plus | Arithmetic::Minus => {
+            let b_factor = if op == Arithmetic::Minus { -b_factor } else { b_factor };
+            call(move |row| {
+                let a = a.run(row)?.checked_mul(a_factor)?;
+                fit(a.checked_add(b.run(row)?.checked_mul(b_factor)?)?, ty, max)
+            })
+        }
+        Arithmetic::Times => call(move |row| fit(a.run(row)?.checked_mul(b.run(row)?)?, ty, max)),
+        Arithmetic::Divide => call(move |row| fit(a.run(row)?.checked_div(b.run(row)?)?, ty, max)),
+        Arithmetic::Remainder => {
+            call(move |row| fit(a.run(row)?.checked_rem(b.run(row)?)?, ty, max))
+        }
+    }
+}
+
+fn scale(ty: SqlType) -> Option<u8> {
+    ty.precision_scale().map(|(_, scale)| scale)
+}
+
+/// Returns the factor between the units of two exact types, unless the conversion rounds.
+fn factor(from: SqlType, to: SqlType) -> Option<i64> {
+    10_i64.checked_pow(scale(to)?.checked_sub(scale(from)?)?.into())
+}
+
+/// Returns the maximum absolute result of a type. Integers have none, because they wrap around.
+fn max_magnitude(ty: SqlType) -> u64 {
+    match ty {
+        SqlType::Decimal(digits, _) => 10_u64.saturating_pow(digits.into()) - 1,
+        SqlType::Date => (MAX_TIME_MS / DAY) as u64,
+        _ if ty.is_integer() => u64::MAX,
+        _ => MAX_TIME_MS as u64,
+    }
+}
+
+#[inline]
+fn fit(word: i64, ty: SqlType, max: u64) -> Option<i64> {
+    (word.unsigned_abs() <= max).then(|| ty.wrap(word))
+}
