@@ -187,7 +187,10 @@ fn explain_job(
         runs += 1;
         progress.show(&format!("without each fault: run {runs}"));
     });
-    let without_any = critical::run_without_faults(&setup, violation.invariant());
+    let without_any = match (&faults[..], setup.plan.faults.len()) {
+        ([only], 1) => only.without,
+        _ => critical::run_without_faults(&setup, violation.invariant()),
+    };
     let is_asked = args.forks.is_some() || args.points.is_some();
     let forks = args.forks.unwrap_or(DEFAULT_FORKS);
     let points = match is_asked || args.json || Terminal::of_stdout().is_verbose() {
