@@ -11,7 +11,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime};
 
 use crate::text::TimestampStyle;
-use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, scanner, text, utf8};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
 const MAX_UNQUOTED: usize = 24;
@@ -57,7 +57,7 @@ impl Default for CsvFormat {
 }
 
 impl CsvFormat {
-    #[inline]
+    #[inline(never)]
     fn parse_field(&self, field: Option<&str>, ty: SqlType) -> Option<Value> {
         match field {
             // Flink 2.3 splits the field first, so the null literal is its one element.
@@ -95,6 +95,18 @@ impl CsvFormat {
             items.resize(row.fields.len(), Value::Null);
         }
         Some(cast::list(items))
+    }
+
+    #[inline(always)]
+    fn ends_field(&self, text: &[u8], at: usize) -> bool {
+        at >= text.len() || text[at] == self.delimiter
+    }
+
+    /// Finds the last byte of a field between quotes, without further ones or control characters.
+    fn closing_quote(&self, text: &[u8], start: usize) -> Option<usize> {
+        let end = scanner::plain_end(text, start + 1, b'"');
+        let is_quoted = [text.get(start), text.get(end)] == [Some(&b'"'); 2];
+        (is_quoted && self.ends_field(text, end + 1)).then_some(end)
     }
 
     /// Whether fields are quoted as in RFC 4180.
@@ -186,37 +198,6 @@ impl CsvFormat {
     }
 }
 
-/// Returns the number of bytes before the first delimiter, quote or control character. It tests
-/// eight bytes at once, because a field is too short to pay for a call of `memchr`.
-#[inline(always)]
-fn plain_length(text: &[u8], delimiter: u8) -> usize {
-    let repeated = |byte: u8| u64::from_le_bytes([byte; 8]);
-    // Sets the top bit of the first byte that is below `limit`, and of no byte before it.
-    let below = |word: u64, limit: u8| word.wrapping_sub(repeated(limit)) & !word & repeated(0x80);
-    let (words, rest) = text.as_chunks();
-    for (at, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
-        let marks = below(word ^ repeated(delimiter), 1)
-            | below(word ^ repeated(b'"'), 1)
-            | below(word, b' ');
-        if marks != 0 {
-            return 8 * at + marks.trailing_zeros() as usize / 8;
-        }
-    }
-    let is_plain = |byte: &&u8| **byte != delimiter && !matches!(byte, b'"' | ..b' ');
-    8 * words.len() + rest.iter().take_while(is_plain).count()
-}
-
-/// Reads the digits at the start of a text, if there are 1 to 18. Returns their value and number.
-#[inline(always)]
-fn scan_digits(text: &[u8]) -> Option<(i64, usize)> {
-    let (mut number, mut length) = (0i64, 0);
-    while let Some(byte @ b'0'..=b'9') = text.get(length) {
-        number = number.wrapping_mul(10).wrapping_add(i64::from(byte - b'0'));
-        length += 1;
-    }
-    (1..=18).contains(&length).then_some((number, length))
-}
-
 fn parse_exported(text: &str, ty: SqlType) -> Option<Value> {
     cast::parse(text, ty).or_else(|| match text.trim() {
         "" => Some(Value::Null),
@@ -270,35 +251,35 @@ impl RowFormat for CsvFormat {
         if has_options || !matches!(self.delimiter, b',' | b';' | b'|' | b'\t') {
             return None;
         }
-        let mut start = 0;
-        for FormatColumn { ty, is_read, .. } in columns {
-            let rest = text.as_bytes().get(start..)?;
-            let ends_at =
-                |length: usize| rest.get(length).is_none_or(|next| *next == self.delimiter);
+        let (bytes, mut start) = (text.as_bytes(), 0);
+        for &FormatColumn { ty, is_read, .. } in columns {
             let scanned = match ty {
                 _ if !is_read => None,
-                SqlType::Timestamp(_) => datetime::scan_timestamp(rest),
-                _ if ty.is_integer() => {
-                    scan_digits(rest).filter(|&(number, _)| ty.wrap(number) == number)
-                }
-                _ => None,
+                SqlType::Timestamp(_) => scanner::timestamp(bytes, start, b' '),
+                _ => scanner::number(bytes, start, ty),
             };
-            if let Some((number, length)) = scanned.filter(|(_, length)| ends_at(*length)) {
+            if let Some((number, end)) = scanned
+                && self.ends_field(bytes, end)
+            {
                 Value::Int(number).push_to(values);
-                start += length + 1;
+                start = end + 1;
                 continue;
             }
-            let length = plain_length(rest, self.delimiter);
-            let field = ends_at(length).then(|| &text[start..start + length])?;
-            match is_read {
-                true if length > 0 && ty.is_text() => values.push(field.into()),
-                true => values.push(self.parse_field((length > 0).then_some(field), *ty)?),
-                false => Value::Null.push_to(values),
+            let mut end = scanner::plain_end(bytes, start, self.delimiter);
+            let is_quoted = !self.ends_field(bytes, end);
+            if is_quoted {
+                (start, end) = (start + 1, self.closing_quote(bytes, start)?);
             }
-            start += length + 1;
+            let field = (is_quoted || start < end).then_some(start..end);
+            match field {
+                _ if !is_read => Value::Null.push_to(values),
+                Some(field) if ty.is_text() => values.push(text[field].into()),
+                _ => values.push(self.parse_field(field.map(|field| &text[field]), ty)?),
+            }
+            start = end + 1 + usize::from(is_quoted);
         }
         // The last field must end the text.
-        (start > text.len()).then_some(())
+        (start == text.len() + 1).then_some(())
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {

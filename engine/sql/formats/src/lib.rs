@@ -1,7 +1,7 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats; they share the conversions in `text`, and [`options`] chooses one by its name. A
+//! formats; they share the conversions in `text` and `scanner`. [`options`] chooses one by name. A
 //! [`table`] spreads its columns over key, value and metadata of a record, or writes lines with
 //! `print`. [`function_calls`] encodes calls of functions as JSON. A spout can also use a format:
 //!
@@ -35,6 +35,7 @@ pub mod json;
 pub mod options;
 mod print;
 pub mod raw;
+mod scanner;
 pub mod table;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,6 @@
 //! The expected values were recorded from Flink 2.3.0.
 
+use proptest::proptest;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
@@ -205,32 +206,84 @@ fn a_scanned_row_is_the_decoded_row() {
         "2026-01-01T00:00:00",
         "2026-01-01 00:60:00",
         "7,",
+        "-0.05",
+        "1.005",
+        "1234.5",
+        "1e2",
+        "-123456789012345678",
+        "null",
+        "\t7",
+        "\"\"",
+        "\"7\"",
+        r#""a\"b""#,
+        r#"[1, {"a": 2}]"#,
+        r#"1,"a":2"#,
+    ];
+    let mut scanned = [0; 2];
+    for (at, (a, b)) in fields.iter().flat_map(|a| fields.map(|b| (a, b))).enumerate() {
+        let [csv, json] = compare_scans(a, b, at as u8 ^ (at / fields.len()) as u8);
+        scanned = [scanned[0] + csv, scanned[1] + json];
+    }
+    assert!(scanned.iter().all(|count| *count > 1_000), "{scanned:?}");
+}
+
+/// Scans and decodes records with two fields. Returns how many were scanned as CSV and as JSON.
+fn compare_scans(a: &str, b: &str, flags: u8) -> [usize; 2] {
+    let [is_export, ignore_parse_errors, is_read] = [1, 2, 4].map(|bit| flags & bit > 0);
+    let csv = CsvFormat { is_export, ignore_parse_errors, ..CsvFormat::default() };
+    let timestamps =
+        [TimestampStyle::Sql, TimestampStyle::Iso, TimestampStyle::Any][usize::from(flags % 3)];
+    let fail_on_missing_field = is_export;
+    let json =
+        JsonFormat { fail_on_missing_field, ignore_parse_errors, timestamps, ..Default::default() };
+    let lines = [format!("{a},{b}"), format!(r#""{a}",{b}"#), a.into()];
+    let objects = [
+        format!(r#"{{"a":{a},"b":{b}}}"#),
+        format!(r#" {{ "b" : "{b}" , "a": "{a}" }}"#),
+        format!(r#"{{"c":{b},"a":{a}}}"#),
     ];
     let types = [
         SqlType::TinyInt,
         SqlType::BigInt,
+        SqlType::Decimal(5, 2),
+        SqlType::Decimal(38, 4),
         SqlType::Double,
         SqlType::STRING,
         SqlType::Timestamp(0),
         SqlType::TimestampLtz(3),
     ];
-    let mut scanned = 0;
-    for (ty, flags) in types.into_iter().flat_map(|ty| (0..8).map(move |flags| (ty, flags))) {
-        let format = CsvFormat {
-            is_export: flags & 1 > 0,
-            ignore_parse_errors: flags & 2 > 0,
-            ..CsvFormat::default()
-        };
-        let columns = [true, flags & 4 > 0]
-            .map(|is_read| FormatColumn { is_read, ..FormatColumn::new("c", ty) });
-        for text in fields.iter().flat_map(|a| fields.map(|b| format!("{a},{b}"))) {
+    let formats: [(&dyn RowFormat, _); 2] = [(&csv, lines), (&json, objects)];
+    formats.map(|(format, texts)| {
+        let mut scanned = 0;
+        for (text, ty) in texts.iter().flat_map(|text| types.map(|ty| (text, ty))) {
+            let columns = [
+                FormatColumn::new("a", ty),
+                FormatColumn { is_read, ..FormatColumn::new("b", ty) },
+            ];
             let (mut values, mut rows) = (Vec::new(), Vec::new());
-            if format.scan(&columns, &text, &mut values).is_some() {
-                format.decode(&columns, Some(text.as_bytes()), &mut rows).unwrap();
-                assert_eq!(rows, [(RowKind::Insert, values)], "{text:?} as {ty}");
+            if format.scan(&columns, text, &mut values).is_some() {
+                let decoded = format.decode(&columns, Some(text.as_bytes()), &mut rows);
+                assert_eq!(rows, [(RowKind::Insert, values)], "{text:?} as {ty}: {decoded:?}");
                 scanned += 1;
             }
         }
+        scanned
+    })
+}
+
+proptest! {
+    #[test]
+    fn random_fields_are_scanned_as_they_are_decoded(
+        number in r"-?[0-9]{1,20}(\.[0-9]{0,5})?",
+        date in "[0-9]{4}-[01][0-9]-[0-3][0-9][ T]",
+        time in r"[0-2][0-9]:[0-6][0-9]:[0-6][0-9:](\.[0-9]{2,4})?",
+        noise in r#"[-0-2.e", \\}ä\n]{0,5}"#,
+        flags in 0..24u8,
+    ) {
+        let timestamp = format!("{date}{time}");
+        for field in [&number, &timestamp, &noise] {
+            compare_scans(field, field, flags);
+            compare_scans(field, &noise, flags);
+        }
     }
-    assert!(scanned > 3_000);
 }

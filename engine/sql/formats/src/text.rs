@@ -17,7 +17,7 @@ pub enum TimestampStyle {
 
 impl TimestampStyle {
     /// Returns the letter between date and time.
-    fn separator(self) -> char {
+    pub(crate) fn separator(self) -> char {
         if self == TimestampStyle::Iso { 'T' } else { ' ' }
     }
 }
@@ -52,7 +52,7 @@ fn parse_time(text: &str) -> Option<i64> {
 
 fn parse_timestamp(text: &str, style: TimestampStyle) -> Option<i64> {
     if style == TimestampStyle::Sql
-        && let Some((time, length)) = datetime::scan_timestamp(text.as_bytes())
+        && let Some((time, length)) = datetime::scan_timestamp(text.as_bytes(), b' ')
         && length == text.len()
     {
         return Some(time);

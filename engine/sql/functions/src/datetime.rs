@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::Offset;
 use smol_str::SmolStr;
+use stormglass_api::component::text_words::repeated;
 
 use crate::types::SqlType;
 
@@ -247,38 +248,36 @@ fn write_digits(digits: &mut [u8], mut number: u32) {
 }
 
 /// Reads `2026-01-31 10:00:00`, with three more digits if a point follows, from the start of a
-/// text. Returns the timestamp and its length. All formats accept this form.
-#[inline]
-pub fn scan_timestamp(text: &[u8]) -> Option<(i64, usize)> {
+/// text. `separator` stands for the space. Returns the timestamp and its length.
+#[inline(always)]
+pub fn scan_timestamp(text: &[u8], separator: u8) -> Option<(i64, usize)> {
+    /// Checks eight bytes against their lowest and highest characters. Returns for each the number
+    /// of two digits that begins there.
     #[inline(always)]
-    fn number(digits: &[u8]) -> Option<i64> {
-        let (mut number, mut is_valid) = (0, true);
-        for byte in digits {
-            number = number * 10 + i64::from(byte & 0xf);
-            is_valid &= byte.is_ascii_digit();
-        }
-        is_valid.then_some(number)
+    fn pairs(text: &[u8], lowest: &[u8; 8], highest: &[u8; 8]) -> Option<[u8; 8]> {
+        let lowest = u64::from_le_bytes(*lowest);
+        let digits = u64::from_le_bytes(*text.first_chunk()?) ^ lowest;
+        let room = repeated(0x7f) - (u64::from_le_bytes(*highest) ^ lowest);
+        let is_valid = (digits.wrapping_add(room) | digits) & repeated(0x80) == 0;
+        is_valid.then_some(digits.wrapping_mul(10).wrapping_add(digits >> 8).to_le_bytes())
     }
     let (head, rest) = text.split_first_chunk::<19>()?;
-    let (hour, minute, second) =
-        (number(&head[11..13])?, number(&head[14..16])?, number(&head[17..])?);
-    if [head[4], head[7], head[10], head[13], head[16]] != *b"-- ::"
-        || hour > 23
-        || minute.max(second) > 59
-    {
+    let [century, ..] = pairs(head, b"0000-00-", b"9999-19-")?;
+    let [year, _, _, month, _, _, day, _] = pairs(&head[2..], b"00-00-00", b"99-19-39")?;
+    let [hour, _, _, minute, _, _, second, _] = pairs(&head[11..], b"00:00:00", b"29:59:59")?;
+    if head[10] != separator || hour > 23 {
         return None;
     }
-    let (millis, length) = match rest.first_chunk::<4>() {
-        Some([b'.', digits @ ..]) => (number(digits)?, 23),
+    let (millis, length) = match rest {
+        [b'.', _, _, last, ..] => {
+            let [.., hundredths, _, _] = pairs(&text[15..], b"0:00.000", b"9:59.999")?;
+            (i64::from(hundredths) * 10 + i64::from(last & 0xf), 23)
+        }
         _ => (0, 19),
     };
-    let date = Date::new(
-        number(&head[..4])? as i16,
-        number(&head[5..7])? as i8,
-        number(&head[8..10])? as i8,
-    );
-    let days = date.ok()?.duration_since(EPOCH).as_secs() / 86_400;
-    Some((days * DAY + ((hour * 60 + minute) * 60 + second) * 1_000 + millis, length))
+    let date = Date::new(i16::from(century) * 100 + i16::from(year), month as i8, day as i8);
+    let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
+    Some(((date.ok()?.duration_since(EPOCH).as_secs() + seconds) * 1_000 + millis, length))
 }
 
 #[inline]

@@ -84,7 +84,7 @@ impl Spout for TableSpout {
         })
     }
     fn check_record(&self, record: &Record) -> Outcome {
-        self.table.decode(record, Root(0), &FixedEnvironment, &mut Vec::new())
+        self.table.check_record(record)
     }
     fn empty_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         self.table.empty_columns(records)

@@ -75,11 +75,28 @@ impl Table {
     /// A shortcut for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
     #[inline]
     pub fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
+        let start = values.len();
+        self.scan_stored(record, values)?;
+        self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
+    }
+
+    /// The same shortcut for `decode_stored`.
+    #[inline]
+    pub(super) fn scan_stored(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
         // A tombstone and a binary value have no text.
         let (start, text) = (values.len(), Some(&*record.text).filter(|text| !text.is_empty())?);
         self.format.scan(&self.stored, text, values)?;
         self.parts.elsewhere.iter().for_each(|at| values.insert(start + at, Value::Null));
-        self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
+        Some(())
+    }
+
+    /// Returns the error of [`Table::decode`], if a record has one.
+    pub fn check_record(&self, record: &Record) -> Outcome {
+        let mut row = Vec::with_capacity(self.columns.len());
+        match self.has_plain_records() && self.scan_row(record, &mut row).is_some() {
+            true => Ok(()),
+            false => self.decode(record, Root(0), &FixedEnvironment, &mut Vec::new()),
+        }
     }
 
     /// Whether the table has `ignore-parse-errors`.
