@@ -18,6 +18,8 @@ use crate::stderr::note;
 pub(super) const MAX_RESIDENT_BYTES: u64 = 1_000_000;
 /// Number of segments that stay loaded, besides those that a reader still holds.
 const CACHED_SEGMENTS: usize = 16;
+/// Minimum size of a write. The kernel takes less time for each byte of a large one.
+const WRITE_BYTES: usize = 128 << 10;
 
 #[derive(Debug)]
 struct SpillFile(Mutex<Segments>);
@@ -25,6 +27,10 @@ struct SpillFile(Mutex<Segments>);
 #[derive(Debug)]
 struct Segments {
     file: File,
+    /// Length of the file.
+    written: u64,
+    /// The segments that follow those in the file.
+    unwritten: Vec<u8>,
     /// By segment: its bytes in the file.
     places: Vec<Range<u64>>,
     /// Segments with their numbers, the one that was loaded last in front.
@@ -35,8 +41,14 @@ struct Segments {
 /// Returns `None`, with a note, if no temporary file can be created.
 pub(super) fn create() -> Option<Arc<dyn SegmentStore>> {
     let file = tempfile::tempfile().inspect_err(note_failure).ok()?;
-    let segments =
-        Segments { file, places: Vec::new(), loaded: VecDeque::new(), buffer: Vec::new() };
+    let segments = Segments {
+        file,
+        written: 0,
+        unwritten: Vec::new(),
+        places: Vec::new(),
+        loaded: VecDeque::new(),
+        buffer: Vec::new(),
+    };
     Some(Arc::new(SpillFile(segments.into())))
 }
 
@@ -51,18 +63,21 @@ fn note_failure(error: &io::Error) {
 
 impl SegmentStore for SpillFile {
     fn put(&self, records: &[Record]) -> Option<usize> {
-        let Segments { file, places, buffer, .. } = &mut *self.0.lock().ok()?;
-        buffer.clear();
-        Record::encode_all(records, buffer);
-        let start = places.last().map_or(0, |last| last.end);
-        let written = file.seek(SeekFrom::Start(start)).and_then(|_| file.write_all(buffer));
-        written.inspect_err(note_failure).ok()?;
-        places.push(start..start + buffer.len() as u64);
+        let Segments { file, written, unwritten, places, .. } = &mut *self.0.lock().ok()?;
+        if unwritten.len() >= WRITE_BYTES {
+            let done = file.seek(SeekFrom::Start(*written)).and_then(|_| file.write_all(unwritten));
+            done.inspect_err(note_failure).ok()?;
+            *written += unwritten.len() as u64;
+            unwritten.clear();
+        }
+        let start = *written + unwritten.len() as u64;
+        Record::encode_all(records, unwritten);
+        places.push(start..*written + unwritten.len() as u64);
         Some(places.len() - 1)
     }
 
     fn get(&self, segment: usize, arrivals: &[Instant]) -> Arc<Vec<Record>> {
-        let Segments { file, places, loaded, buffer } =
+        let Segments { file, written, unwritten, places, loaded, buffer } =
             &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, records)) = loaded.iter().find(|(number, _)| *number == segment) {
             return Arc::clone(records);
@@ -73,9 +88,16 @@ impl SegmentStore for SpillFile {
             is_recent || Arc::strong_count(records) > 1
         });
         let Range { start, end } = places[segment];
-        buffer.resize((end - start) as usize, 0);
-        let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
-        let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
+        let length = (end - start) as usize;
+        let bytes = match start.checked_sub(*written) {
+            Some(start) => Ok(&unwritten[start as usize..][..length]),
+            None => {
+                buffer.resize(length, 0);
+                let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
+                read.map(|()| &buffer[..])
+            }
+        };
+        let records = bytes.ok().and_then(|bytes| Record::decode_all(bytes, arrivals));
         let records = records.expect("the temporary copy of the input is readable");
         loaded.push_front((segment, records.into()));
         Arc::clone(&loaded[0].1)

@@ -257,8 +257,10 @@ pub fn digest(log: &InputLog) -> Digest {
                 if let Some(key) = record.key() {
                     hasher.text(1, key);
                 }
-                if record.timestamp() != (record.arrival.nanos() / 1_000_000) as i64 {
-                    hasher.text(2, &record.timestamp().to_le_bytes());
+                if let Some(timestamp) = record.producer_timestamp()
+                    && timestamp != (record.arrival.nanos() / 1_000_000) as i64
+                {
+                    hasher.text(2, &timestamp.to_le_bytes());
                 }
                 for (name, value) in record.headers() {
                     hasher.text(3, name.as_bytes());

@@ -77,6 +77,7 @@ impl Record {
         self.with_extras(|extras| extras.headers.push((name.into(), value.into())))
     }
 
+    #[inline]
     pub fn key(&self) -> Option<&[u8]> {
         self.extras.as_ref()?.key.as_deref()
     }
@@ -93,9 +94,11 @@ impl Record {
     pub fn timestamp(&self) -> i64 {
         self.producer_timestamp().unwrap_or((self.arrival.nanos() / 1_000_000) as i64)
     }
+    #[inline]
     pub fn producer_timestamp(&self) -> Option<i64> {
         self.extras.as_ref()?.timestamp
     }
+    #[inline]
     pub fn headers(&self) -> &[(String, Vec<u8>)] {
         self.extras.as_ref().map_or(&[], |extras| &extras.headers)
     }
@@ -107,36 +110,43 @@ impl Record {
                 let headers = headers.iter().map(|(name, value)| name.len() + value.len());
                 key.iter().chain(binary).map(Vec::len).chain(headers).sum()
             });
-        (self.text.len() + extras) as u64
+        (self.text.as_bytes().len() + extras) as u64
     }
     /// Splits the text into comma-separated values.
     pub fn fields(&self) -> CsvFields<'_> {
         CsvFields::new(&self.text)
     }
 
-    /// Appends the encoding of records without their arrival times: all texts, then the length
-    /// and the other parts of each.
+    /// Appends the encoding of records without their arrival times: the lengths, all texts,
+    /// and the other parts of those that have any.
     pub fn encode_all(records: &[Record], out: &mut Vec<u8>) {
-        records.iter().map(|record| record.text.len() as u32).sum::<u32>().put(out);
-        records.iter().for_each(|record| out.extend_from_slice(record.text.as_bytes()));
-        for Record { text, extras, .. } in records {
-            (text.len() as u32).put(out);
-            extras.put(out);
+        let lengths = out.len();
+        out.resize(lengths + 4 * records.len(), 0);
+        for (at, record) in records.iter().enumerate() {
+            let text = record.text.as_bytes();
+            out[lengths + 4 * at..][..4].copy_from_slice(&(text.len() as u32).to_le_bytes());
+            out.extend_from_slice(text);
+        }
+        for (at, record) in records.iter().enumerate() {
+            if let Some(extras) = &record.extras {
+                (at as u32).put(out);
+                extras.put(out);
+            }
         }
     }
     /// Reverses [`Record::encode_all`]. Returns `None` for other bytes.
     pub fn decode_all(bytes: &[u8], arrivals: &[Instant]) -> Option<Vec<Record>> {
         let mut reader = Reader(bytes);
-        let texts = Arc::new(str::from_utf8(reader.bytes()?).ok()?.into());
-        let (mut records, mut start) = (Vec::with_capacity(arrivals.len()), 0);
-        for &arrival in arrivals {
-            let (end, extras) = (start + reader.u32()? as usize, Decode::take(&mut reader)?);
-            records.push(Record {
-                arrival,
-                text: RecordText::part_of(&texts, start..end)?,
-                extras,
-            });
-            start = end;
+        let (lengths, _) = reader.take(4 * arrivals.len())?.as_chunks();
+        let lengths = lengths.iter().map(|length| u32::from_le_bytes(*length) as usize);
+        let texts = Arc::new(str::from_utf8(reader.take(lengths.clone().sum())?).ok()?.into());
+        let mut end = 0;
+        let mut records = Vec::from_iter(arrivals.iter().zip(lengths).map(|(arrival, length)| {
+            end += length;
+            Record::new(*arrival, RecordText::part_of(&texts, end - length..end))
+        }));
+        while let Some(at) = reader.u32() {
+            records.get_mut(at as usize)?.extras = Some(Decode::take(&mut reader)?);
         }
         Some(records)
     }

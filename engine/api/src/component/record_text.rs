@@ -20,12 +20,20 @@ enum Text {
 }
 
 impl RecordText {
-    /// Shares some bytes of a block. Returns `None` if they are no whole characters of it.
-    #[inline]
-    pub fn part_of(block: &Arc<String>, bytes: Range<usize>) -> Option<RecordText> {
-        block.get(bytes.clone())?;
-        let bytes = u32::try_from(bytes.start).ok()?..u32::try_from(bytes.end).ok()?;
-        Some(RecordText(Text::Part(Arc::clone(block), bytes)))
+    /// Shares some bytes of a block, which must be whole characters in its first 4 GB.
+    #[inline(always)]
+    pub fn part_of(block: &Arc<String>, bytes: Range<usize>) -> RecordText {
+        let end = u32::try_from(bytes.end).expect("a block has less than 4 GB");
+        RecordText(Text::Part(Arc::clone(block), bytes.start as u32..end))
+    }
+
+    /// Unlike [`RecordText::as_str`], this does not read the text to check its borders.
+    #[inline(always)]
+    pub fn as_bytes(&self) -> &[u8] {
+        match &self.0 {
+            Text::Own(text) => text.as_bytes(),
+            Text::Part(block, bytes) => &block.as_bytes()[bytes.start as usize..bytes.end as usize],
+        }
     }
 
     #[inline]

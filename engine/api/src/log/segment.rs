@@ -135,8 +135,7 @@ impl PartitionWriter {
     }
 
     fn close_segment(&mut self) {
-        let mut records = core::mem::replace(&mut self.open, Vec::with_capacity(SEGMENT_RECORDS));
-        records.shrink_to_fit();
+        let records = &mut self.open;
         let arrivals: Box<[Instant]> = records.iter().map(|record| record.arrival).collect();
         let before = self.segments.last().and_then(|segment| segment.arrivals.last());
         assert!(before <= arrivals.first() && arrivals.is_sorted(), "arrivals never fall");
@@ -146,10 +145,11 @@ impl PartitionWriter {
             u32::try_from(size).expect("a segment has less than 4 GB")
         };
         let ends = records.iter().map(end).collect();
-        let records = match self.store.as_ref().and_then(|to| Some((to, to.put(&records)?))) {
+        let records = match self.store.as_ref().and_then(|to| Some((to, to.put(records)?))) {
             Some((store, number)) => SegmentRecords::Stored(Arc::clone(store), number),
-            None => SegmentRecords::Resident(records.into()),
+            None => SegmentRecords::Resident(records.split_off(0).into()),
         };
+        self.open.clear();
         self.segments.push(Segment { arrivals, bytes_before: self.bytes, ends, records });
         self.bytes += size;
     }

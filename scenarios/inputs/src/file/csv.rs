@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::text_words::{count, equal, first};
 use stormglass_api::component::{Record, RecordText};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::settings::suggest;
+use stormglass_sim::time::Instant;
 
 use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
 use crate::file::{Chunk, RecordParser};
@@ -76,6 +78,23 @@ impl<'a> Iterator for CsvFile<'a> {
     }
 }
 
+/// Returns the length of the first line and its number of commas. Returns `None` unless the line
+/// has no quote, and ends in a whole word of eight bytes.
+#[inline(always)]
+fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
+    let mut commas = 0;
+    for (at, word) in text.as_chunks().0.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let (ends, marks) = (equal(word, b'\n') | equal(word, b'"'), equal(word, b','));
+        if ends != 0 {
+            let length = 8 * at + first(ends);
+            return (text[length] == b'\n').then_some((length, commas + count(marks & (ends - 1))));
+        }
+        commas += count(marks);
+    }
+    None
+}
+
 /// Whether lines are one row. A stray quote would swallow all rows up to the next quoted field.
 fn is_one_row(row: &str) -> bool {
     let mut fields = CsvFields::new(row.trim_end());
@@ -121,6 +140,33 @@ impl<'a> CsvFile<'a> {
     /// Returns the row with the names of the columns.
     pub fn header(&self) -> CsvRow<'a> {
         self.header
+    }
+
+    /// Appends the next rows as they are written, until there are `limit` records, or a row is
+    /// empty, has a quote or has another width. `block` has the text of the chunk.
+    #[inline(never)]
+    fn take_plain_rows(
+        &mut self,
+        block: &Arc<String>,
+        width: Option<usize>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) {
+        let (before, mut start) = (records.len(), block.len() - self.rest.len());
+        let bytes = block.as_bytes();
+        while records.len() < limit
+            && let Some((length, commas)) = measure_line(&bytes[start..])
+            && length > 1
+            && width.is_none_or(|width| commas + 1 == width)
+        {
+            let end = start + length - usize::from(bytes[start + length - 1] == b'\r');
+            let record = || Record::new(Instant::ZERO, RecordText::part_of(block, start..end));
+            // Unlike `push`, this builds the record in its place.
+            records.extend(std::iter::once_with(record));
+            start += length + 1;
+        }
+        self.rest = &self.chunk.text[start..];
+        self.next_line += records.len() - before;
     }
 
     /// Returns the next row with its line end, or `None` if one of its quotes is not closed.
@@ -333,10 +379,15 @@ impl RecordParser for CsvParser<'_> {
             return Ok(0);
         };
         let block = Arc::new(chunk.text.to_string());
-        while records.len() < limit
-            && let start = block.len() - file.rest.len()
-            && let Some(row) = file.next()
-        {
+        let is_unchanged = order.is_none()
+            && positions.is_empty()
+            && !matches!(layout, Some(RecordLayout::Tables(_)));
+        loop {
+            if is_unchanged {
+                file.take_plain_rows(&block, layout.map(|_| width), limit, records);
+            }
+            let start = block.len() - file.rest.len();
+            let Some(row) = (records.len() < limit).then(|| file.next()).flatten() else { break };
             // An empty line is a null if there is one column, and a malformed row for a spout that
             // handles these, unless it ends the file.
             let is_checked =
@@ -352,8 +403,7 @@ impl RecordParser for CsvParser<'_> {
                 Some(RecordLayout::Tables(tables)) => file.check_table(row, tables)?,
                 Some(RecordLayout::UncheckedColumns(_)) | None => {}
             }
-            let mut record = RecordText::part_of(&block, start..start + row.text.len())
-                .unwrap_or_else(|| row.text.into());
+            let mut record = RecordText::part_of(&block, start..start + row.text.len());
             if let Some(order) = order
                 && let fields = row.raw_fields().collect::<Vec<_>>()
                 && fields.len() == width

@@ -105,8 +105,8 @@ impl<'a> TopicTable<'a> {
                 Some(key) => codec.read_value(line.arrival, &line.text).with_key(key),
                 None => codec.read_line(line.arrival, &line.text).map_err(|why| why.0)?,
             };
-            if has_timestamp(&line) {
-                record = record.with_timestamp(line.timestamp());
+            if let Some(timestamp) = line.producer_timestamp() {
+                record = record.with_timestamp(timestamp);
             }
             let headers = line.headers().iter();
             Ok(headers.fold(record, |record, (name, value)| record.with_header(name, value)))
@@ -166,17 +166,11 @@ impl RecordParser for TableCsvParser<'_> {
     }
 }
 
-/// Whether a record has a timestamp that does not follow from its arrival.
-fn has_timestamp(record: &Record) -> bool {
-    let one_milli_later = Instant(record.arrival.0 + 1_000_000);
-    record.arriving_at(one_milli_later).timestamp() == record.timestamp()
-}
-
 /// Gives a record without a timestamp the time of its arrival on the clock of a script.
 pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
-    match has_timestamp(&record) {
-        true => record,
-        false => record.with_timestamp((SCRIPT_EPOCH + arrival.since(Instant::ZERO)).as_millis()),
+    match record.producer_timestamp() {
+        Some(_) => record,
+        None => record.with_timestamp((SCRIPT_EPOCH + arrival.since(Instant::ZERO)).as_millis()),
     }
 }
 

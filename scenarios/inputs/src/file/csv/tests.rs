@@ -8,7 +8,10 @@ use crate::file::{FileRecords, InputFile};
 
 /// Returns the records joined by `|`, or the place and the message of the error.
 fn read(text: &str, layout: Option<&RecordLayout>) -> String {
-    let named = RecordFields::default();
+    read_named(text, layout, RecordFields::default())
+}
+
+fn read_named(text: &str, layout: Option<&RecordLayout>, named: RecordFields<'_>) -> String {
     let mut parser = CsvParser { name: "in.csv", layout: layout.cloned(), named, columns: None };
     let mut records = FileRecords::new(
         "in.csv",
@@ -107,5 +110,19 @@ fn chunks_have_no_visible_borders() {
             Some(&RecordLayout::Columns(names(&["a", "b"]))),
         );
         assert_eq!(open, "11:3: this quote is not closed");
+    }
+}
+
+proptest::proptest! {
+    /// A named column makes the parser take each row apart.
+    #[test]
+    fn plain_rows_are_read_like_all_others(
+        rows in r#"(([a-cä]{0,11},[a-c]{0,9}\r?\n){0,4}[a,"\r\n]{0,2}){0,4}"#,
+    ) {
+        let text = format!("k,s\n{rows}");
+        let named = RecordFields { key: Some("k"), ..RecordFields::default() };
+        for layout in [None, Some(&RecordLayout::Columns(names(&["k", "s"])))] {
+            assert_eq!(read(&text, layout), read_named(&text, layout, named));
+        }
     }
 }
