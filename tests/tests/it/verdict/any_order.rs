@@ -15,6 +15,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
+use stormglass_topologies::visits::{self, PageViews};
 use stormglass_topologies::words::{COUNT, Count, Words};
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::Finding;
@@ -49,10 +50,14 @@ fn commutative_topology(bolt: impl Bolt + 'static) -> TopologyBuilder {
 }
 
 fn run(topology: fn() -> TopologyBuilder, sink: &str) -> RunOutcome {
+run_records(topology, sink, 6_000)
+}
+
+fn run_records(topology: fn() -> TopologyBuilder, sink: &str, records: u64) -> RunOutcome {
     let text = format!(
         "name = \"any-order\"\n\
          topology = {{ name = \"any-order\", sinks.publish = \"{sink}\" }}\n\
-         input = {{ rate = \"1k/s\", words = {{ count = 6000 }} }}\n\
+         input = {{ rate = \"1k/s\", words = {{ count = {records} }} }}\n\
          [[fault]]\nat = \"50%\"\ncrash = {{ who = \"worker\" }}"
     );
     let scenario = Arc::new(Scenario::parse(&text, "any-order.toml").unwrap());
@@ -152,4 +157,18 @@ fn a_failure_excuses_only_the_sinks_behind_it() {
     assert_eq!(violation.subject.to_string(), "publish");
     let skipped = outcome.skipped(CheckKind::AnyOrder);
     assert!(matches!(skipped, Some(Skipped::FailsInOtherOrder { .. })), "{skipped:?}");
+}
+
+#[test]
+fn a_long_input_with_timers_is_judged_in_slices() {
+    let topology = || {
+        let settings = PageViews { window: Span::secs(1), ..PageViews::default() };
+        let mut builder = visits::topology(&settings);
+        builder.bolt("first", FirstThree, 2).fields("visits", &["page"]);
+        builder.sink("wrong", 1).shuffle("first");
+        builder
+    };
+    let outcome = run_records(topology, "transactional", 40_000);
+    let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
+    assert_eq!(violation.subject.to_string(), "wrong");
 }
