@@ -257,7 +257,16 @@ impl Metrics {
         let Some(mut timeliness) = self.timeliness.take() else { return };
         let component = self.topology.component_of(task).id;
         let last_failure = self.restarts.last_failure_time();
-        let arrivals = batch.iter().filter_map(|observation| self.arrival(root_of(observation)?));
+        // A record of the current bucket stands for the rest of its partition.
+        let (bucket_start, mut recent) = (timeliness.bucket_start(now), None::<Root>);
+        let arrivals = batch.iter().filter_map(root_of).filter_map(|root| {
+            if recent.is_some_and(|first| first.partition() == root.partition() && first <= root) {
+                return None;
+            }
+            let arrival = self.arrival(root)?;
+            recent = (arrival >= bucket_start).then_some(root);
+            Some(arrival)
+        });
         timeliness.on_batch(now, component, arrivals, last_failure);
         self.timeliness = Some(timeliness);
     }

@@ -411,6 +411,7 @@ pub(crate) fn decode_timer(value: &Value) -> (TimeDomain, i64) {
 pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize, usize> {
     match timers_in(cell) {
         [next, ..] if decode_timer(next) == timer => Ok(0),
+        all @ [.., last] if decode_timer(last) < timer => Err(all.len()),
         all => all.binary_search_by_key(&timer, decode_timer),
     }
 }
@@ -426,8 +427,12 @@ pub(crate) fn add_timer(cell: &mut Value, domain: TimeDomain, time: i64) -> bool
         (Ok(_), _) => return false,
         (Err(_), Value::Null) => *cell = new,
         (Err(index), Value::List(timers)) => Arc::make_mut(timers).insert(index, new),
-        (Err(0), later) => *cell = Value::List(vec![new, later.clone()].into()),
-        (Err(_), earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
+        (Err(index), only) => {
+            let mut timers = Vec::with_capacity(4);
+            timers.push(only.clone());
+            timers.insert(index, new);
+            *cell = Value::List(timers.into());
+        }
     }
     true
 }

@@ -1,7 +1,7 @@
 //! The oracle's keyed state: the rows of a component, and the fingerprint of each key group.
+//!
+//! `rows` stores them, and a `timer_queue` orders their timers.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use stormglass_api::time::{BEGINNING, TimeDomain};
@@ -14,8 +14,10 @@ use super::event_time::{decode_timer, find_timer, timers_in};
 mod rows;
 #[cfg(test)]
 mod tests;
+mod timer_queue;
 
 use rows::Rows;
+use timer_queue::TimerQueue;
 
 /// Maximum number of rows with lists that are prefetched together.
 const PREFETCH_ROWS: usize = 512;
@@ -53,15 +55,15 @@ pub struct OracleTable {
 #[derive(Clone, Debug)]
 struct TimerSchedule {
     groups: Range<u16>,
-    /// By time domain. A number has the time in its high bits, and the key's hash in the low 32.
-    timers: [BinaryHeap<Reverse<i128>>; 2],
+    /// By time domain.
+    timers: [TimerQueue; 2],
     /// Number of entries at which the schedule is built again, without the deleted ones.
     max_len: usize,
 }
 
 impl TimerSchedule {
     fn add(&mut self, (domain, at): (TimeDomain, i64), hash: i32) {
-        self.timers[domain as usize].push(Reverse((i128::from(at) << 32) + i128::from(hash)));
+        self.timers[domain as usize].push((at, hash));
     }
     fn len(&self) -> usize {
         self.timers[0].len() + self.timers[1].len()
@@ -205,10 +207,12 @@ impl OracleTable {
             .position(|schedule| schedule.groups == groups && schedule.len() < schedule.max_len);
         let schedule = known.or_else(|| self.build_schedule(groups))?;
         loop {
-            let Reverse(next) = *self.schedules[schedule].timers[domain as usize].peek()?;
-            let hash = next as i32;
-            let time =
-                Some(((next - i128::from(hash)) >> 32) as i64).filter(|time| *time <= until)?;
+            let has_opened = self.schedules[schedule].timers[domain as usize].open_period(until);
+            let queue = &self.schedules[schedule].timers[domain as usize];
+            if has_opened {
+                self.prefetch_lists(queue.upcoming().map(|(_, hash)| hash));
+            }
+            let (time, hash) = queue.peek().filter(|(time, _)| *time <= until)?;
             if let Some(row) = self.timer_row((domain, time), hash) {
                 return Some(DueTimer { time, row, schedule });
             }
@@ -272,18 +276,6 @@ impl OracleTable {
                 hashes.take(PREFETCH_ROWS).filter_map(|hash| self.rows.with_hash(hash).next()),
             );
             prefetch(rows.into_iter().map(|at| self.rows.key_and_cells(at)));
-        }
-    }
-
-    /// Prefetches the rows of most timers up to `until` in these key groups.
-    pub(crate) fn prefetch_timers(&self, domain: TimeDomain, until: i64, groups: &Range<u16>) {
-        let is_due = |timer: &&Reverse<i128>| timer.0 >> 32 <= i128::from(until);
-        if let Some(schedule) = self.schedules.iter().find(|schedule| schedule.groups == *groups)
-            && let timers = &schedule.timers[domain as usize]
-            && timers.peek().filter(is_due).is_some()
-        {
-            let due = timers.iter().take(PREFETCH_ROWS).filter(is_due);
-            self.prefetch_lists(due.map(|timer| timer.0 as i32));
         }
     }
 

@@ -216,6 +216,10 @@ impl Timeliness {
         (arrival.nanos() / self.bucket_width.as_nanos()) as usize
     }
 
+    pub(super) fn bucket_start(&self, time: Instant) -> Instant {
+        Instant::ZERO + self.bucket_width * self.bucket(time) as u64
+    }
+
     /// Returns how long a record may wait for the next checkpoint. A restart shifts the checkpoint
     /// times, so the whole interval is allowed, whichever waits occurred in the baseline.
     fn allowed_wait(&self, is_transaction: bool) -> Span {
@@ -299,8 +303,7 @@ impl Timeliness {
         for arrival in arrivals {
             if !covered.contains(&arrival) {
                 self.on_executed(now, component, arrival, last_failure);
-                covered =
-                    arrival..Instant::ZERO + self.bucket_width * (self.bucket(arrival) as u64 + 1);
+                covered = arrival..self.bucket_start(arrival) + self.bucket_width;
             }
         }
     }

@@ -743,9 +743,6 @@ impl EpochReplay<'_> {
     ) -> (Outcome, Option<u16>) {
         let groups = out.emitter.assigner.groups;
         let owned = owned_groups(self.index, self.component.parallelism, groups);
-        if let (Some(table), Some((domain, until))) = (&table, until) {
-            table.prefetch_timers(domain, until, &owned);
-        }
         let (mut outcome, mut undeclared) = (Ok(()), None);
         let (input_kind, mut key_buffer) = (out.kind, Vec::new());
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())

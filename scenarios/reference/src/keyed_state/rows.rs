@@ -116,8 +116,9 @@ impl Rows {
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let slots = self.slots.len();
         let entries = (0..slots).map(move |n| self.slots[(mix(hash) + n) & (slots - 1)]);
-        let rows =
-            entries.take_while(|entry| *entry != EMPTY_SLOT).map(|entry| self.row_of_entry(entry));
+        let probed = entries.take_while(|entry| *entry != EMPTY_SLOT);
+        let similar = probed.filter(move |entry| *entry as usize ^ mix(hash) < slots);
+        let rows = similar.map(|entry| self.row_of_entry(entry));
         rows.filter(move |row| self.headers[*row].hash == hash)
     }
 

@@ -152,6 +152,7 @@ impl RecordSet {
         let offsets = self.0.get(usize::from(root.partition().0));
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
+    #[inline]
     pub(crate) fn insert(&mut self, root: Root) {
         if let Some(offsets) = self.0.get_mut(usize::from(root.partition().0)) {
             offsets.insert(root.offset());
@@ -225,7 +226,7 @@ impl TupleSet {
         self.partitions.clone_from(&from.partitions);
     }
     /// Adds a tuple. Returns false if it has already occurred as often as allowed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn insert(&mut self, root: Root, child: Child) -> bool {
         if let Some(tuples) = self.partitions.get_mut(usize::from(root.partition().0))
             && let Some((first, offsets)) = &mut tuples.first
@@ -236,7 +237,7 @@ impl TupleSet {
         }
         self.insert_slow(root, child)
     }
-    #[cold]
+    #[inline(never)]
     fn insert_slow(&mut self, root: Root, child: Child) -> bool {
         if root.is_timer() {
             // Timer outputs have no record. Only the oracle checks them.

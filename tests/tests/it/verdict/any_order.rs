@@ -50,7 +50,7 @@ fn commutative_topology(bolt: impl Bolt + 'static) -> TopologyBuilder {
 }
 
 fn run(topology: fn() -> TopologyBuilder, sink: &str) -> RunOutcome {
-run_records(topology, sink, 6_000)
+    run_records(topology, sink, 6_000)
 }
 
 fn run_records(topology: fn() -> TopologyBuilder, sink: &str, records: u64) -> RunOutcome {

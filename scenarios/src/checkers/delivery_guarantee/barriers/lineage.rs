@@ -137,7 +137,7 @@ impl Lineage {
             let was_covered = |root| before.is_complete(&dataflow, component.id, root);
             let all_effects = Arc::make_mut(&mut self.effects);
             let effects = &mut all_effects[index_of(component)];
-            let (mut duplicate, mut ends) = (None, Vec::new());
+            let (mut duplicate, mut with_ends) = (None, Vec::new());
             for task in component.tasks() {
                 let Some(task_history) = history.task(task) else { continue };
                 let Some(cut) = task_history.cut(checkpoint) else { continue };
@@ -147,14 +147,12 @@ impl Lineage {
                         effects.count_updates(&dataflow, chunk, tracks_children, was_covered);
                     duplicate = duplicate.or(repeated.map(|entry| (task, *entry)));
                 }
-                let ended = chunks().filter(|_| task_history.has_unused_streams).flatten();
-                let ended = ended.filter(|end| end.unused_streams != 0);
-                ends.extend(ended.map(|end| (end.root, end.unused_streams)));
+                with_ends.extend(chunks().filter(|_| task_history.has_unused_streams));
             }
             if !tracks_children {
                 effects.mark_records(&dataflow, component, checkpoint, history);
             }
-            exempt_filtered(&dataflow, component, &ends, all_effects);
+            exempt_filtered(&dataflow, component, &with_ends, all_effects);
             if let Some((task, entry)) = duplicate.filter(|_| self.exactly_once) {
                 let finding = Finding::CountedTwice {
                     task,
@@ -336,18 +334,22 @@ impl ComponentEffects {
 fn exempt_filtered(
     dataflow: &Dataflow,
     component: &Component,
-    ends: &[(Root, u16)],
+    chunks: &[&[ExecutionEntry]],
     effects: &mut [ComponentEffects],
 ) {
     // A component has few distinct sets of unused streams, so cache the result for each.
     let mut by_streams: Vec<(u16, Vec<usize>)> = Vec::new();
-    for (root, unused) in ends {
+    let runs =
+        chunks.iter().flat_map(|chunk| chunk.chunk_by(|a, b| a.unused_streams == b.unused_streams));
+    for run in runs.filter(|run| run[0].unused_streams != 0) {
+        let unused = &run[0].unused_streams;
         if !by_streams.iter().any(|(streams, _)| streams == unused) {
             by_streams.push((*unused, dataflow.reachable_only_over(component, *unused)));
         }
         let exempt = by_streams.iter().find(|(streams, _)| streams == unused).into_iter();
         for at in exempt.flat_map(|(_, excused)| excused) {
-            effects[*at].exempt.insert(*root);
+            let exempt = &mut effects[*at].exempt;
+            run.iter().for_each(|entry| exempt.insert(entry.root));
         }
     }
 }
