@@ -137,7 +137,10 @@ impl TableInput {
             copy
         });
         let Ok(full_rows) = rows_in(unpruned) else { return rows_in(table) };
-        if table.has_plain_records() && !table.ignores_errors() && (0..width).all(|at| unpruned.used[at] || !table.used[at]) {
+        if table.has_plain_records()
+            && !table.ignores_errors()
+            && (0..width).all(|at| unpruned.used[at] || !table.used[at])
+        {
             return Ok(full_rows);
         }
         let mut rows = rows_in(table)?;

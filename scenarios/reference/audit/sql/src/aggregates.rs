@@ -68,16 +68,10 @@ impl Group {
         let mut has_expired = false;
         for (at, (call, arguments)) in calls.list.iter().zip(&mut self.arguments).enumerate() {
             let is_monotonic = monotonic.contains(&at);
-            if call.function.is_ranking()
-                || is_monotonic && weight < 0
-                || !satisfies(row, call.filter.as_ref(), &FixedEnvironment)?
-            {
+            if call.function.is_ranking() || is_monotonic && weight < 0 {
                 continue;
             }
-            let argument = match call.args.first() {
-                Some(arg) => Typed { value: arg.eval(row)?, ty: arg.ty },
-                None => Typed { value: true.into(), ty: SqlType::Boolean },
-            };
+            let Some(argument) = argument_of(call, row)? else { continue };
             let deadline = ttl.map_or(i64::MAX, |ttl| ttl.deadline);
             let retracts = calls.retracts && !is_monotonic;
             let update = Update { call, retracts, argument, weight, deadline };
@@ -161,6 +155,90 @@ impl Group {
     }
 }
 
+/// The counts and extremes of inserts that enter and leave a [`Group`] together.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Summary {
+    rows: i64,
+    /// By call: the number of values, and the best one for `MIN` or `MAX`.
+    by_call: Vec<(i64, Value)>,
+}
+
+/// Returns the argument of a call, unless its filter rejects the row.
+#[inline(always)]
+fn argument_of(call: &AggregateCall, row: &[Value]) -> Outcome<Option<Typed>> {
+    if !satisfies(row, call.filter.as_ref(), &FixedEnvironment)? {
+        return Ok(None);
+    }
+    Ok(Some(match call.args.first() {
+        Some(arg) => Typed { value: arg.eval(row)?, ty: arg.ty },
+        None => Typed { value: true.into(), ty: SqlType::Boolean },
+    }))
+}
+
+impl Summary {
+    /// Whether a call needs no more than the summary of its rows.
+    pub(crate) fn covers(call: &AggregateCall) -> bool {
+        is_extreme(call) || call.function == Aggregate::Count && !call.distinct
+    }
+
+    pub(crate) fn add(&mut self, calls: Calls<'_>, row: &[Value]) -> Outcome {
+        if self.rows == 0 {
+            self.by_call = vec![(0, Value::Null); calls.list.len()];
+        }
+        self.rows += 1;
+        let pairs = calls.list.iter().zip(&mut self.by_call);
+        for (call, (count, best)) in pairs.filter(|(call, _)| Summary::covers(call)) {
+            let argument = argument_of(call, row)?.filter(|it| it.value != Value::Null);
+            let Some(Typed { value, ty }) = argument else { continue };
+            *count += 1;
+            let is_best = match call.function {
+                Aggregate::Count => false,
+                _ if *count == 1 => true,
+                Aggregate::Minimum => cast::compare(&value, best, ty).is_lt(),
+                _ => cast::compare(&value, best, ty).is_gt(),
+            };
+            if is_best {
+                *best = value;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Group {
+    /// Adds or retracts rows for the calls that their summary covers.
+    pub(crate) fn add_summary(&mut self, calls: Calls<'_>, rows: &Summary, weight: i64) -> Outcome {
+        self.rows += weight * rows.rows;
+        self.prepare(calls);
+        let pairs = calls.list.iter().zip(&mut self.arguments);
+        for ((call, arguments), (count, best)) in pairs.zip(&rows.by_call) {
+            if is_extreme(call) {
+                let argument = Typed { value: best.clone(), ty: call.args[0].ty };
+                arguments.add(Update::lasting(call, argument, weight))?;
+            } else {
+                arguments.count += weight * count;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds or retracts a row for the other calls, after [`Group::add_summary`].
+    pub(crate) fn add_uncovered(
+        &mut self,
+        calls: Calls<'_>,
+        row: &[Value],
+        weight: i64,
+    ) -> Outcome {
+        let pairs = calls.list.iter().zip(&mut self.arguments);
+        for (call, arguments) in pairs.filter(|(call, _)| !Summary::covers(call)) {
+            if let Some(argument) = argument_of(call, row)? {
+                arguments.add(Update::lasting(call, argument, weight))?;
+            }
+        }
+        Ok(())
+    }
+}
+
 /// A value in the order of SQL.
 #[derive(Clone, Debug)]
 struct Typed {
@@ -195,6 +273,13 @@ struct Update<'a> {
     argument: Typed,
     weight: i64,
     deadline: i64,
+}
+
+impl<'a> Update<'a> {
+    /// Creates an update whose value stays until it is retracted.
+    fn lasting(call: &'a AggregateCall, argument: Typed, weight: i64) -> Self {
+        Update { call, retracts: true, argument, weight, deadline: i64::MAX }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -16,7 +16,7 @@ use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::slices::SliceAggregate;
 use stormglass_sql_operators::window::slicing::Bound;
 
-use crate::aggregates::{Calls, Group};
+use crate::aggregates::{Calls, Group, Summary};
 use crate::chain::window_time;
 use crate::changes::{Change, Row, weight};
 use crate::groups::{LiveRows, TrackedGroup};
@@ -126,7 +126,10 @@ pub(crate) struct Overlapping {
 
 #[derive(Clone, Debug, Default)]
 struct Inputs {
+    /// Empty if the summary covers all calls.
     changes: Vec<Change>,
+    /// Present for hopping windows over inserts.
+    summary: Option<Summary>,
     live: LiveRows,
 }
 
@@ -145,9 +148,15 @@ fn moving_calls(aggregate: &SliceAggregate) -> Calls<'_> {
 }
 
 impl MovingWindow {
-    fn enter(&mut self, calls: Calls<'_>, change: &Change) -> Outcome {
-        self.entered += 1;
-        self.group.add(calls, &change.row, weight(change.kind))
+    /// Lets the summary of `inputs` and some of their changes enter (`sign` is 1) or leave (-1).
+    fn add(&mut self, calls: Calls<'_>, inputs: &Inputs, changes: &[Change], sign: i64) -> Outcome {
+        self.entered += if sign > 0 { changes.len() } else { 0 };
+        let (group, mut changes) = (&mut self.group, changes.iter());
+        let Some(summary) = &inputs.summary else {
+            return changes.try_for_each(|it| group.add(calls, &it.row, sign * weight(it.kind)));
+        };
+        group.add_summary(calls, summary, sign)?;
+        changes.try_for_each(|change| group.add_uncovered(calls, &change.row, sign))
     }
 }
 
@@ -157,7 +166,7 @@ impl Overlapping {
         let window =
             self.window.get_or_insert(MovingWindow { end: BEGINNING, ..Default::default() });
         for (_, inputs) in self.inputs.range(window.end + 1..=end) {
-            inputs.changes.iter().try_for_each(|change| window.enter(calls, change))?;
+            window.add(calls, inputs, &inputs.changes, 1)?;
         }
         window.end = end;
         Ok(&window.group)
@@ -169,13 +178,12 @@ impl Overlapping {
             let Some(window) = &mut self.window else { continue };
             window.left += inputs.changes.len();
             // A new start keeps the rounding errors of old rows from adding up.
-            if 2 * window.left >= window.entered || window.group.can_overflow(calls) {
+            let is_worn = window.left > 0 && 2 * window.left >= window.entered;
+            if is_worn || window.group.can_overflow(calls) {
                 self.window = None;
                 continue;
             }
-            for change in &inputs.changes {
-                window.group.add(calls, &change.row, -weight(change.kind))?;
-            }
+            window.add(calls, &inputs, &inputs.changes, -1)?;
         }
         Ok(())
     }
@@ -228,14 +236,20 @@ impl Model for Overlapping {
             return Ok(());
         };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
-        let change = Change::from(input);
-        if let Some(window) = self.window.as_mut().filter(|window| first <= window.end) {
-            window.enter(moving_calls(aggregate), &change)?;
-        }
+        let (calls, moving) = (Calls::from(&aggregate.calls), moving_calls(aggregate));
+        let mut window = self.window.as_mut().filter(|window| first <= window.end);
         let inputs = Arc::make_mut(self.inputs.entry(first).or_default());
-        inputs.live.track(Calls::from(&aggregate.calls), input, cx);
-        inputs.changes.push(change);
-        Ok(())
+        inputs.live.track(calls, input, cx);
+        if !calls.retracts && !aggregate.slicing.windows.is_cumulative {
+            // The new summary replaces the old one.
+            window.iter_mut().try_for_each(|window| window.add(moving, inputs, &[], -1))?;
+            inputs.summary.get_or_insert_default().add(calls, input.row)?;
+        }
+        let known = inputs.changes.len();
+        if inputs.summary.is_none() || !calls.list.iter().all(Summary::covers) {
+            inputs.changes.push(Change::from(input));
+        }
+        window.map_or(Ok(()), |window| window.add(moving, inputs, &inputs.changes[known..], 1))
     }
 
     fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
