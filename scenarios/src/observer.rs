@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::hosted::{HostedCall, HostedInput};
 use stormglass_api::ids::{Attempt, CheckpointId, Root, TaskId};
+use stormglass_api::operators::audit::AuditEvent;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::acking::AckingEvent;
@@ -67,6 +68,8 @@ pub(crate) struct RunObserver {
     pub(crate) is_judging: bool,
     /// Whether the checkers take the `Ended` of a batch after all of its executions.
     can_defer_ends: bool,
+    /// Buffer for the executions of such a batch. Empty between batches.
+    executions: Vec<Observation>,
     decisions: DecisionDeduplicator,
     triggers: Vec<PendingFault>,
     count: u64,
@@ -175,6 +178,7 @@ impl RunObserver {
             is_judging: true,
             activity: Activity::default(),
             can_defer_ends: false,
+            executions: Vec::new(),
             decisions: DecisionDeduplicator::default(),
             triggers: Vec::new(),
             count: 0,
@@ -546,6 +550,10 @@ impl Watcher<Node> for RunObserver {
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
+        // The most frequent type comes first, because each test of a type is a dynamic call.
+        if self.is_judging && self.submitted.is_empty() && detail.is::<AuditEvent>() {
+            return self.checkers.on_report(at.time, at.node, detail);
+        }
         if let Some(&Detail::Panicked { task }) = detail.downcast_ref() {
             self.panicked_task = Some(task);
             return;
@@ -646,7 +654,7 @@ impl RunObserver {
 
     /// Handles the executions of one batch, some of which an [`Observation::Ended`] follows.
     fn on_executed_with_ends(&mut self, at: Stamp, batch: &[Observation]) {
-        let mut executions = Vec::with_capacity(batch.len());
+        let mut executions = std::mem::take(&mut self.executions);
         executions.extend(
             batch.iter().filter(|observation| matches!(observation, Observation::Executed { .. })),
         );
@@ -656,6 +664,8 @@ impl RunObserver {
         {
             history.on_ends(batch, executions.len());
         }
+        executions.clear();
+        self.executions = executions;
     }
 
     /// Handles outputs that were staged in one transaction.

@@ -20,6 +20,7 @@ pub struct Mixer {
 }
 
 impl Default for Mixer {
+    #[inline]
     fn default() -> Self {
         Mixer::new()
     }
@@ -33,6 +34,7 @@ const fn fold(x: u64, y: u64) -> u64 {
 }
 
 impl Mixer {
+    #[inline]
     pub const fn new() -> Self {
         Mixer { a: 0x243f_6a88_85a3_08d3, b: 0x1319_8a2e_0370_7344 }
     }
@@ -135,6 +137,7 @@ impl Mixer {
     }
 
     /// Returns the 128-bit hash of the input so far.
+    #[inline]
     pub const fn finish(self) -> u128 {
         let lo = fold(self.a ^ self.b.rotate_left(32), K1);
         let hi = fold(self.b ^ K0, K1 ^ self.a.rotate_left(11)) ^ self.b;
@@ -142,6 +145,7 @@ impl Mixer {
     }
 
     /// The low 64 bits of [`Mixer::finish`].
+    #[inline]
     pub const fn finish64(self) -> u64 {
         self.finish() as u64
     }
@@ -172,6 +176,7 @@ pub struct QuickMixer(u64);
 
 impl QuickMixer {
     /// Starts a hash with one word.
+    #[inline]
     pub const fn new(first: u64) -> Self {
         // Multiplied, so that a small difference here cannot cancel one in the next word.
         QuickMixer(first.wrapping_mul(K0) ^ K1)
@@ -196,6 +201,7 @@ impl QuickMixer {
     }
 
     /// Returns the hash of the input so far.
+    #[inline]
     pub const fn finish(self) -> u64 {
         self.0
     }

@@ -479,6 +479,11 @@ pub trait Context<P: Protocol> {
     fn bugs_are_watched(&self) -> bool {
         false
     }
+    /// Whether any planted bug is enabled or watched. If not, a handler may omit its calls of
+    /// [`Context::bug`].
+    fn has_bugs(&self) -> bool {
+        true
+    }
 }
 
 /// Work of the real machine that runs the simulation.
@@ -495,6 +500,7 @@ impl NodeId {
         NodeId { machine: MachineId(machine), port }
     }
     /// Packs the machine and the port into one word, for digests.
+    #[inline]
     pub const fn word(self) -> u64 {
         ((self.machine.0 as u64) << 16) | self.port as u64
     }

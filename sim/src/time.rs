@@ -22,6 +22,7 @@ impl Instant {
     pub const FAR: Instant = Instant(u64::MAX);
 
     /// The time from `earlier` to `self`; zero if `earlier` is later.
+    #[inline]
     pub const fn since(self, earlier: Instant) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }
@@ -56,10 +57,12 @@ impl Span {
     pub const fn hours(n: u64) -> Span {
         Span::mins(n * 60)
     }
+    #[inline]
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
     /// Whole milliseconds, the unit of event time.
+    #[inline]
     pub const fn as_millis(self) -> i64 {
         (self.0 / 1_000_000) as i64
     }
@@ -82,6 +85,7 @@ impl Span {
 
 impl Add<Span> for Instant {
     type Output = Instant;
+    #[inline]
     fn add(self, span: Span) -> Instant {
         Instant(self.0.saturating_add(span.0))
     }
@@ -99,6 +103,7 @@ impl Sub<Span> for Instant {
 }
 impl Add for Span {
     type Output = Span;
+    #[inline]
     fn add(self, other: Span) -> Span {
         Span(self.0.saturating_add(other.0))
     }

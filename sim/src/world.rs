@@ -679,7 +679,7 @@ impl<P: Process, W> World<P, W> {
     pub fn enable_rare_event(&mut self, event: RareEventOf<P>, ppm: u32) {
         self.kernel.rare.enable(event, ppm);
     }
-    /// Makes components without a context report every occasion of a planted bug, enabled or not,
+    /// Makes all components report every occasion of a planted bug, enabled or not,
     /// so that [`World::bug_occasions`] is complete. Does not otherwise change the run.
     pub fn watch_bugs(&mut self) {
         self.kernel.bugs.watched = true;

@@ -21,6 +21,7 @@ mod choice;
 use choice::{Custom, PartialKey, Ranges};
 
 /// The task, counted from 0, that owns a key group.
+#[inline]
 pub const fn owner(group: u16, tasks: u16, max_parallelism: u16) -> u16 {
     let product = group as u32 * tasks as u32;
     match max_parallelism.is_power_of_two() {
@@ -184,23 +185,23 @@ impl Router {
         let index = match &mut self.rule {
             Rule::Random(random) => random.next_int_below(i32::from(self.tasks)) as u16,
             Rule::LoadAware(ring) => ring.next(),
-            Rule::Forward(targets) => {
-                return Route::One(task(targets.next().expect("a cycle has no end")), 0);
-            }
-            Rule::Global => return Route::One(task(0), 0),
             Rule::PartialKey(partial) => return Route::One(task(partial.choose(values)), 0),
             Rule::Ranges(ranges) => return Route::One(task(ranges.index(values)), 0),
             Rule::All => return Route::Several((0..self.tasks).map(task).collect()),
             Rule::Custom(custom) => return Route::Several(custom.choose(values)),
-            Rule::Direct | Rule::Fields(_) | Rule::Shuffle { .. } => {
+            Rule::Direct
+            | Rule::Fields(_)
+            | Rule::Shuffle { .. }
+            | Rule::Forward(_)
+            | Rule::Global => {
                 return Route::Several(Vec::new());
             }
         };
         Route::Random(task(index), index)
     }
 
-    /// Fast path for fields and shuffle groupings, which carry most tuples. Returns the target's
-    /// index and the key hash; `None` for other groupings.
+    /// Fast path for fields, shuffle, forward and global groupings, which carry most tuples.
+    /// Returns the target's index and the key hash; `None` for other groupings.
     #[inline(always)]
     pub fn route_common(&mut self, values: &[Value]) -> Option<(u16, i32)> {
         Some(match &mut self.rule {
@@ -216,6 +217,8 @@ impl Router {
                 *current = if *current + 1 < choices.len() { *current + 1 } else { 0 };
                 (choices[*current], 0)
             }
+            Rule::Forward(targets) => (targets.next().expect("a cycle has no end"), 0),
+            Rule::Global => (0, 0),
             _ => return None,
         })
     }

@@ -189,6 +189,7 @@ impl Child {
     /// streams. Ids are distinct in trees two levels deep with fan-outs below 2^14, because small
     /// multiples of 2^32 divided by the golden ratio stay that far apart. Beyond that they collide
     /// like a 32-bit hash.
+    #[inline]
     pub const fn step(self, index: u32) -> Child {
         Child(self.0.wrapping_mul(0x9e37_79b1).wrapping_add(index).wrapping_add(1))
     }
@@ -223,12 +224,15 @@ impl Root {
         Root((u16::MAX as u64) << 48 | (generation.0 as u64 & 0xffff) << 32 | number as u64)
     }
     /// Whether this is the pseudo record of a timer firing.
+    #[inline]
     pub const fn is_timer(self) -> bool {
         self.0 >> 48 == u16::MAX as u64
     }
+    #[inline]
     pub const fn partition(self) -> Partition {
         Partition((self.0 >> 48) as u16)
     }
+    #[inline]
     pub const fn offset(self) -> u64 {
         self.0 & ((1 << 48) - 1)
     }

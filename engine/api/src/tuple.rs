@@ -159,10 +159,18 @@ impl OpenBatch {
     pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
         self.heads.push((head, 0));
-        let mut size = 0;
-        for value in values {
-            size += size_of_value(value, &mut self.has_heap_values);
-            value.push_to(&mut self.values);
+        // The vector grows once per tuple, and each copy is then built in its place.
+        let (start, mut size) = (self.values.len(), 0);
+        self.values.extend(values.iter().map(|_| Value::Null));
+        for (slot, value) in self.values[start..].iter_mut().zip(values) {
+            size += match value {
+                Value::Int(number) => fill(slot, value, || Value::Int(*number)),
+                Value::Str(text) if !text.is_heap_allocated() => {
+                    fill(slot, value, || Value::Str(text.clone()))
+                }
+                Value::Null => value.size(),
+                _ => fill_slow(slot, value, &mut self.has_heap_values),
+            };
         }
         self.values_size += size;
         size
@@ -284,6 +292,26 @@ impl Batch {
     }
 }
 
+/// Replaces a null by the `copy` of a value, and returns its size.
+#[inline(always)]
+fn fill(null: &mut Value, value: &Value, copy: impl FnOnce() -> Value) -> u64 {
+    let size = value.size();
+    core::mem::forget(core::mem::replace(null, copy()));
+    size
+}
+
+#[inline(never)]
+fn fill_slow(null: &mut Value, value: &Value, has_heap_values: &mut bool) -> u64 {
+    match *value {
+        Value::Float(number) => fill(null, value, || Value::Float(number)),
+        Value::Bool(is_true) => fill(null, value, || Value::Bool(is_true)),
+        _ => {
+            *has_heap_values = true;
+            fill(null, value, || value.clone())
+        }
+    }
+}
+
 #[inline(always)]
 fn size_of_value(value: &Value, has_heap_values: &mut bool) -> u64 {
     value.inline_size().unwrap_or_else(|| {
@@ -298,4 +326,37 @@ fn take_values<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
     let values;
     (values, *rest) = rest.split_at(head.arity.into());
     values
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use proptest::collection::vec;
+
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_batch_copies_and_releases_its_values(rows in vec(vec(0..7usize, 0..5), 0..5)) {
+            let list = Arc::new(alloc::vec![Value::Null]);
+            let [short, long] = [23, 24].map(|len| Value::from("x".repeat(len)));
+            let shared = Value::List(Arc::clone(&list));
+            let kinds = [Value::Null, true.into(), Value::Int(-1), 0.5.into(), short, long, shared];
+            let (mut copied, mut moved) = (OpenBatch::default(), OpenBatch::default());
+            for row in rows {
+                let mut row = Vec::from_iter(row.iter().map(|kind| kinds[*kind].clone()));
+                let (root, child, arity) = (Root(0), Child::ROOT, row.len() as u16);
+                let (stream, tree) = (StreamId(0), Tree::NONE);
+                let head = Head { root, child, hash: 0, stream, arity, tree };
+                assert_eq!(copied.push(head, &row), row.iter().map(Value::size).sum::<u64>());
+                moved.push_with(|values| {
+                    values.append(&mut row);
+                    Some(head)
+                });
+            }
+            assert_eq!(copied.close(false), moved.close(false));
+            assert_eq!(Arc::strong_count(&list), 2);
+        }
+    }
 }

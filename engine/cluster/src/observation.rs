@@ -815,12 +815,15 @@ impl node::Observation for Observation {
         Encode::digest(self, into);
     }
     /// Whether the observation follows from messages, which the digest already covers: executed
-    /// tuples, staged outputs, heartbeats, and the checkpoint steps of tasks.
+    /// tuples and their ends, staged outputs, heartbeats, and the checkpoint steps of tasks.
     #[inline]
     fn is_implied(&self) -> bool {
         use Observation::{CheckpointAcked, Cut, Executed, GroupCut, Heard, Position};
         let is_snapshot = matches!(self, Cut { .. } | Position { .. } | GroupCut { .. });
-        let is_per_tuple = matches!(self, Executed { .. } | Observation::Staged { .. });
+        let is_per_tuple = matches!(
+            self,
+            Executed { .. } | Observation::Ended { .. } | Observation::Staged { .. }
+        );
         is_per_tuple
             || is_snapshot
             || matches!(self, Heard { .. } | CheckpointAcked { .. } | Observation::Stepped { .. })

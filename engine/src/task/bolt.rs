@@ -360,14 +360,14 @@ fn on_time_mark(
     cx.begin_watermark(head.root, head.child);
     cx.observe_executed(from.into(), None);
     cx.outbox.begin_tree(head.tree);
-    let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
+    let (now, status) = clock.on_event(from, mark, |bug| cx.is_planted(bug));
     cx.store_clock(clock);
     let mut fired = 0;
     if let Some(now) = now {
         if cx.is_traced {
             cx.report_step(StepKind::Advance { from, mark: mark.to_value() });
         }
-        let forwards_first = cx.env.cx.bug(bugs::WATERMARK_OVERTAKES_RESULTS);
+        let forwards_first = cx.is_planted(bugs::WATERMARK_OVERTAKES_RESULTS);
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }

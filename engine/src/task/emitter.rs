@@ -58,9 +58,10 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     /// Input for which a late tuple was last reported, and the number of earlier reports for it.
     last_late_report: Option<(Root, Child, u32)>,
     tracks_trees: bool,
+    has_bugs: bool,
     /// Declared streams, one bit each; streams from 15 on share a bit.
     declared_streams: u16,
-    /// Number of fields of the default stream, if it is stream 0 and carries no event time;
+    /// Number of fields of the default stream, if it is stream 0 and the run is not traced;
     /// otherwise `usize::MAX`. Selects the fast path of `emit`.
     plain_arity: usize,
     /// State of the current partition, if the spout declares partition state.
@@ -144,11 +145,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
         let is_traced = env.cx.is_traced();
-        let is_plain =
-            component.default_stream == Some(StreamId(0)) && time.is_none() && !is_traced;
+        let is_plain = component.default_stream == Some(StreamId(0)) && !is_traced;
         Emitter {
             plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
             declared_streams: ((1u32 << declared.min(16)) - 1) as u16,
+            has_bugs: env.cx.has_bugs(),
             env,
             outbox,
             component,
@@ -172,6 +173,12 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             hosted_event: None,
             hosted_timer: None,
         }
+    }
+
+    /// Returns whether a planted bug acts here, and counts the occasion.
+    #[inline(always)]
+    pub(crate) fn is_planted(&mut self, bug: PlantedBug) -> bool {
+        self.has_bugs && self.env.cx.bug(bug)
     }
 
     /// Calls user code with this context, like [`Env::call`].
@@ -310,7 +317,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     }
 
     /// Completes the execution of a tuple: acks it, unless the bolt failed it or acks manually.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn finish_tuple(&mut self, head: &Head, from: TaskId) {
         match self.is_unacked() {
             false => self.outbox.ack_executed(head, from),
@@ -327,7 +334,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
         }
-        if self.env.cx.bug(bugs::ACKED_ON_RETURN) {
+        if self.is_planted(bugs::ACKED_ON_RETURN) {
             self.outbox.ack(head, Some(edges));
         }
         self.outbox
@@ -337,7 +344,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Reports a tuple that the bolt has failed to the acker.
     fn fail_tuple(&mut self, head: &Head, edges: u64) {
-        let acks = self.env.cx.bug(bugs::FAIL_TAKEN_FOR_ACK);
+        let acks = self.is_planted(bugs::FAIL_TAKEN_FOR_ACK);
         self.outbox.ack(head, Some(edges).filter(|_| acks));
     }
 
@@ -408,13 +415,13 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Updates the watermark from `clock`, and stores the clock in operator state.
     pub(crate) fn store_clock(&mut self, clock: &WatermarkValve) {
-        if self.watermark == clock.watermark() || !self.env.cx.bug(bugs::STALE_WATERMARK_SEEN) {
+        if self.watermark == clock.watermark() || !self.is_planted(bugs::STALE_WATERMARK_SEEN) {
             self.watermark = clock.watermark();
         }
         if let (Some(operator), Some(slot)) =
             (&mut self.operator, self.component.timing.watermark_slot)
         {
-            operator.update(slot, &mut |cell| *cell = clock.to_value());
+            operator.update(slot, &mut |cell| clock.store(cell));
         }
     }
 
@@ -492,17 +499,22 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.input.used_streams |= 1 << stream.0.min(15);
         self.emitted += 1;
         self.note(|step| step.emitted.push((stream, values.to_vec())));
-        if let Some((_, field)) =
-            self.time_field.filter(|(timed_stream, _)| *timed_stream == stream)
+        self.note_event_time(stream, values);
+        match self.tracks_trees && self.outbox.is_unanchored() {
+            true => self.next_unanchored_child(stream),
+            false => self.next_child(),
+        }
+    }
+
+    #[inline(always)]
+    fn note_event_time(&mut self, stream: StreamId, values: &[Value]) {
+        if let Some((timed_stream, field)) = self.time_field
+            && timed_stream == stream
         {
             match &values[usize::from(field)] {
                 Value::Int(time) => self.max_time = self.max_time.max(Some(*time)),
                 other => self.missing_time_error = Some(self.component.no_event_time(other)),
             }
-        }
-        match self.tracks_trees && self.outbox.is_unanchored() {
-            true => self.next_unanchored_child(stream),
-            false => self.next_child(),
         }
     }
 
@@ -633,6 +645,7 @@ impl Collector for Emitter<'_, '_, '_> {
             return self.emit_on(default.unwrap_or_else(|| self.stream(DEFAULT_STREAM)), values);
         }
         self.input.used_streams |= 1;
+        self.note_event_time(StreamId(0), values);
         let child = self.next_child();
         self.outbox.emit(StreamId(0), self.input.root, child, values, self.env);
     }
@@ -691,7 +704,7 @@ impl RecordingHost for Emitter<'_, '_, '_> {
 
 impl SpoutContext for Emitter<'_, '_, '_> {
     fn bug(&mut self, bug: PlantedBug) -> bool {
-        self.env.cx.bug(bug)
+        self.is_planted(bug)
     }
     fn position(&self) -> Root {
         self.component.position_of(self.input.root)
@@ -763,14 +776,14 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {
         let now = self.stamp();
-        match self.env.cx.bug(bugs::TTL_IGNORED) {
+        match self.is_planted(bugs::TTL_IGNORED) {
             true => i64::MIN,
             false => now.saturating_sub_unsigned(ttl.after.as_nanos()),
         }
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
         self.count_timer();
-        if !sets && self.env.cx.bug(bugs::DELETED_TIMER_KEPT) {
+        if !sets && self.is_planted(bugs::DELETED_TIMER_KEPT) {
             return;
         }
         let (declared, declare) = match domain {
@@ -853,7 +866,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
         let (_, mut sent) = self.outbox.swap_tree(before);
-        if self.env.cx.bug(bugs::LATE_ANCHOR_IGNORED) {
+        if self.is_planted(bugs::LATE_ANCHOR_IGNORED) {
             sent = edges;
         }
         let Execution { next_child, used_streams, .. } =
@@ -906,7 +919,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         (value != Value::Null).then_some(value)
     }
     fn bug(&mut self, bug: PlantedBug) -> bool {
-        self.env.cx.bug(bug)
+        self.is_planted(bug)
     }
 }
 

@@ -203,9 +203,13 @@ impl Outbox {
     #[inline]
     pub(crate) fn ack_executed(&mut self, head: &Head, from: TaskId) {
         if head.tree != Tree::NONE {
-            let edges = self.edges_with(head, from);
-            self.ack(head, Some(edges));
+            self.ack_with_edges(head, from);
         }
+    }
+
+    #[inline(never)]
+    fn ack_with_edges(&mut self, head: &Head, from: TaskId) {
+        self.ack(head, Some(self.edges_with(head, from)));
     }
 
     /// Returns the XOR of the current tuple's own edge and the edges emitted for it.
@@ -268,28 +272,7 @@ impl Outbox {
         values: &[Value],
         env: &mut Env,
     ) {
-        // Fast path for a single subscriber, where the channels are in the order of its tasks.
-        if let [router] = &mut self.routers[..]
-            && router.stream == stream
-            && let Some((index, hash)) = router.route_common(values)
-        {
-            let (child, arity, tree) = (router.common_child(child), values.len() as u16, self.tree);
-            return self.add(index, Head { root, child, hash, stream, arity, tree }, values);
-        }
-        self.emit_to_each(root, child, stream, values, env);
-    }
-
-    #[inline(never)]
-    fn emit_to_each(
-        &mut self,
-        root: Root,
-        child: Child,
-        stream: StreamId,
-        values: &[Value],
-        env: &mut Env,
-    ) {
-        let head =
-            Head { root, child, hash: 0, stream, arity: values.len() as u16, tree: self.tree };
+        let (arity, tree) = (values.len() as u16, self.tree);
         for at in 0..self.routers.len() {
             let router = &mut self.routers[at];
             if router.stream != stream {
@@ -297,19 +280,26 @@ impl Outbox {
             }
             if let Some((index, hash)) = router.route_common(values) {
                 let (to, child) = (router.target(index), router.common_child(child));
-                self.add(self.channel_to[to.index()], Head { hash, child, ..head }, values);
-                continue;
+                let head = Head { root, child, hash, stream, arity, tree };
+                self.add(self.channel_to[to.index()], head, values);
+            } else {
+                self.route(at, Head { root, child, hash: 0, stream, arity, tree }, values, env);
             }
-            match router.route(values) {
-                Route::One(to, hash) => self.add_for(at, to, Head { hash, ..head }, values),
-                Route::Random(to, index) => {
-                    self.add_for(at, to, head, values);
-                    let (task, generation, word) = (self.task, self.generation, index.into());
-                    env.buffer_observation(Observation::Answered { task, generation, word });
-                }
-                Route::Several(targets) => {
-                    targets.into_iter().for_each(|to| self.add_for(at, to, head, values));
-                }
+        }
+    }
+
+    /// Routes a tuple by the router at this index, with any grouping.
+    #[inline(never)]
+    fn route(&mut self, at: usize, head: Head, values: &[Value], env: &mut Env) {
+        match self.routers[at].route(values) {
+            Route::One(to, hash) => self.add_for(at, to, Head { hash, ..head }, values),
+            Route::Random(to, index) => {
+                self.add_for(at, to, head, values);
+                let (task, generation, word) = (self.task, self.generation, index.into());
+                env.buffer_observation(Observation::Answered { task, generation, word });
+            }
+            Route::Several(targets) => {
+                targets.into_iter().for_each(|to| self.add_for(at, to, head, values));
             }
         }
     }

@@ -357,6 +357,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     fn bugs_are_watched(&self) -> bool {
         self.kernel.bugs.watched
     }
+
+    fn has_bugs(&self) -> bool {
+        self.kernel.bugs.watched || self.kernel.bugs.has_enabled
+    }
 }
 
 impl<P: Process, W> DiskAccess for HandlerContext<'_, P, W> {

@@ -16,6 +16,7 @@ pub(crate) struct PlantedBugs<B> {
     used: usize,
     /// Whether components without a context should also report occasions of disabled bugs.
     pub(crate) watched: bool,
+    pub(crate) has_enabled: bool,
 }
 
 /// State of one planted bug. An enabled bug acts on every occasion.
@@ -29,7 +30,7 @@ pub(crate) struct BugState {
 impl<B: BugId> PlantedBugs<B> {
     /// Creates the set with all bugs disabled.
     pub(crate) fn new() -> Self {
-        PlantedBugs { slots: vec![None; 256], used: 0, watched: false }
+        PlantedBugs { slots: vec![None; 256], used: 0, watched: false, has_enabled: false }
     }
 
     pub(crate) fn get(&self, bug: B) -> BugState {
@@ -41,6 +42,7 @@ impl<B: BugId> PlantedBugs<B> {
     }
 
     pub(crate) fn enable(&mut self, bug: B) {
+        self.has_enabled = true;
         self.set(bug, BugState { enabled: true, ..self.get(bug) });
     }
 

@@ -116,9 +116,11 @@ struct Causes {
     by_cell: Vec<u64>,
 }
 
+#[inline]
 const fn time_of(key: u128) -> u64 {
     (key >> 64) as u64
 }
+#[inline]
 const fn cell_of(key: u128) -> usize {
     (key as u64 & CELL_MASK) as usize
 }

@@ -74,6 +74,7 @@ impl RowKind {
     pub const FIELD: &str = CHANGE_FIELD;
 
     /// Whether the change adds a row instead of retracting one.
+    #[inline]
     pub fn adds(self) -> bool {
         matches!(self, RowKind::Insert | RowKind::UpdateAfter)
     }

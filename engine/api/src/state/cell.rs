@@ -34,6 +34,7 @@ pub enum CellKind {
 
 impl CellKind {
     /// Whether there is one value per key; otherwise there is one per task.
+    #[inline]
     pub const fn is_keyed(self) -> bool {
         !matches!(self, CellKind::OperatorList | CellKind::Broadcast)
     }

@@ -154,6 +154,7 @@ impl SourceProgress {
 
     /// Returns the events to send: the next watermark if it has advanced far enough, then `Idle` if
     /// all partitions have just become idle.
+    #[inline]
     pub fn poll_events(
         &mut self,
         strategy: &WatermarkStrategy,
@@ -163,6 +164,22 @@ impl SourceProgress {
         if disorder > 0 && bug(bugs::DISORDER_IGNORED) {
             disorder = 0;
         }
+        // After most records, an active partition is still short of the next watermark.
+        let sent = self.last_watermark.unwrap_or(BEGINNING);
+        let due = sent.saturating_add(strategy.every.as_millis().max(1));
+        let holds_back = |time: &PartitionTime| !time.is_idle && time.watermark(disorder) < due;
+        if !self.is_idle && self.partitions.iter().any(holds_back) {
+            return [None; 2];
+        }
+        self.combine_partitions(strategy, disorder)
+    }
+
+    #[inline(never)]
+    fn combine_partitions(
+        &mut self,
+        strategy: &WatermarkStrategy,
+        disorder: i64,
+    ) -> [Option<WatermarkEvent>; 2] {
         let statuses =
             self.partitions.iter().map(|progress| (progress.watermark(disorder), progress.is_idle));
         let (watermark, is_idle) = (combined_watermark(statuses.clone()), all_idle(statuses));

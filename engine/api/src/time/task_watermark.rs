@@ -220,14 +220,30 @@ impl WatermarkValve {
     /// Encodes the state for a snapshot: the watermark, then for each input its number of channels,
     /// its watermark, and the watermark and state of each channel.
     pub fn to_value(&self) -> Value {
-        let mut values = vec![Value::Int(self.watermark)];
+        let mut values = Vec::new();
+        self.encode(&mut values);
+        Value::List(Arc::new(values))
+    }
+
+    /// Sets `state` to [`Self::to_value`], in place unless its list is shared.
+    pub fn store(&self, state: &mut Value) {
+        if let Value::List(values) = state
+            && let Some(values) = Arc::get_mut(values)
+        {
+            values.clear();
+            return self.encode(values);
+        }
+        *state = self.to_value();
+    }
+
+    fn encode(&self, values: &mut Vec<Value>) {
+        values.push(Value::Int(self.watermark));
         for input in &self.inputs {
             values.extend([Value::Int(input.channels.len() as i64), Value::Int(input.watermark)]);
             values.extend(input.channels.iter().flat_map(|channel| {
                 [Value::Int(channel.watermark), Value::Int(channel.state as i64)]
             }));
         }
-        Value::List(Arc::new(values))
     }
 
     /// Decodes the state that [`Self::to_value`] returned. It does not name the inputs' tasks.

@@ -75,6 +75,7 @@ impl SourceTime {
         from.retain(|next| !self.progress.is_ahead_of(next.partition(), latest, disorder));
     }
 
+    #[inline]
     fn is_end(&self, next: Root) -> bool {
         let partition = usize::from(next.partition().0);
         let log = self.log.as_ref().filter(|log| !log.is_unbounded);
@@ -189,6 +190,7 @@ impl SourceTime {
     }
 
     /// Reactivates the record's partition if it was idle.
+    #[inline]
     pub(super) fn before_record(&mut self, record: Root, cx: &mut Emitter) {
         if let Some(mark) = self.progress.mark_active(record.partition()) {
             cx.emit_mark(mark);
@@ -196,15 +198,17 @@ impl SourceTime {
     }
 
     /// Advances event time after a record, and emits the resulting marks.
+    #[inline]
     pub(super) fn after_record(&mut self, record: Root, cx: &mut Emitter) {
         let next = Root::new(record.partition(), record.offset() + 1);
-        let is_last = self.is_end(next) && !cx.env.cx.bug(bugs::END_OF_INPUT_MISSED);
+        let is_last = self.is_end(next) && !cx.is_planted(bugs::END_OF_INPUT_MISSED);
         self.progress.on_record(record.partition(), cx.take_max_time(), is_last);
         self.emit_marks(cx);
     }
 
+    #[inline(always)]
     fn emit_marks(&mut self, cx: &mut Emitter) {
-        let marks = self.progress.poll_events(&self.strategy, |bug| cx.env.cx.bug(bug));
-        marks.into_iter().flatten().for_each(|mark| cx.emit_mark(mark));
+        let marks = self.progress.poll_events(&self.strategy, |bug| cx.is_planted(bug));
+        marks.iter().flatten().for_each(|mark| cx.emit_mark(*mark));
     }
 }

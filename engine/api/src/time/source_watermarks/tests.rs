@@ -74,3 +74,25 @@ fn an_idle_partition_holds_nobody_back() {
         "an ended one is no reason to close all windows"
     );
 }
+
+proptest::proptest! {
+    #[test]
+    fn polling_equals_combining_all_partitions(
+        every in 0..12u64,
+        steps in proptest::collection::vec((0..2u16, 0..12u8, 0..20i64), 0..40),
+    ) {
+        let strategy = WatermarkStrategy { every: Span::millis(every), ..STRATEGY };
+        let mut progress = two_partitions();
+        for (now, (partition, action, lead)) in (0..).zip(steps) {
+            match action {
+                0..2 => progress.mark_idle(Partition(partition)),
+                2..5 => _ = progress.mark_active(Partition(partition)),
+                _ => progress.on_record(Partition(partition), Some(now + lead), action == 5),
+            }
+            let mut general = progress.clone();
+            let expected = general.combine_partitions(&strategy, strategy.disorder.as_millis());
+            assert_eq!(progress.poll_events(&strategy, |_| false), expected);
+            assert_eq!(progress, general);
+        }
+    }
+}
