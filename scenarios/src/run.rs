@@ -70,6 +70,7 @@ mod topology_run;
 mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
+pub use baseline::branches::FaultBranches;
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
 
 type PanicPayload = Box<dyn std::any::Any + Send>;

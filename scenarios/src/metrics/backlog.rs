@@ -102,6 +102,11 @@ impl BacklogTracker {
         BacklogTracker { jitter: excess * 2, ..self }
     }
 
+    /// Measures only up to a time, as if the input ended then.
+    pub(crate) fn end_at(&mut self, end: Instant) {
+        self.period = end.since(self.first_arrival).scale(1, PERIODS as u64);
+    }
+
     fn age(&self, now: Instant, arrival: Instant) -> Span {
         now.since(arrival) + self.initial.map_or(Span::ZERO, |backlog| backlog.age_at(arrival))
     }

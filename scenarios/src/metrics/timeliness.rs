@@ -161,7 +161,7 @@ pub(crate) struct Timeliness {
     /// Maximum wait of a record for the checkpoint that covers it.
     max_checkpoint_wait: Span,
     mechanism: RecoveryMechanism,
-    pub(super) last_trigger: Instant,
+    pub(crate) last_trigger: Instant,
     last_output: Option<Instant>,
     pub(super) late_executions: Vec<Overdue>,
     pub(super) late_outputs: Vec<Overdue>,
@@ -205,6 +205,18 @@ impl Timeliness {
 
     pub(crate) fn into_baseline(self) -> Baseline {
         self.recorded
+    }
+
+    /// Returns the baseline of a job that continues as in its last neighbourhood, if it has outputs.
+    pub(crate) fn continued(&self) -> Option<Baseline> {
+        let mut baseline = self.recorded.clone();
+        for envelope in baseline.executions.iter_mut().chain(&mut baseline.outputs) {
+            let Some((&last, _)) = envelope.buckets.iter().next_back() else { continue };
+            let recent = last.saturating_sub(BUCKETS as usize)..=last;
+            envelope.highest = envelope.buckets.values_in(recent).copied().max();
+            envelope.add(last, envelope.highest?);
+        }
+        Some(baseline).filter(Baseline::has_outputs)
     }
 
     /// Returns the delays that no commit causes, or `None` if no output waits for a commit.

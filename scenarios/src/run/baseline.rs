@@ -1,4 +1,5 @@
 //! Measures the recovery time of a run against a baseline: the same job without faults.
+//! In `branches`, several failures share one.
 //!
 //! If the baseline is a branch of the run, it waits for the end of the run. It then runs only until
 //! its rest cannot change a recovery.
@@ -12,6 +13,8 @@ use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::metrics::{Baseline, FaultHistory, RecoveryMeasurement, Timeliness};
 use crate::outcome::{RecoveryFacts, RecoveryTime, RestartFacts};
+
+pub(super) mod branches;
 
 /// Returns the time of the first fault, if the run is the same as one without faults until then.
 /// The baseline is then a branch of the run.

@@ -332,6 +332,7 @@ impl<'a> Adviser<'a> {
     fn remember(&self, settings: TriedSettings) -> TriedSettings {
         let mut simulated = self.simulated.borrow_mut();
         simulated.retain(|known| known.scenario != settings.scenario);
+        simulated.iter_mut().for_each(TriedSettings::drop_run);
         simulated.push(settings.clone());
         settings
     }
@@ -352,7 +353,9 @@ impl<'a> Adviser<'a> {
 
     /// Like [`Adviser::simulate`], with the failures at other moments.
     fn complete(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
-        Ok(self.remember(self.study.interpolate(self.simulate(scenario)?)?))
+        let mut settings = self.study.interpolate(self.simulate(scenario)?)?;
+        settings.drop_run();
+        Ok(self.remember(settings))
     }
 
     fn at_interval(

@@ -3,7 +3,7 @@
 //! Failures are days apart, so only the time around one is simulated. The recovery time depends on
 //! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
 //! that are spread over both intervals. `model` estimates other moments and settings from simulated
-//! ones. Times are in seconds.
+//! ones. Failures branch off a `shared_run`. Times are in seconds.
 
 #![expect(clippy::disallowed_types, reason = "the cache is shared among runs, outside of them")]
 
@@ -29,10 +29,12 @@ use crate::campaign::{self, Next};
 
 mod model;
 mod scheduling;
+mod shared_run;
 
 pub(crate) use model::standstill;
 pub(crate) use scheduling::idle;
 use scheduling::{SchedulingSettings, SchedulingTimes};
+use shared_run::SharedRun;
 
 /// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
 pub const MOMENTS: usize = 7;
@@ -82,6 +84,8 @@ pub struct SteadyState {
     /// Moment shortly before the next one completes.
     #[serde(skip)]
     latest_at: f64,
+    #[serde(skip)]
+    shared: Option<SharedRun>,
 }
 
 /// One simulated failure.
@@ -104,6 +108,22 @@ pub struct Outage {
 }
 
 impl Outage {
+    /// Returns `None` if the tasks never run again.
+    fn new(at: f64, input: f64, scale: u64, recovery: &RecoveryFacts, restarts: &[RestartFacts]) -> Option<Outage> {
+        let restart = lasting_restart(restarts)?;
+        let scheduled = restart.decided().as_secs_f64() - at;
+        let [.., commit_wait] = recovery.phases();
+        Some(Outage {
+            at,
+            input,
+            scale,
+            scheduled,
+            resumed: scheduled + restart.restore.as_secs_f64(),
+            recovery: recovery.length().as_secs_f64(),
+            commit_wait: commit_wait.as_secs_f64(),
+        })
+    }
+
     /// Returns the time from the failure until the tasks have caught up.
     pub fn caught_up(&self) -> f64 {
         self.recovery - self.commit_wait
@@ -175,6 +195,11 @@ pub struct TriedSettings {
 }
 
 impl TriedSettings {
+    /// Frees the memory of the run from which further failures would branch off.
+    pub(crate) fn drop_run(&mut self) {
+        self.steady.iter_mut().for_each(|steady| steady.shared = None);
+    }
+
     /// Returns the input rate as a share of the rate that the job can manage.
     pub fn load(&self) -> f64 {
         let measured = self.shortfall.map(|rates| rates.arrive as f64 / rates.most.max(1) as f64);
@@ -260,8 +285,8 @@ fn at_scale_of(scenario: &Scenario, longer: &Scenario) -> Result<Scenario, Diagn
 }
 
 /// Returns the first restart after which the tasks run.
-fn lasting_restart(outcome: &RunOutcome) -> Option<&RestartFacts> {
-    outcome.restarts.iter().find(|restart| !restart.replay.is_zero() || !restart.interrupted)
+fn lasting_restart(restarts: &[RestartFacts]) -> Option<&RestartFacts> {
+    restarts.iter().find(|restart| !restart.replay.is_zero() || !restart.interrupted)
 }
 
 fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
@@ -279,6 +304,11 @@ fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
 fn longest_latency(series: &TimeSeries, from: f64) -> f64 {
     let later = series.buckets.iter().skip(libm::ceil(from / series.width.as_secs_f64()) as usize);
     later.map(|bucket| bucket.latency.max.as_secs_f64()).fold(0.0, f64::max)
+}
+
+/// Returns the duration of an input that allows this time for the recovery from a failure.
+fn input_for(at: f64, allowed: f64) -> f64 {
+    60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0)
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {
@@ -350,21 +380,26 @@ impl<'a> FailoverStudy<'a> {
         Setup::new(&Arc::new(scenario.clone()), self.registry, &catalog::file, 0)
     }
 
+    /// Returns the topology, without generating the input.
+    fn topology(&self, scenario: &Scenario) -> Result<Arc<Topology>, Diagnostic> {
+        Ok(self.setup(&with_fault(&idle(scenario)?, 10.0, None)?)?.topology.clone())
+    }
+
     /// Simulates settings without faults, and with one failure.
     ///
     /// # Errors
     /// If the scenario is invalid.
     pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
         let mut shortfall = None;
-        let steady = self.steady_state(&scenario, &mut shortfall)?;
-        let worst = match &steady {
+        let mut steady = self.steady_state(&scenario, &mut shortfall)?;
+        let worst = match &mut steady {
             _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
                 Err(NoRecovery::Overloaded)
             }
             Ok(steady) => self.worst_outage(steady)?,
             Err(why) => Err(*why),
         };
-        let topology = self.setup(&scenario)?.topology.clone();
+        let topology = self.topology(&scenario)?;
         Ok(TriedSettings {
             scenario,
             topology,
@@ -377,19 +412,21 @@ impl<'a> FailoverStudy<'a> {
     }
 
     /// Simulates the failure with the oldest checkpoint. Adds the slowest scheduling and commit.
-    fn worst_outage(&self, steady: &SteadyState) -> Result<Measurement<Outage>, Diagnostic> {
-        let SteadyState { scenario, latest_at, settled_at, checkpoint, .. } = steady;
+    fn worst_outage(&self, steady: &mut SteadyState) -> Result<Measurement<Outage>, Diagnostic> {
+        let mut shared = steady.shared.take();
+        let SteadyState { scenario, latest_at, settled_at, checkpoint, .. } = &*steady;
         // A simulated task keeps only its newest snapshot on disk, while Flink also keeps that of
         // the last completed checkpoint. So the failure comes before the trigger, and is moved.
         let latest = match recovers_locally(scenario) {
-            true => (self.outage(steady, (latest_at - checkpoint).max(*settled_at))?)
+            true => (self.outage(steady, (latest_at - checkpoint).max(*settled_at), &mut shared)?)
                 .map(|earlier| earlier.moved(*latest_at, earlier.scheduled, steady)),
-            false => self.outage(steady, *latest_at)?,
+            false => self.outage(steady, *latest_at, &mut shared)?,
         };
         let slowest = self.scheduling_times(scenario).map_or(0.0, |times| times.longest());
+        steady.shared = shared;
         Ok(latest.map(|latest| {
             let worst = latest.with_longest_commit_wait(steady);
-            worst.scheduled_after(slowest.max(worst.scheduled), peak_load(scenario))
+            worst.scheduled_after(slowest.max(worst.scheduled), peak_load(&steady.scenario))
         }))
     }
 
@@ -420,19 +457,23 @@ impl<'a> FailoverStudy<'a> {
         let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
         let shortest = scenario.checkpoint.adaptive.map_or(interval, |rule| rule.min).as_secs_f64();
         let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
+        let is_transactional = (self.topology(scenario)?.sinks())
+            .any(|sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()));
         for attempt in 0..ATTEMPTS {
-            let scenario = with_fault(scenario, seconds, None)?;
+            let (scenario, planned) = (with_fault(scenario, seconds, None)?, seconds);
             // Full checkpoints are all alike, so fewer of them suffice.
             if attempt == 0 && !scenario.state.incremental {
                 seconds = (4.2 * interval.as_secs_f64()).max(120.0);
             }
-            let job = at_scale_of(&with_fault(&scenario, seconds, None)?, &scenario)?;
-            (self.on_run)(&job);
-            let setup = self.setup(&job)?.recording(|record| record.history = true);
-            let is_transactional = setup.topology.sinks().any(
-                |sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()),
-            );
-            let RunOutcome { recording, components, shortfall: found, .. } = setup.run();
+            (self.on_run)(&scenario);
+            let (shared, outcome) = match self.start_shared_run(&scenario, planned, seconds)? {
+                Some((shared, outcome)) => (Some(shared), outcome),
+                None => {
+                    let job = at_scale_of(&with_fault(&scenario, seconds, None)?, &scenario)?;
+                    (None, self.setup(&job)?.recording(|record| record.history = true).run())
+                }
+            };
+            let RunOutcome { recording, components, shortfall: found, .. } = outcome;
             *shortfall = found;
             if scenario.checkpoint.interval.is_zero() {
                 return Ok(Err(NoRecovery::CheckpointsOff));
@@ -491,6 +532,7 @@ impl<'a> FailoverStudy<'a> {
                 is_transactional,
                 components,
                 scenario,
+                shared,
                 first_checkpoint: first.end - first.start,
                 settled_at: completed[next - 1].end,
                 // Runs at another scale complete it a little earlier or later.
@@ -543,7 +585,7 @@ impl<'a> FailoverStudy<'a> {
         steady: &SteadyState,
         latest: Outage,
     ) -> Result<Measurement<Outages>, Diagnostic> {
-        let run = |moment: u64| self.outage(steady, steady.moment(moment));
+        let run = |moment: u64| self.outage(steady, steady.moment(moment), &mut steady.shared.clone());
         let mut outages = Vec::new();
         campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
             outages.push(outage);
@@ -554,7 +596,15 @@ impl<'a> FailoverStudy<'a> {
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.
-    fn outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
+    fn outage(&self, steady: &SteadyState, at: f64, shared: &mut Option<SharedRun>) -> Result<Measurement<Outage>, Diagnostic> {
+        match self.branched_outage(steady, at, input_for(at, steady.estimate_recovery()), shared)? {
+            Some(outage) => Ok(Ok(outage)),
+            None => self.whole_outage(steady, at),
+        }
+    }
+
+    /// Like [`FailoverStudy::outage`], with runs from the start to the end of their input.
+    fn whole_outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
         let scenario = &steady.scenario;
         let mut allowed = steady.estimate_recovery();
         // The first attempt ends soon after the expected recovery, unless a second restart follows.
@@ -564,7 +614,7 @@ impl<'a> FailoverStudy<'a> {
             1.1 * (downtime + steady.catch_up_time(at, downtime)) + steady.latency + 5.0
         });
         for _ in 0..ATTEMPTS + usize::from(expected.is_some()) {
-            let input = 60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0);
+            let input = input_for(at, allowed);
             let mut job = self.scenario_of(scenario, at, input)?;
             let early_end = expected.take().map(|time| at + time).filter(|end| *end < input);
             if let Some(end) = early_end {
@@ -575,22 +625,13 @@ impl<'a> FailoverStudy<'a> {
             if let Some(why) = why_not_recovered(&outcome) {
                 return Ok(Err(why));
             }
-            let restart = lasting_restart(&outcome);
-            if let (Some(recovery), Some(restart)) = (outcome.recovery_time.known(), restart)
+            let scale = job.effective_scale();
+            if let Some(recovery) = outcome.longest_recovery()
+                && outcome.recovery_time.known().is_some()
                 && !outcome.recoveries.iter().any(|recovery| recovery.outlasts_input)
+                && let Some(outage) = Outage::new(at, input, scale, recovery, &outcome.restarts)
             {
-                let scheduled = restart.decided().as_secs_f64() - at;
-                let [.., commit_wait] =
-                    outcome.longest_recovery().map(RecoveryFacts::phases).unwrap_or_default();
-                return Ok(Ok(Outage {
-                    at,
-                    input,
-                    scale: outcome.input.scale.unwrap_or(1),
-                    scheduled,
-                    resumed: scheduled + restart.restore.as_secs_f64(),
-                    recovery: recovery.as_secs_f64(),
-                    commit_wait: commit_wait.as_secs_f64(),
-                }));
+                return Ok(Ok(outage));
             }
             if early_end.is_some() {
                 continue;

@@ -11,7 +11,7 @@ use stormglass_sim::units::Bandwidth;
 use super::scheduling::SchedulingSettings;
 use super::{
     FailoverStudy, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState, TriedSettings,
-    WorkerLoss, idle, peak_load, recovers_locally, with_fault,
+    WorkerLoss, peak_load, recovers_locally,
 };
 
 /// Least time for which a checkpoint is taken to stop processing.
@@ -96,6 +96,7 @@ impl SteadyState {
             components: Vec::new(),
             scenario: scenario.clone(),
             latest_at: self.settled_at + period * 0.96,
+            shared: None,
             ..*self
         }
     }
@@ -152,7 +153,7 @@ impl FailoverStudy<'_> {
         };
         let topology = match nearest.scenario.topology == scenario.topology {
             true => nearest.topology.clone(),
-            false => self.setup(&with_fault(&idle(scenario)?, 10.0, None)?)?.topology.clone(),
+            false => self.topology(scenario)?,
         };
         let estimate = TriedSettings {
             scenario: scenario.clone(),
@@ -202,7 +203,8 @@ impl FailoverStudy<'_> {
             (typical.scheduled - times.at(typical.at)).abs() <= step + TOLERANCE * typical.resumed
                 && (typical.caught_up() - expected.caught_up()).abs() <= TOLERANCE * worst.recovery
         };
-        let Some(typical) = self.outage(steady, expected.at)?.ok().filter(agrees) else {
+        let simulated = self.outage(steady, expected.at, &mut steady.shared.clone())?;
+ let Some(typical) = simulated.ok().filter(agrees) else {
             return self.complete(probed);
         };
         let mut all = estimates(typical);

@@ -86,7 +86,7 @@ impl FailoverStudy<'_> {
         let measure = |moment: usize| {
             let at = heartbeat * (beats + (moment as f64 + 0.5) / MOMENTS as f64);
             let outcome = self.setup(&self.scenario_of(&job, at, at + 10.0).ok()?).ok()?.run();
-            let restart = lasting_restart(&outcome)?;
+            let restart = lasting_restart(&outcome.restarts)?;
             why_not_recovered(&outcome).is_none().then(|| restart.decided().as_secs_f64() - at)
         };
         let mut times = [measure(0)?; MOMENTS];
