@@ -128,10 +128,12 @@ impl Payload {
         self.contents.bytes()
     }
     /// Logical size in bytes, which networks and disks charge.
+    #[inline]
     pub fn size(&self) -> u64 {
         self.logical_size
     }
     /// Returns the fingerprint of the bytes. The logical size is not part of it.
+    #[inline]
     pub fn fingerprint(&self) -> u64 {
         self.contents.fingerprint
     }

@@ -663,6 +663,12 @@ impl<P: Process, W> World<P, W> {
         let machine = self.kernel.machines.get(usize::from(machine.0))?;
         machine.disk.files_at(self.kernel.now).content(file).map(|c| c.read())
     }
+    /// Whether [`World::cached_file`] would find a file.
+    pub fn has_file(&self, machine: MachineId, file: &str) -> bool {
+        let machine = self.kernel.machines.get(usize::from(machine.0));
+        machine
+            .is_some_and(|machine| machine.disk.files_at(self.kernel.now).content(file).is_some())
+    }
     /// Returns a counter that grows whenever a file on the machine is written, renamed, removed or
     /// damaged.
     pub fn disk_edits(&self, machine: MachineId) -> u64 {

@@ -56,8 +56,13 @@ impl StatusLine {
 
     /// Like [`StatusLine::show`]; without a terminal, writes the text at most every ten seconds.
     pub fn show_or_log(&self, text: &str) {
+        if self.0.elapsed() >= LOG_INTERVAL { self.show_and_log(text) } else { self.show(text) }
+    }
+
+    /// Like [`StatusLine::show`]; without a terminal, writes the text.
+    pub fn show_and_log(&self, text: &str) {
         self.show(text);
-        if !self.is_visible() && !is_quiet() && self.0.elapsed() >= LOG_INTERVAL {
+        if !self.is_visible() && !is_quiet() {
             self.0.reset_elapsed();
             note!("{text}");
         }

@@ -109,7 +109,13 @@ pub struct Outage {
 
 impl Outage {
     /// Returns `None` if the tasks never run again.
-    fn new(at: f64, input: f64, scale: u64, recovery: &RecoveryFacts, restarts: &[RestartFacts]) -> Option<Outage> {
+    fn new(
+        at: f64,
+        input: f64,
+        scale: u64,
+        recovery: &RecoveryFacts,
+        restarts: &[RestartFacts],
+    ) -> Option<Outage> {
         let restart = lasting_restart(restarts)?;
         let scheduled = restart.decided().as_secs_f64() - at;
         let [.., commit_wait] = recovery.phases();
@@ -418,8 +424,10 @@ impl<'a> FailoverStudy<'a> {
         // A simulated task keeps only its newest snapshot on disk, while Flink also keeps that of
         // the last completed checkpoint. So the failure comes before the trigger, and is moved.
         let latest = match recovers_locally(scenario) {
-            true => (self.outage(steady, (latest_at - checkpoint).max(*settled_at), &mut shared)?)
-                .map(|earlier| earlier.moved(*latest_at, earlier.scheduled, steady)),
+            true => {
+                (self.outage(steady, (latest_at - checkpoint).max(*settled_at), &mut shared)?)
+                    .map(|earlier| earlier.moved(*latest_at, earlier.scheduled, steady))
+            }
             false => self.outage(steady, *latest_at, &mut shared)?,
         };
         let slowest = self.scheduling_times(scenario).map_or(0.0, |times| times.longest());
@@ -585,7 +593,8 @@ impl<'a> FailoverStudy<'a> {
         steady: &SteadyState,
         latest: Outage,
     ) -> Result<Measurement<Outages>, Diagnostic> {
-        let run = |moment: u64| self.outage(steady, steady.moment(moment), &mut steady.shared.clone());
+        let run =
+            |moment: u64| self.outage(steady, steady.moment(moment), &mut steady.shared.clone());
         let mut outages = Vec::new();
         campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
             outages.push(outage);
@@ -596,7 +605,12 @@ impl<'a> FailoverStudy<'a> {
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.
-    fn outage(&self, steady: &SteadyState, at: f64, shared: &mut Option<SharedRun>) -> Result<Measurement<Outage>, Diagnostic> {
+    fn outage(
+        &self,
+        steady: &SteadyState,
+        at: f64,
+        shared: &mut Option<SharedRun>,
+    ) -> Result<Measurement<Outage>, Diagnostic> {
         match self.branched_outage(steady, at, input_for(at, steady.estimate_recovery()), shared)? {
             Some(outage) => Ok(Ok(outage)),
             None => self.whole_outage(steady, at),
@@ -604,7 +618,11 @@ impl<'a> FailoverStudy<'a> {
     }
 
     /// Like [`FailoverStudy::outage`], with runs from the start to the end of their input.
-    fn whole_outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
+    fn whole_outage(
+        &self,
+        steady: &SteadyState,
+        at: f64,
+    ) -> Result<Measurement<Outage>, Diagnostic> {
         let scenario = &steady.scenario;
         let mut allowed = steady.estimate_recovery();
         // The first attempt ends soon after the expected recovery, unless a second restart follows.

@@ -176,6 +176,7 @@ impl ClusterLayout {
     }
 
     /// Whether a process belongs to this topology.
+    #[inline]
     pub fn contains(&self, node: NodeId) -> bool {
         let first = self.first_supervisor();
         if self.worker_machines().contains(&node.machine.0) {
@@ -255,14 +256,17 @@ impl ClusterLayout {
 
     /// Returns the first machine after the services. It runs the first supervisor, unless worker
     /// machines are shared.
+    #[inline]
     const fn first_worker(&self) -> u16 {
         self.first_machine + self.coordinators + self.brokers + self.stores + RECEIVERS
     }
 
+    #[inline]
     const fn first_client(&self) -> u16 {
         self.first_worker() + if self.shared_supervisor.is_some() { 0 } else { self.workers }
     }
 
+    #[inline]
     const fn first_supervisor(&self) -> NodeId {
         match self.shared_supervisor {
             Some(first) => first,
@@ -272,6 +276,7 @@ impl ClusterLayout {
 
     /// Returns the first process of a role, the number of its processes, and their number per
     /// machine.
+    #[inline]
     const fn members(&self, role: Role) -> (NodeId, u16, u16) {
         let (worker, client) = (self.first_worker(), self.first_client());
         let operator = client + self.clients;
@@ -379,6 +384,7 @@ impl ClusterLayout {
     }
 
     /// Returns the process that a machine's init system starts.
+    #[inline]
     pub const fn service(machine: MachineId) -> NodeId {
         NodeId { machine, port: SERVICE_PORT }
     }
@@ -393,6 +399,7 @@ impl ClusterLayout {
     }
 
     /// Iterates over the processes of a role, ordered by number.
+    #[inline]
     pub fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
         let (first, members, per_machine) = self.members(role);
         let guest = self.guest.clone();
@@ -405,6 +412,7 @@ impl ClusterLayout {
 }
 
 /// Returns the address of a process that has the address `own` unless its service is shared.
+#[inline]
 fn placed(guest: Option<&Guest>, own: NodeId) -> NodeId {
     let Some(Guest { port, hosts }) = guest else { return own };
     let host = hosts.iter().find(|(machine, _)| *machine == own.machine);
@@ -413,6 +421,7 @@ fn placed(guest: Option<&Guest>, own: NodeId) -> NodeId {
 
 /// Returns the process `number` positions after `first`, with `per_machine` processes on each
 /// machine.
+#[inline]
 const fn nth_node(first: NodeId, number: u16, per_machine: u16) -> NodeId {
     NodeId::new(first.machine.0 + number / per_machine, first.port + number % per_machine)
 }

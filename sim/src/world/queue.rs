@@ -223,6 +223,15 @@ impl<T> Queue<T> {
         found.into_iter().map(|c| (Instant(time_of(c.key)), handle_of(c))).collect()
     }
 
+    /// Like [`Queue::find`] for all items. Those of an idle world are sorted already.
+    pub(crate) fn in_order(&self) -> Vec<(Instant, Handle)> {
+        if self.open.len() < self.queued {
+            return self.find(|_| true);
+        }
+        let handle = |cell: usize| Handle((self.cells[cell].generation << CELL_BITS) | cell as u64);
+        self.open.iter().rev().map(|key| (Instant(time_of(*key)), handle(cell_of(*key)))).collect()
+    }
+
     /// Size of the slab, which equals the peak number of live items.
     pub(crate) fn cell_count(&self) -> usize {
         self.cells.len()

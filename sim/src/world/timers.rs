@@ -56,7 +56,9 @@ impl<P: Process, W> World<P, W> {
             }
             _ => None,
         };
-        Some(kernel.queue.find(|_| true).into_iter().filter_map(timer).collect())
+        let mut timers = Vec::with_capacity(kernel.queue.len());
+        timers.extend(kernel.queue.in_order().into_iter().filter_map(timer));
+        Some(timers)
     }
 
     /// Makes a timer fire at a later true time.

@@ -145,7 +145,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
         scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
     }
     let on_run = &|scenario: &Scenario| {
-        status.show_or_log(&format!(
+        status.show_and_log(&format!(
             "advise: simulating {} workers with a checkpoint every {}, {}",
             scenario.cluster.workers,
             scenario.checkpoint.interval,

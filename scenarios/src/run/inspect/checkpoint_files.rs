@@ -79,8 +79,7 @@ impl FileInspector {
         let (id, subsumed_by) =
             self.obsolete.take().filter(|(id, _)| !is_referenced(*id, metadata))?;
         let mut stores = cluster.layout.iter_nodes(Role::Store);
-        let store =
-            stores.find(|store| world.cached_file(store.machine, &path_of(id)).is_some())?;
+        let store = stores.find(|store| world.has_file(store.machine, &path_of(id)))?;
         self.obsolete = Some((id, subsumed_by));
         let is_busy = |device| world.is_busy(store.machine, device);
         (!is_busy(Device::Disk) && !is_busy(Device::Network)).then_some(StoredFile {
@@ -115,21 +114,20 @@ impl FileInspector {
     ) {
         let Some(metadata) = cluster.newest_metadata() else { return };
         let generation = metadata.generation();
-        let stores = cluster.layout.nodes(Role::Store);
         for number in 0.. {
             let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
             let path = path_of(id);
-            let has_file =
-                |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
-            let holders: Vec<NodeId> = stores.iter().filter(has_file).copied().collect();
-            let is_volatile = |node: &&NodeId| {
-                cluster.world.durable_file(node.machine, &path).is_none()
-                    && !faults.may_have_lost_data(cluster, **node)
-            };
-            let volatile: Vec<_> =
-                holders.iter().filter(is_volatile).map(|node| (id, *node)).collect();
-            self.volatile.extend(volatile);
-            if holders.is_empty() {
+            let mut is_stored = false;
+            let stores = cluster.layout.iter_nodes(Role::Store);
+            for store in stores.filter(|store| cluster.world.has_file(store.machine, &path)) {
+                is_stored = true;
+                if cluster.world.durable_file(store.machine, &path).is_none()
+                    && !faults.may_have_lost_data(cluster, store)
+                {
+                    self.volatile.push((id, store));
+                }
+            }
+            if !is_stored {
                 return;
             }
         }
@@ -145,7 +143,7 @@ impl FileInspector {
         {
             let path = path_of(file.id);
             let lacks = |node: &NodeId| {
-                cluster.world.cached_file(node.machine, &path).is_none()
+                !cluster.world.has_file(node.machine, &path)
                     && !faults.may_have_lost_data(cluster, *node)
             };
             if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)

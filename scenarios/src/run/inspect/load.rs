@@ -108,7 +108,7 @@ impl ResourceSampler {
         }
         let totals = WorkTotals::new(cluster);
         let mut busy = totals.busy_since(&self.totals, cluster);
-        busy.extend(busy_machines(cluster));
+        add_machines(&mut busy, cluster);
         if now <= Instant::ZERO + progress.input_duration {
             self.during_input.add(RESOURCE_INTERVAL, &busy);
         }
@@ -134,11 +134,11 @@ fn is_starting(cluster: &SimulatedCluster) -> bool {
     [Phase::Deployment, Phase::Restore, Phase::Rescale].iter().any(|phase| phases.contains(*phase))
 }
 
-/// Returns all devices and services. Those that work now count as busy since the last sample.
-fn busy_machines(cluster: &SimulatedCluster) -> Vec<(Bottleneck, Span)> {
+/// Adds all devices and services. Those that work now count as busy since the last sample.
+fn add_machines(busy: &mut Vec<(Bottleneck, Span)>, cluster: &SimulatedCluster) {
     let SimulatedCluster { world, layout, .. } = cluster;
     let workers = layout.machines_of(Role::Worker);
-    let mut busy = Vec::new();
+    busy.reserve(world.machine_count() * (Device::ALL.len() + 1));
     for machine in layout.machines().chain(layout.shared_machines()) {
         let node = ClusterLayout::service(machine);
         // Deployments that time out go to the workers in turn, so the first stands for all.
@@ -151,5 +151,4 @@ fn busy_machines(cluster: &SimulatedCluster) -> Vec<(Bottleneck, Span)> {
         let is_serving = world.is_working(machine) && !workers.contains(&machine);
         busy.push((Bottleneck::Service(node), RESOURCE_INTERVAL * u64::from(is_serving)));
     }
-    busy
 }

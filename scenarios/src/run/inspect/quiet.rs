@@ -98,6 +98,10 @@ pub(crate) struct QuietTime {
     calm_time: Span,
     /// Time that is simulated before and after each record.
     poll_time: Span,
+    /// Time after work or an arrival within which polls can still find a record that may lag.
+    reading_time: Span,
+    /// Further time within which heartbeats can lead to a new placement.
+    balancing_time: Span,
     /// Number of checkpoints after the last work from which on further ones change nothing.
     needed_checkpoints: u64,
     /// Number of skips that have left out checkpoints.
@@ -139,13 +143,18 @@ impl QuietTime {
             network.keepalive + network.patience,
             scenario.store.lost_after * 3,
         ];
+        let poll = scenario.simulated_flow().poll;
+        let balancing =
+            LoadSettings::DEFAULT.window + cluster.heartbeat_interval + cluster.monitor_interval;
         QuietTime {
             is_on: scenario.phases.skip_quiet
                 && (!is_unreliable || scenario.pace.is_long())
                 && !is_never_idle,
             facts: QuietFacts { omits_lost_heartbeats: is_unreliable, ..QuietFacts::default() },
             calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
-            poll_time: FETCH_TIME + scenario.simulated_flow().poll + latency * 4,
+            poll_time: FETCH_TIME + poll + latency * 4,
+            reading_time: SLOW_FETCH_TIME + poll * 2,
+            balancing_time: balancing * u64::from(cluster.scheduler == Scheduler::Load),
             needed_checkpoints: scenario.checkpoints_per_record() + u64::from(further),
             gaps: 0,
             next_adaptation: scenario.checkpoint.adaptive.map_or(Instant::FAR, |_| Instant::ZERO),
@@ -196,14 +205,21 @@ impl QuietTime {
             }
             self.next_arrival = next_arrival(cluster);
         }
+        // The last record can be done before it arrives by a slower clock.
+        let arrival = progress.complete_at.is_none().then_some(self.next_arrival);
+        let settled_at = active_at + self.balancing_time;
+        if arrival.is_some_and(|at| at < now + MIN_GAP)
+            || now < settled_at
+            || now < settled_at + self.reading_time && may_lag(cluster)
+        {
+            return None;
+        }
         let phases = cluster.world.watcher().protocols.phases(now, None);
         // A snapshot that its follower no longer needs is never installed, so that phase can last.
         let has_leader = phases.contains(Phase::Serving) || phases.contains(Phase::SendingSnapshot);
-        if now < active_at + settling_time(cluster) || !has_leader {
+        if !has_leader {
             return None;
         }
-        // The last record can be done before it arrives by a slower clock.
-        let arrival = progress.complete_at.is_none().then_some(self.next_arrival);
         let awaited = [arrival, faults.next_due(), next_deployment(cluster, progress)];
         let awaited = awaited.into_iter().flatten().fold(Instant::FAR, Ord::min);
         let file_deadline = self.file_deadlines.peek().map_or(Instant::FAR, |first| first.0);
@@ -279,7 +295,8 @@ impl QuietTime {
         timers: &[PendingTimer],
         cluster: &mut SimulatedCluster,
     ) -> QuietSkip {
-        let roles = Vec::from_iter(self.roles(timers, cluster));
+        let mut roles = Vec::with_capacity(timers.len());
+        roles.extend(self.roles(timers, cluster));
         let (now, SimulatedCluster { world, layout, .. }) = (cluster.world.now(), cluster);
         let mut skip = QuietSkip { length: end.since(now), checkpoint_delay: Span::ZERO };
         let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
@@ -390,18 +407,6 @@ fn may_lag(cluster: &SimulatedCluster) -> bool {
     let mut sources = setup.topology.spouts().flat_map(|spout| spout.tasks());
     setup.upstream.is_some()
         || sources.any(|task| world.watcher().metrics.lag_of(task, fastest, 1) > 0)
-}
-
-/// Returns the time after work or an arrival within which polls and heartbeats can still lead to
-/// more work.
-fn settling_time(cluster: &SimulatedCluster) -> Span {
-    let scenario = &cluster.setup.scenario;
-    let reading = SLOW_FETCH_TIME + scenario.simulated_flow().poll * 2;
-    let balancing = LoadSettings::DEFAULT.window
-        + scenario.cluster.heartbeat_interval
-        + scenario.cluster.monitor_interval;
-    reading * u64::from(may_lag(cluster))
-        + balancing * u64::from(scenario.cluster.scheduler == Scheduler::Load)
 }
 
 /// Returns the time at which the job is stopped for an upgrade, or its successor starts.

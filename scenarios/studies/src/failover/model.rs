@@ -204,7 +204,7 @@ impl FailoverStudy<'_> {
                 && (typical.caught_up() - expected.caught_up()).abs() <= TOLERANCE * worst.recovery
         };
         let simulated = self.outage(steady, expected.at, &mut steady.shared.clone())?;
- let Some(typical) = simulated.ok().filter(agrees) else {
+        let Some(typical) = simulated.ok().filter(agrees) else {
             return self.complete(probed);
         };
         let mut all = estimates(typical);
