@@ -241,9 +241,11 @@ impl Value {
             Value::List(items) => {
                 encode_len(self.tag(), items.len(), out);
                 if (64..=256).contains(&items.len()) && matches!(items[0], Value::List(_)) {
-                    prefetch([&items[..]].into_iter());
+                    prefetch(items.chunks(4));
                 }
-                items.iter().for_each(|item| item.encode(out));
+                for item in items.iter() {
+                    item.encode(out);
+                }
             }
         }
     }
@@ -361,29 +363,86 @@ pub(crate) fn skip_encoded(bytes: &mut &[u8], mut count: u64) -> Option<()> {
     Some(())
 }
 
+/// Number of rows whose cache misses overlap.
+pub(crate) const PREFETCHED_ROWS: usize = 32;
+
 /// Loads rows and the lists in them into the CPU cache. It reads level by level, so that the cache
-/// misses of all rows overlap. Of a long list it reads only the start.
-pub fn prefetch<'a>(rows: impl Iterator<Item = &'a [Value]>) {
-    let (mut level, mut lists, mut nulls) =
-        (Vec::with_capacity(128), Vec::with_capacity(128), false);
-    level.extend(rows);
-    for depth in 0..3 {
-        for row in &level {
-            // Two values fit into a cache line.
-            let lines = row[..row.len().min(64)].iter().step_by(2).chain(row.last());
-            nulls = lines.fold(nulls, |nulls, value| nulls ^ matches!(value, Value::Null));
+/// misses of many rows overlap. Of a long list it reads only both ends.
+#[inline(never)]
+pub fn prefetch<'a>(mut rows: impl Iterator<Item = &'a [Value]>) {
+    let mut level: [&[Value]; 4 * PREFETCHED_ROWS] = [&[]; _];
+    loop {
+        let mut count = 0;
+        for row in rows.by_ref().take(PREFETCHED_ROWS) {
+            (level[count], count) = (row, count + 1);
         }
-        for row in level.drain(..).filter(|_| depth < 2) {
-            for value in &row[if depth == 0 { 0 } else { row.len().saturating_sub(2) }..] {
-                if let Value::List(items) = value {
-                    lists.push(&**items);
-                }
+        prefetch_levels(&mut level, count);
+        if count < PREFETCHED_ROWS {
+            return;
+        }
+    }
+}
+
+/// Has no branch on loaded data, because a wrong guess would wait for the memory.
+fn prefetch_levels(level: &mut [&[Value]; 4 * PREFETCHED_ROWS], mut count: usize) {
+    const NO_LIST: &Vec<Value> = &Vec::new();
+    let (mut lists, mut nulls) = ([NO_LIST; 4 * PREFETCHED_ROWS], false);
+    // Lists are searched in all cells, and then in the last two items of each.
+    for searched in [usize::MAX, 2, 0] {
+        for row in &level[..count] {
+            let Some(last) = row.len().checked_sub(1) else { continue };
+            // A cache line has between two and three values.
+            let is_null = |at: usize| matches!(row[at.min(last)], Value::Null);
+            nulls ^= is_null(0) ^ is_null(2) ^ is_null(4) ^ is_null(last);
+            nulls ^= is_null(last.wrapping_sub(2)) ^ is_null(last.wrapping_sub(5));
+        }
+        let mut found = 0_usize;
+        for row in &level[..count] {
+            for value in &row[row.len().saturating_sub(searched)..] {
+                let list = if let Value::List(items) = value { &**items } else { NO_LIST };
+                lists[found % (4 * PREFETCHED_ROWS)] = list;
+                found = found.wrapping_add(matches!(value, Value::List(_)).into());
             }
         }
-        level.extend(lists.drain(..).map(Vec::as_slice));
+        count = found.min(lists.len());
+        level.iter_mut().zip(&lists[..count]).for_each(|(row, list)| *row = list.as_slice());
     }
     // The result is meaningless, but keeps the compiler from removing the reads.
     core::hint::black_box(nulls);
+}
+
+/// Short lists that are no longer used. Unlike new memory, they are likely in the CPU cache.
+#[derive(Debug, Default)]
+pub struct ListPool(Vec<Arc<Vec<Value>>>);
+
+/// A clone starts empty.
+impl Clone for ListPool {
+    fn clone(&self) -> Self {
+        ListPool::default()
+    }
+}
+
+impl ListPool {
+    const MAX_LISTS: usize = 512;
+    const MAX_CAPACITY: usize = 32;
+
+    /// Returns an empty list.
+    #[inline]
+    pub fn take(&mut self) -> Arc<Vec<Value>> {
+        self.0.pop().unwrap_or_default()
+    }
+
+    /// Sets a value to null, and keeps its memory if it is a list.
+    pub fn release(&mut self, value: &mut Value) {
+        if let Value::List(mut list) = core::mem::replace(value, Value::Null)
+            && self.0.len() < Self::MAX_LISTS
+            && list.capacity() <= Self::MAX_CAPACITY
+            && let Some(items) = Arc::get_mut(&mut list)
+        {
+            clear_row(items);
+            self.0.push(list);
+        }
+    }
 }
 
 /// Whether state of this many rows, of which `sample` is one, is large enough for [`prefetch`].
@@ -555,11 +614,13 @@ impl fmt::Debug for Value {
 }
 
 impl From<i64> for Value {
+    #[inline]
     fn from(n: i64) -> Self {
         Value::Int(n)
     }
 }
 impl From<bool> for Value {
+    #[inline]
     fn from(b: bool) -> Self {
         Value::Bool(b)
     }

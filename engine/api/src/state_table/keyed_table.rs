@@ -14,7 +14,9 @@ use stormglass_sim::payload::Payload;
 use super::schema::Mapping;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};
-use crate::value::{Value, compare_keys, needs_prefetch, prefetch, push_row, rank, truncate_row};
+use crate::value::{
+    PREFETCHED_ROWS, Value, compare_keys, needs_prefetch, prefetch, push_row, rank, truncate_row,
+};
 
 /// Marks an unused bucket of the index.
 const EMPTY: u32 = 0;
@@ -164,6 +166,7 @@ impl Table {
         bytes.is_empty().then_some(())
     }
 
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -177,6 +180,7 @@ impl Table {
         self.entries[position].group
     }
 
+    #[inline]
     pub(super) fn hash(&self, position: usize) -> i32 {
         self.entries[position].hash
     }
@@ -222,11 +226,10 @@ impl Table {
 
     /// Loads the first candidate entry of each hash into the CPU cache.
     #[inline(always)]
-    pub(super) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+    pub(super) fn prefetch(&self, mut hashes: impl Iterator<Item = i32>) {
         let Some(mask) = self.index.len().checked_sub(1) else { return };
         if self.has_many_lists() {
-            let positions = Vec::from_iter(hashes.filter_map(|hash| self.with_hash(hash).next()));
-            return prefetch(positions.into_iter().map(|at| self.key_and_row(at)));
+            return self.prefetch_lists(&mut hashes);
         }
         // Safe Rust has no prefetch instruction: read a little of each entry instead.
         let mut read = 0;
@@ -242,6 +245,29 @@ impl Table {
             }
         }
         core::hint::black_box(read);
+    }
+
+    /// Loads the buckets of some hashes, then their entries, and then their rows and lists.
+    fn prefetch_lists(&self, hashes: &mut dyn Iterator<Item = i32>) {
+        let (mask, mut count) = (self.index.len() - 1, PREFETCHED_ROWS);
+        while count == PREFETCHED_ROWS {
+            let (mut positions, mut found) = ([0; PREFETCHED_ROWS], 0);
+            count = 0;
+            for spread in (&mut *hashes).take(PREFETCHED_ROWS).map(spread) {
+                // Few keys are beyond their second bucket. Only a match cancels the high bits.
+                let link = |step: usize| self.index[spread.wrapping_add(step) & mask] as usize;
+                let lowest = (link(0) ^ spread & !mask).min(link(1) ^ spread & !mask);
+                positions[count] = lowest.wrapping_sub(1);
+                count += 1;
+            }
+            for at in 0..count {
+                positions[found] = positions[at];
+                found += usize::from(positions[at] < self.len());
+            }
+            let positions = positions[..found].iter();
+            core::hint::black_box(positions.clone().fold(0, |read, at| read ^ self.group(*at)));
+            prefetch(positions.map(|at| self.key_and_row(*at)));
+        }
     }
 
     /// Returns the bucket value for an entry: the high bits of its hash, and its position.

@@ -13,7 +13,7 @@ use super::timer_heap::TimerHeap;
 use super::timer_queue::TimerQueue;
 use super::{Key, KeyedState};
 use crate::time::{TimeDomain, Timer};
-use crate::value::{Value, clear_row, push_row};
+use crate::value::{ListPool, Value, clear_row, push_row};
 
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
@@ -25,6 +25,7 @@ pub(super) struct Timers {
     deleted: usize,
     /// The event-time timers again, if those of equal time fire in Flink's order.
     heap: Option<TimerHeap>,
+    pool: ListPool,
 }
 
 const fn encode_time(domain: TimeDomain, at: i64) -> Value {
@@ -68,7 +69,13 @@ fn search_time(sorted: &[Value], domain: TimeDomain, at: i64) -> Result<usize, u
 }
 
 /// Adds a time to a cell or removes it. Returns whether the cell changed.
-fn update_times(cell: &mut Value, domain: TimeDomain, at: i64, is_set: bool) -> bool {
+fn update_times(
+    cell: &mut Value,
+    domain: TimeDomain,
+    at: i64,
+    is_set: bool,
+    pool: &mut ListPool,
+) -> bool {
     let place = match find_time(cell, domain, at) {
         Err(place) if is_set => place,
         Ok(place) if !is_set => place,
@@ -80,14 +87,19 @@ fn update_times(cell: &mut Value, domain: TimeDomain, at: i64, is_set: bool) -> 
             sorted.insert(place, Value::Null);
             sorted[place].set(encode_time(domain, at));
         }
-        Value::List(sorted) if sorted.len() == 2 => *cell = sorted[1 - place].clone(),
+        Value::List(sorted) if sorted.len() == 2 => {
+            let (domain, at) = decode_time(&sorted[1 - place]).expect("the list has times");
+            pool.release(cell);
+            cell.set(encode_time(domain, at));
+        }
         Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
         Value::Null => cell.set(encode_time(domain, at)),
         _ if is_set => {
-            let mut sorted = Vec::with_capacity(4);
-            (0..2).for_each(|_| cell.push_to(&mut sorted));
+            let mut list = pool.take();
+            let sorted = Arc::make_mut(&mut list);
+            (0..2).for_each(|_| cell.push_to(sorted));
             sorted[place].set(encode_time(domain, at));
-            cell.set(Value::List(Arc::new(sorted)));
+            cell.set(Value::List(list));
         }
         _ => cell.set(Value::Null),
     }
@@ -98,7 +110,13 @@ impl KeyedState {
     /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
-        self.timers = slot.map(|slot| Timers { slot, index: None, deleted: 0, heap: None });
+        self.timers = slot.map(|slot| Timers {
+            slot,
+            index: None,
+            deleted: 0,
+            heap: None,
+            pool: ListPool::default(),
+        });
         self
     }
 
@@ -151,9 +169,19 @@ impl KeyedState {
 
     /// Planted bug: puts a fired timer back into the current key's row.
     pub fn keep_timer(&mut self, at: i64) {
-        if let Some(slot) = self.timers_cell() {
-            self.update(slot, &mut |cell| _ = update_times(cell, TimeDomain::Event, at, true));
-        }
+        self.update_timer_cell(TimeDomain::Event, at, true);
+    }
+
+    /// Adds a time to the current key's cell or removes it. Returns whether the cell changed.
+    fn update_timer_cell(&mut self, domain: TimeDomain, at: i64, is_set: bool) -> bool {
+        let Some(timers) = &mut self.timers else { return false };
+        let (slot, mut pool, mut has_changed) =
+            (timers.slot, core::mem::take(&mut timers.pool), false);
+        self.update(slot, &mut |cell| {
+            has_changed = update_times(cell, domain, at, is_set, &mut pool)
+        });
+        self.timers.iter_mut().for_each(|timers| core::mem::swap(&mut timers.pool, &mut pool));
+        has_changed
     }
 
     /// Returns the position of the lowest key with this hash that has a timer at this time.
@@ -173,10 +201,11 @@ impl KeyedState {
 
     /// Sets or deletes a timer of the current key. Returns false if no timers are declared.
     pub fn change_timer(&mut self, domain: TimeDomain, at: i64, is_set: bool) -> bool {
-        let Some(slot) = self.timers_cell() else { return false };
+        if self.timers.is_none() {
+            return false;
+        }
         let hash = self.position.map_or(self.hash, |position| self.rows.hash(position));
-        let mut has_changed = false;
-        self.update(slot, &mut |cell| has_changed = update_times(cell, domain, at, is_set));
+        let has_changed = self.update_timer_cell(domain, at, is_set);
         if has_changed && let Some(heap) = self.timer_heap(domain) {
             if is_set { heap.insert((at, hash)) } else { heap.remove((at, hash)) }
         }
@@ -216,7 +245,7 @@ impl KeyedState {
         push_row(key, self.rows.key(position));
         (self.position, self.is_change_noted) = (Some(position), false);
         self.current_group = self.rows.group(position);
-        self.update(self.timers_cell()?, &mut |cell| _ = update_times(cell, domain, at, false));
+        self.update_timer_cell(domain, at, false);
         Some(at)
     }
 
@@ -224,7 +253,8 @@ impl KeyedState {
     pub(crate) fn row_before(&self, popped: &Timer<'_>) -> Option<Vec<Value>> {
         let mut row = self.row(popped.key).unwrap_or_default().to_vec();
         row.resize(self.cells.into(), Value::Null);
-        update_times(&mut row[usize::from(self.timers_cell()?)], popped.domain, popped.at, true);
+        let cell = &mut row[usize::from(self.timers_cell()?)];
+        update_times(cell, popped.domain, popped.at, true, &mut ListPool::default());
         Some(row)
     }
 

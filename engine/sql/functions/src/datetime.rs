@@ -201,17 +201,29 @@ pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
     };
     let days = if matches!(ty, SqlType::Date) { value } else { value.div_euclid(DAY) };
     let (year, date) = civil_from_days(days);
-    let (mut text, time) = (*b"0000-00-00 00:00:00.000000000", value.rem_euclid(DAY) as u32);
-    write_digits(&mut text[..4], year as u32);
-    write_digits(&mut text[5..7], date.month() as u32);
-    write_digits(&mut text[8..10], date.day() as u32);
-    write_digits(&mut text[11..13], time / 3_600_000);
-    write_digits(&mut text[14..16], time / 60_000 % 60);
-    write_digits(&mut text[17..19], time / 1_000 % 60);
-    write_digits(&mut text[20..23], time);
-    let text = str::from_utf8(&text[..end]).unwrap_or_default();
+    let (time, short_year) = (value.rem_euclid(DAY) as u32, year as u32 % 10_000);
+    // Each field is added to a word of the text: a load of single bytes just stored would stall.
+    let words = [
+        u64::from_le_bytes(*b"0000-00-")
+            | two_digits(short_year / 100, 0)
+            | two_digits(short_year % 100, 2)
+            | two_digits(date.month() as u32, 5),
+        u64::from_le_bytes(*b"00 00:00")
+            | two_digits(date.day() as u32, 0)
+            | two_digits(time / 3_600_000, 3)
+            | two_digits(time / 60_000 % 60, 6),
+        u64::from_le_bytes(*b":00.0000")
+            | two_digits(time / 1_000 % 60, 1)
+            | two_digits(time / 10 % 100, 4)
+            | two_digits(time % 10, 5),
+        u64::from_le_bytes(*b"00000000"),
+    ];
+    let bytes = words.map(u64::to_le_bytes);
+    let text = &str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..end];
     match (ty, year) {
         (SqlType::Time(_), _) => text[11..].into(),
+        // A copy of constant length needs no call.
+        (_, 0..=9_999) if end == 23 => SmolStr::new_inline(&text[..23]),
         (_, 0..=9_999) => text.into(),
         _ => format!("{year:04}{}", &text[4..]).into(),
     }
@@ -238,13 +250,10 @@ pub(crate) fn interval_text(value: i64, ty: SqlType) -> String {
     }
 }
 
-/// Writes the last digits of a number. Every row of a sink passes here, and `format!` with a width
-/// took a seventh of a job's time.
+/// Returns the digits of a number below 100 as the bytes of a word, from byte `at` on.
 #[inline(always)]
-fn write_digits(digits: &mut [u8], mut number: u32) {
-    for digit in digits.iter_mut().rev() {
-        (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
-    }
+fn two_digits(number: u32, at: u32) -> u64 {
+    u64::from((number / 10) | ((number % 10) << 8)) << (8 * at)
 }
 
 /// Reads `2026-01-31 10:00:00`, with three more digits if a point follows, from the start of a

@@ -186,6 +186,7 @@ impl Expression {
         }
     }
 
+    #[inline]
     pub fn as_column(&self) -> Option<usize> {
         match self.node {
             Node::Column(at) => Some(at),

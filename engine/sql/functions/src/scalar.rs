@@ -106,6 +106,7 @@ impl BoundFunction {
         self.function.name
     }
 
+    #[inline]
     pub fn is_strict(&self) -> bool {
         self.function.is_strict
     }
@@ -251,6 +252,7 @@ fn from_utf16(units: impl Iterator<Item = u16>) -> String {
     char::decode_utf16(units).map(|letter| letter.unwrap_or('?')).collect()
 }
 
+#[inline(always)]
 fn short_text_result(text: SmolStr) -> Result<Value, String> {
     check_length(text.len())?;
     Ok(Value::Str(text))
@@ -517,8 +519,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("CHARACTER_LENGTH", (1, 1), TEXT_TO_INT, |a, _| {
         Ok((string_arg(a, 0).chars().count() as i64).into())
     }),
-    strict("UPPER", (1, 1), TEXT_TO_TEXT, |a, _| {
-        short_text_result(string_arg(a, 0).to_uppercase_smolstr())
+    strict("UPPER", (1, 1), TEXT_TO_TEXT, |a, _| match string_arg(a, 0) {
+        text if text.is_ascii() => short_text_result(text.to_ascii_uppercase_smolstr()),
+        text => text_result(text.to_uppercase()),
     }),
     strict("LOWER", (1, 1), TEXT_TO_TEXT, |a, _| match string_arg(a, 0) {
         text if text.is_ascii() => short_text_result(text.to_ascii_lowercase_smolstr()),

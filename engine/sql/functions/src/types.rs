@@ -193,19 +193,23 @@ impl SqlType {
         })
     }
 
+    #[inline]
     pub fn is_integer(self) -> bool {
         matches!(self, TinyInt | SmallInt | Int | BigInt)
     }
+    #[inline]
     pub fn is_float(self) -> bool {
         matches!(self, Float | Double)
     }
     pub fn is_number(self) -> bool {
         self.is_integer() || self.is_float() || matches!(self, Decimal(..))
     }
+    #[inline]
     pub fn is_text(self) -> bool {
         matches!(self, Char(_) | Varchar(_))
     }
     /// Whether this is `TIMESTAMP` or `TIMESTAMP_LTZ`.
+    #[inline]
     pub fn is_timestamp(self) -> bool {
         matches!(self, Timestamp(_) | TimestampLtz(_))
     }
@@ -223,6 +227,7 @@ impl SqlType {
     }
 
     /// Truncates an integer to the width of the type, like a narrowing cast in Java.
+    #[inline]
     pub fn wrap(self, number: i64) -> i64 {
         match self {
             TinyInt => i64::from(number as i8),

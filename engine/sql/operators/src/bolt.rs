@@ -14,7 +14,7 @@ use stormglass_api::time::LateKind;
 use stormglass_api::time::{BEGINNING, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, clear_row, push_row};
+use stormglass_api::value::{ListPool, Value, clear_row, push_row};
 use stormglass_sql_functions::aggregate::list_mut;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
@@ -22,6 +22,7 @@ use crate::bugs;
 use crate::stateless::chain::Chain;
 
 /// Encodes a row kind as the first value of a tuple between operators.
+#[inline]
 pub(crate) fn encode_kind(kind: RowKind) -> Value {
     Value::Int(kind as i64)
 }
@@ -104,6 +105,7 @@ pub struct SqlBolt {
     pub(crate) steps: Chain,
     /// See `OperatorContext::with_buffer`.
     pub(crate) buffer: Vec<Value>,
+    pub(crate) pool: ListPool,
     pub(crate) fields: Arc<[String]>,
     pub(crate) saves_watermark: bool,
 }
@@ -114,8 +116,8 @@ impl SqlBolt {
         &'a mut self,
         bolt: &'a mut dyn BoltContext,
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
-        let SqlBolt { operator, steps, buffer, .. } = self;
-        (&**operator, OperatorContext { bolt, steps, buffer, held: None, has_emitted: false })
+        let SqlBolt { operator, steps, buffer, pool, .. } = self;
+        (&**operator, OperatorContext { bolt, steps, buffer, pool, held: None, has_emitted: false })
     }
 }
 
@@ -147,6 +149,7 @@ pub struct OperatorContext<'a> {
     pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
     buffer: &'a mut Vec<Value>,
+    pool: &'a mut ListPool,
     /// The output so far, while a mini-batch is processed.
     pub held: Option<Vec<(RowKind, Vec<Value>)>>,
     pub(crate) has_emitted: bool,
@@ -191,11 +194,13 @@ impl OperatorContext<'_> {
         outcome
     }
     /// Emits consecutive rows of `width` values as inserts.
+    #[inline]
     pub(crate) fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
         rows.chunks(width).try_for_each(|row| self.emit(RowKind::Insert, row))
     }
 
     /// Returns the watermark. Rows with a time at or before it are late.
+    #[inline]
     pub fn watermark(&self) -> i64 {
         self.bolt.watermark()
     }
@@ -203,6 +208,7 @@ impl OperatorContext<'_> {
     pub fn processing_time(&mut self) -> i64 {
         self.bolt.stamp().div_euclid(1_000_000)
     }
+    #[inline]
     pub fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at);
     }
@@ -217,10 +223,12 @@ impl OperatorContext<'_> {
     }
 
     /// Returns the list in the current key's state; empty if there is none.
+    #[inline]
     pub fn list(&self, cell: &Cell) -> &[Value] {
         self.bolt.cell(cell).map_or(&[], unpack_row)
     }
     /// Changes the list in the current key's state in place. An empty list is not stored.
+    #[inline]
     pub(crate) fn update_list<T>(
         &mut self,
         cell: &Cell,
@@ -228,10 +236,13 @@ impl OperatorContext<'_> {
     ) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.bolt.update(cell, &mut |value| {
+            if matches!(value, Value::Null) {
+                value.set(Value::List(self.pool.take()));
+            }
             let items = list_mut(value);
             result = change.take().map(|change| change(items));
             if items.is_empty() {
-                *value = Value::Null;
+                self.pool.release(value);
             }
         });
         result.expect("an update calls its change once")

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::value::Value;
+use stormglass_api::value::{ListPool, Value};
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{CurrentWatermark, PassThrough, SqlBolt, StreamOperator};
@@ -125,6 +125,7 @@ impl BoltDefinition {
             sides: Arc::clone(&self.sides),
             steps: Chain::new(self.types.len(), self.steps.clone()),
             buffer: Vec::new(),
+            pool: ListPool::default(),
             fields: fields.into(),
             saves_watermark: self.operator.saves_watermark,
             definition: Arc::new(self),

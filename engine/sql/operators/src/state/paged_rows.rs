@@ -3,7 +3,7 @@
 //! The cell is a list of pages. A page is a list with the values of consecutive rows, and is never
 //! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
 
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row, remove_values};
 use stormglass_sql_functions::aggregate::list_mut;
 
 use crate::bolt::{pack_row, unpack_row};
@@ -36,19 +36,23 @@ pub(crate) fn partition_point(mut end: usize, is_before: impl Fn(usize) -> bool)
 }
 
 impl PagedRows<'_> {
+    #[inline]
     fn page(&self, page: usize) -> &[Value] {
         self.pages.get(page).map_or(&[], unpack_row)
     }
 
+    #[inline]
     pub fn end(&self) -> RowCursor {
         RowCursor { page: self.pages.len(), start: 0 }
     }
 
+    #[inline]
     pub fn get(&self, at: RowCursor) -> Option<&[Value]> {
         self.page(at.page).get(at.start..at.start + self.width)
     }
 
     /// Returns the position that is `rows` after another, or the end.
+    #[inline]
     pub fn skip(&self, RowCursor { mut page, start }: RowCursor, rows: usize) -> RowCursor {
         let mut start = start.saturating_add(rows.saturating_mul(self.width));
         while page < self.pages.len() && start >= self.page(page).len() {
@@ -58,6 +62,7 @@ impl PagedRows<'_> {
     }
 
     /// Returns the position of the row with this index, or the end.
+    #[inline]
     pub fn nth(&self, index: usize) -> RowCursor {
         self.skip(RowCursor::default(), index)
     }
@@ -120,7 +125,8 @@ impl PagedRows<'_> {
     /// Moves the row at a position to the end of `removed`.
     pub fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
         let page = list_mut(&mut self.pages[at.page]);
-        removed.extend(page.drain(at.start..at.start + self.width));
+        push_row(removed, &page[at.start..][..self.width]);
+        remove_values(page, at.start..at.start + self.width);
         if page.is_empty() {
             self.pages.remove(at.page);
         } else if 4 * page.len() + 16 * self.width < page.capacity() {

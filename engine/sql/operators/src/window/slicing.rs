@@ -28,15 +28,18 @@ pub struct Slicing {
 
 impl Slicing {
     /// Whether a slice can be in several windows.
+    #[inline]
     pub fn is_shared(&self) -> bool {
         self.windows.size > self.windows.step
     }
 
+    #[inline]
     pub(crate) fn slice_of(&self, row: &[Value]) -> i64 {
         row[self.end_column].as_int().unwrap_or(0)
     }
 
     /// Returns the watermark that completes the window with this end.
+    #[inline]
     pub fn deadline(&self, end: i64) -> i64 {
         window_deadline(end, self.windows.zone)
     }
