@@ -198,8 +198,8 @@ impl Oracle {
         }
     }
 
-    /// Keeps checksums in place of results. The table of a query needs none: its meaning is compared
-    /// with the rows, in a second run.
+    /// Keeps checksums in place of results. The table of a query needs none: its meaning is
+    /// compared with the rows, in a second run.
     pub fn keep_only_checksums(&mut self, is_query: bool) {
         let topology = Arc::clone(&self.dataflow.topology);
         for sink in topology.sinks() {

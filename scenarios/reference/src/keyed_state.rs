@@ -177,8 +177,8 @@ impl OracleTable {
         self.next_timer(domain, until, groups).is_some()
     }
 
-    /// Takes the earliest timer up to `until` off the schedule of these key groups. Returns its time
-    /// and its row, from which the caller deletes it. The key is copied into `key`.
+    /// Takes the earliest timer up to `until` off the schedule of these key groups. Returns its
+    /// time and its row, from which the caller deletes it. The key is copied into `key`.
     pub(crate) fn pop_timer<'k>(
         &mut self,
         domain: TimeDomain,

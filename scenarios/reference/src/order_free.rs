@@ -20,7 +20,7 @@ use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
 use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer, WatermarkSource};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
-use stormglass_api::value::{Value, fingerprint, push_row};
+use stormglass_api::value::{Value, clear_row, fingerprint, push_row};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
@@ -207,8 +207,8 @@ struct SeenWatermarks {
 }
 
 impl SeenWatermarks {
-    /// Returns the index of each tuple's entry. Equal tuples get rising watermarks. Those of a spout
-    /// are served from the back, because the ones that were on time have no entries.
+    /// Returns the index of each tuple's entry. Equal tuples get rising watermarks. Those of a
+    /// spout are served from the back, because the ones that were on time have no entries.
     fn assign(
         &mut self,
         inbox: &[QueuedTuple],
@@ -525,7 +525,7 @@ impl ReorderedEvaluator {
                     let tuples = pass.inboxes.iter_mut().flat_map(|inbox| inbox.drain(..));
                     let times = Vec::from_iter(tuples.map(|tuple| tuple.time));
                     blocks.extend(Block::new(spout.id, partition, records.offsets(), &times));
-                    pass.arenas.iter_mut().for_each(Vec::clear);
+                    pass.arenas.iter_mut().for_each(clear_row);
                 }
             }
         }
@@ -538,7 +538,7 @@ impl ReorderedEvaluator {
         self.watermarks.iter_mut().for_each(|seen| seen.taken.fill(0));
         for slice in slices.ranges() {
             self.slice = slice;
-            self.arenas.iter_mut().for_each(Vec::clear);
+            self.arenas.iter_mut().for_each(clear_row);
             for component in dataflow.topology.in_order() {
                 let id = usize::from(component.id.0);
                 if !component.inputs.is_empty() {
@@ -562,7 +562,7 @@ impl ReorderedEvaluator {
 
     fn run_block(&mut self, partition: Partition, records: &RecordRange) {
         let dataflow = Arc::clone(&self.dataflow);
-        self.arenas.iter_mut().for_each(Vec::clear);
+        self.arenas.iter_mut().for_each(clear_row);
         for component in dataflow.topology.in_order() {
             self.run_component(component, &[], Some((partition, records)));
         }
@@ -576,7 +576,7 @@ impl ReorderedEvaluator {
         mut fill_inbox: impl FnMut(&Component, &mut Vec<QueuedTuple>),
     ) {
         let dataflow = Arc::clone(&self.dataflow);
-        self.arenas.iter_mut().for_each(Vec::clear);
+        self.arenas.iter_mut().for_each(clear_row);
         for component in
             dataflow.topology.in_order().filter(|component| !component.inputs.is_empty())
         {

@@ -10,7 +10,7 @@ use stormglass_api::log::{InputLog, RecordRange};
 use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, clear_row, fingerprint};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
@@ -56,7 +56,7 @@ impl Scratch {
             channel.consumed.clear();
             (channel.next, channel.carried_over) = (0, 0);
         }
-        self.arenas.iter_mut().for_each(Vec::clear);
+        self.arenas.iter_mut().for_each(clear_row);
     }
 
     fn channels_to(
