@@ -228,15 +228,20 @@ impl Worker {
 
     /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
     /// memory. Scans all of that state.
-    pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
-        self.bolt_states().map(|(id, states)| {
+    /// The size lacks keyed rows unless `weighs_rows` is set, which visits all of them.
+    pub fn bolt_gauges(
+        &self,
+        weighs_rows: bool,
+    ) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
+        self.bolt_states().map(move |(id, states)| {
             let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
             let cells = (0..).zip(states.operator.iter().flat_map(|state| state.values()));
             let operator: u64 = cells
                 .filter(|(slot, _)| Some(*slot) != clock_slot)
                 .map(|(_, value)| value.size())
                 .sum();
-            let keyed = states.keyed.as_ref().map_or(0, |state| state.weight_of_rows());
+            let rows = states.keyed.as_ref().filter(|_| weighs_rows);
+            let keyed = rows.map_or(0, |state| state.weight_of_rows());
             (id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator)
         })
     }

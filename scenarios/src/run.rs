@@ -340,7 +340,9 @@ impl Run {
     fn run_due(&mut self) {
         let now = self.now();
         if self.baseline_at.take_if(|at| *at <= now).is_some() {
+            let trace = self.observer_mut().trace.take();
             let mut fault_free = self.clone();
+            self.observer_mut().trace = trace;
             fault_free.first.faults.cancel_from(now);
             Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
             self.branch = Some(Arc::new(fault_free));

@@ -60,7 +60,7 @@ struct ComponentJson {
     /// Thousandths of that time under back-pressure.
     blocked: Vec<u64>,
     watermark: Vec<Option<i64>>,
-    state: Vec<u64>,
+    state: Vec<Option<u64>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,7 +93,7 @@ impl JobData {
                 edges.extend((!label.is_empty()).then_some(EdgeJson { from, to, label }));
             }
         }
-        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+        let mut packed = GzEncoder::new(Vec::new(), Compression::new(3));
         serde_json::to_writer(std::io::BufWriter::new(&mut packed), &tables.json)
             .expect("it is plain data");
         JobData {

@@ -50,8 +50,9 @@ pub(crate) struct LifeWriter<'a> {
 
 /// Cuts a long text short, and makes control characters and repeated spaces visible.
 pub(crate) fn shortened(text: &str) -> String {
-    let rest = text.chars().nth(MAX_TEXT).map(|_| '…');
-    printable(&String::from_iter(text.chars().take(MAX_TEXT).chain(rest))).replace("  ", "␣␣")
+    let cut = (text.len() > MAX_TEXT).then(|| text.char_indices().nth(MAX_TEXT)).flatten();
+    let shown = cut.map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…");
+    shown.replace("  ", "␣␣")
 }
 
 impl<'a> LifeWriter<'a> {
@@ -125,18 +126,21 @@ impl<'a> LifeWriter<'a> {
         format!("({})", shortened(&self.values(&shown_key(&self.trace.topology, step, key))))
     }
 
-    /// Returns the name and the contents of each cell of a state.
-    fn cells(&self, step: &TaskStep, state: &[Value]) -> Vec<(&'static str, String)> {
+    fn cell_names(&self, step: &TaskStep) -> impl Iterator<Item = &'static str> {
         let component = self.trace.topology.component_of(step.task);
         let cells = (0..).zip(component.cells.iter().chain(&component.operator_cells));
-        cells
-            .map(|(slot, cell)| {
-                let name =
-                    if Some(slot) == component.timing.timer_slot { "timers" } else { cell.name };
-                let value = state.get(usize::from(slot)).filter(|value| **value != Value::Null);
-                (name, value.map_or("empty".to_string(), |value| shortened(&self.value(value))))
-            })
-            .collect()
+        let timer_slot = component.timing.timer_slot;
+        cells.map(move |(slot, cell)| if Some(slot) == timer_slot { "timers" } else { cell.name })
+    }
+
+    fn cell(&self, state: &[Value], slot: usize) -> String {
+        let value = state.get(slot).filter(|value| **value != Value::Null);
+        value.map_or("empty".to_string(), |value| shortened(&self.value(value)))
+    }
+
+    /// Returns the name and the contents of each cell of a state.
+    fn cells(&self, step: &TaskStep, state: &[Value]) -> Vec<(&'static str, String)> {
+        self.cell_names(step).zip((0..).map(|slot| self.cell(state, slot))).collect()
     }
 
     fn emitted(&self, step: &TaskStep) -> String {
@@ -212,14 +216,15 @@ impl<'a> LifeWriter<'a> {
     /// Describes each cell that a step has written. A short list of timers is always shown in full.
     fn state_changes(&self, step: &TaskStep) -> Vec<String> {
         let timer_slot = self.trace.topology.component_of(step.task).timing.timer_slot;
-        let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
         let mut changes = Vec::new();
-        for (slot, ((name, old), (_, new))) in cells.enumerate() {
+        for (slot, name) in self.cell_names(step).enumerate() {
             if !step.changes_cell(slot) {
                 continue;
             }
-            let are_few_timers = timer_slot.map(usize::from) == Some(slot) && new.len() < 80;
-            changes.push(if old != new && (self.shows_state || are_few_timers) {
+            let can_show = self.shows_state || timer_slot.map(usize::from) == Some(slot);
+            let text = |state| if can_show { self.cell(state, slot) } else { String::new() };
+            let (old, new) = (text(&step.before[..]), text(&step.after[..]));
+            changes.push(if old != new && (self.shows_state || new.len() < 80) {
                 format!("{name}: {old} → {new}")
             } else if step.after.get(slot).is_none_or(|value| *value == Value::Null) {
                 format!("clears `{name}`")
