@@ -403,9 +403,10 @@ impl Checkers {
         self.common.services.on_report(node, report, &mut self.findings);
     }
 
-    /// Stops executing user code again, in a run whose verdict nobody reads.
+    /// Stops the audit and the second execution of user code, in a run whose verdict nobody reads.
     pub(crate) fn disable_oracle(&mut self) {
         self.recovery.disable_oracle();
+        self.audit.is_off = true;
     }
 
     /// Whether a checksum of results differs, so that the verdict needs a run with whole tables.

@@ -26,6 +26,8 @@ use crate::protocol_state::retention::Retention;
 #[derive(Clone, Debug)]
 pub(crate) struct AuditCheck {
     pub(crate) auditor: Auditor,
+    /// Set in a run whose verdict nobody reads.
+    pub(crate) is_off: bool,
     dataflow: Arc<Dataflow>,
     retained: Retention<()>,
     saves_event_time: bool,
@@ -55,6 +57,7 @@ impl AuditCheck {
         AuditCheck {
             auditor: Auditor::new(topology, run.audited_keys, stormglass_sql_audit::specification),
             dataflow: Arc::clone(&run.dataflow),
+            is_off: false,
             timer_outputs: SortedMap::new(),
             watermarks: SortedMap::new(),
             retained: Retention::new(run.scenario.checkpoint.retained),
@@ -63,7 +66,7 @@ impl AuditCheck {
     }
 
     pub(crate) fn on_event(&mut self, node: NodeId, event: &AuditEvent, findings: &mut Findings) {
-        if self.auditor.violation().is_some() {
+        if self.is_off || self.auditor.violation().is_some() {
             return;
         }
         self.track_timer_outputs(event);

@@ -292,10 +292,11 @@ struct Copies {
 #[derive(Clone, Debug, Default)]
 struct Arguments {
     count: i64,
-    /// For `DISTINCT`, `MIN` and `MAX`.
+    /// For `DISTINCT`, and for `MIN` and `MAX` with retractions.
     sorted: BTreeMap<Typed, Copies>,
     /// Under a time to live, the result of `MIN` or `MAX` is stored, and holds while `count` > 0.
     stores_extreme: bool,
+    /// That result, or the one of a call without retractions.
     extreme: Option<Typed>,
     by_arrival: VecDeque<Value>,
     /// The deadlines of these values, if they expire.
@@ -321,8 +322,12 @@ impl Arguments {
             self.update_extreme(&update);
             return Ok(());
         }
-        if !retracts && weight > 0 && self.is_beaten(&update) {
-            self.count += weight;
+        if is_extreme(call) && !retracts {
+            let is_minimum = matches!(call.function, Aggregate::Minimum);
+            let wanted = if is_minimum { Ordering::Less } else { Ordering::Greater };
+            if self.extreme.as_ref().is_none_or(|best| update.argument.cmp(best) == wanted) {
+                self.extreme = Some(update.argument);
+            }
             return Ok(());
         }
         if (call.distinct || is_extreme(call)) && !self.count_copy(&update) {
@@ -331,12 +336,6 @@ impl Arguments {
         self.count += weight;
         let Typed { value, ty } = update.argument;
         match call.function {
-            Aggregate::Minimum if !retracts && self.sorted.len() > 1 => {
-                drop(self.sorted.pop_last())
-            }
-            Aggregate::Maximum if !retracts && self.sorted.len() > 1 => {
-                drop(self.sorted.pop_first())
-            }
             Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => {}
             Aggregate::Sum | Aggregate::Average => {
                 self.sum.get_or_insert_with(|| Sum::zero(call)).add(call, &value, weight)?;
@@ -358,15 +357,6 @@ impl Arguments {
             _ => self.by_arrival.push_back(value),
         }
         Ok(())
-    }
-
-    /// Whether each stored value of `MIN` or `MAX` is better than a new one.
-    fn is_beaten(&self, Update { call, argument, .. }: &Update<'_>) -> bool {
-        match call.function {
-            Aggregate::Minimum => self.sorted.last_key_value().is_some_and(|old| old.0 < argument),
-            Aggregate::Maximum => self.sorted.first_key_value().is_some_and(|old| old.0 > argument),
-            _ => false,
-        }
     }
 
     /// Flink searches the stored values only when the last copy of the result is retracted.
@@ -438,7 +428,9 @@ impl Arguments {
         let sum = self.sum.as_ref().filter(|sum| self.count != 0 && sum.total != Value::Null);
         let result = match call.function {
             Aggregate::Count => Some(self.count.into()),
-            _ if self.stores_extreme => self.extreme.clone().map(|extreme| extreme.value),
+            _ if self.stores_extreme || self.extreme.is_some() => {
+                self.extreme.as_ref().map(|extreme| extreme.value.clone())
+            }
             Aggregate::Minimum => ascending.next(),
             Aggregate::Maximum => ascending.next_back(),
             Aggregate::Sum => sum.map(|sum| sum.total.clone()),

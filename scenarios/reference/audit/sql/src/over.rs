@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use smallvec::SmallVec;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
@@ -134,7 +135,7 @@ impl Partition {
 /// Inserts in the order of event time or of their arrival. Each result is final.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByTime {
-    waiting: BTreeMap<i64, Vec<Row>>,
+    waiting: BTreeMap<i64, SmallVec<[Row; 1]>>,
     emitted: Partition,
     last_emitted: Option<i64>,
 }
