@@ -139,7 +139,11 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-    let (outcome, outputs) = args.outputs.run(setup)?;
+    setup.record.omits_file_digest = !args.json && args.case.is_none();
+    let (mut outcome, outputs) = args.outputs.run(setup.clone())?;
+    if setup.record.omits_file_digest && !outcome.violations().is_empty() {
+        outcome.input.digest = setup.file_digest();
+    }
     print_panic_location(&outcome);
     for (at, task, text) in outcome.children.logs().into_iter().filter(|_| args.logs) {
         let task = topology.task_name(task);

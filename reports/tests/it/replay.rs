@@ -66,6 +66,16 @@ fn two_processes_print_the_same() {
 }
 
 #[test]
+fn the_case_of_a_broken_run_has_the_digest_of_its_input() {
+    let folder = Folder::new("digest_of_input");
+    let report = folder.run(&flights_with_bug(&[])).out;
+    let path = report.split_whitespace().find(|word| word.ends_with(".case.json")).unwrap();
+    folder.run(&flights_with_bug(&["--case", "one.case.json"]));
+    assert_eq!(folder.read(path), folder.read("one.case.json"));
+    assert!(folder.read(path).contains("\"input\": \""));
+}
+
+#[test]
 fn a_timeline_does_not_change_the_run() {
     let folder = Folder::new("listeners");
     let (silent, with_timeline) = (

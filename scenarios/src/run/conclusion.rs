@@ -112,7 +112,10 @@ pub(super) fn outcome(
             caught_up_ns: (progress.complete_at.and(observer.metrics.catch_up.as_ref()))
                 .map(|catch_up| catch_up.behind_until.nanos()),
             partitions: log.partitions.len() as u16,
-            digest: cluster.setup.file_digest(),
+            digest: match cluster.setup.record.omits_file_digest {
+                true => None,
+                false => cluster.setup.file_digest(),
+            },
             pace: scenario.pace.sources.iter().cloned().collect(),
             recorded: scenario.pace.recorded,
         },

@@ -118,6 +118,8 @@ pub struct RecordOptions {
     pub recovery_time: bool,
     /// Leaves out the checks that child processes and their rows repeat.
     pub trusts_children: bool,
+    /// Leaves out [`Setup::file_digest`], which reads the whole input again. A case needs it.
+    pub omits_file_digest: bool,
 }
 
 /// A topology that is submitted to the running cluster.

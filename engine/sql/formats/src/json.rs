@@ -210,9 +210,10 @@ impl JsonFormat {
             _ => scanner::number(bytes, start, ty)
                 .filter(|(_, end)| !matches!(bytes.get(*end), Some(b'.' | b'e' | b'E'))),
         };
+        let quote = if scanned.is_none() { closing_quote(bytes, start) } else { None };
         let end = match scanned {
             Some((_, end)) => end,
-            None if let Some(quote) = closing_quote(bytes, start) => quote + 1,
+            None if let Some(quote) = quote => quote + 1,
             None => {
                 let rest = text.get(start..).filter(|_| bytes.get(start) > Some(&b' '))?;
                 let raw = <&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(rest));
@@ -221,6 +222,9 @@ impl JsonFormat {
         };
         match (target, scanned) {
             (Some((value, _)), Some((number, _))) => *value = Value::Int(number),
+            (Some((value, _)), None) if quote.is_some() && ty.is_text() => {
+                *value = text[start + 1..end - 1].into();
+            }
             (Some((value, _)), None) => *value = self.parse_field(&text[start..end], ty)?,
             (None, _) => {}
         }

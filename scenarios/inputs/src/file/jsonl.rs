@@ -1,9 +1,10 @@
 //! Files of JSON lines: each line that is not empty is a record.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde_json::value::RawValue;
-use stormglass_api::component::{Record, Spout};
+use stormglass_api::component::{Record, RecordText, Spout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::settings::suggest;
 
@@ -39,10 +40,15 @@ impl RecordParser for JsonlParser<'_> {
         let JsonlParser { name, readers, named, convert, ref mut seen } = *self;
         let (text, wanted) = (chunk.text, named.names());
         let help = "write one JSON object per line, whose fields fit the declared columns";
-        let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-        for (index, line) in lines.take(limit) {
+        let (block, mut next) = (Arc::new(text.to_string()), 0);
+        let ends = memchr::memchr_iter(b'\n', text.as_bytes()).chain([text.len()]);
+        let lines = ends.map(|end| {
+            let start = std::mem::replace(&mut next, end + 1);
+            let has_return = end < text.len() && text[start..end].ends_with('\r');
+            (start, &text[start..end - usize::from(has_return)])
+        });
+        for (start, line) in lines.filter(|(_, line)| !line.trim_start().is_empty()).take(limit) {
             let error = |message: String, help: &str| {
-                let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
                 let place = chunk.locate(start..start + line.len());
                 Diagnostic::new(name, message).at(place).help(help)
             };
@@ -52,12 +58,15 @@ impl RecordParser for JsonlParser<'_> {
                 false => serde_json::from_str(line).unwrap_or_default(),
             };
             let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
-            let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
+            let part = RecordText::part_of(&block, start..start + line.len());
+            let record = named.record(part, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
             let record = convert(record).map_err(|why| error(why, help))?;
             if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
                 return Err(error(why.0, help));
             }
-            seen.extend(fields.into_keys());
+            if !fields.is_empty() {
+                seen.extend(fields.into_keys());
+            }
             records.push(record);
         }
         Ok(text.len())
