@@ -140,12 +140,17 @@ pub(crate) struct Dialogue {
 }
 
 impl Dialogue {
-    /// Starts a process, and repeats this number of turns with it.
-    fn repeat(&self, turns: usize, interpreter: Interpreter) -> Result<Connection, String> {
+    /// Returns those of the first turns that a process takes.
+    fn taken_turns(&self, turns: usize, lease: &Lease) -> Vec<Arc<Turn>> {
+        self.turns[..turns].iter().filter(|turn| !lease.ignores(&turn.request)).cloned().collect()
+    }
+
+    /// Starts a process, and repeats turns with it.
+    fn repeat(&self, turns: &[Arc<Turn>], interpreter: Interpreter) -> Result<Connection, String> {
         let mut connection = self.program.start(interpreter)?;
-        for (at, turn) in self.turns[..turns].iter().enumerate() {
+        for (at, turn) in turns.iter().enumerate() {
             if at % TURNS_AHEAD == 0 {
-                connection.send_ahead(&self.turns[at..turns.min(at + TURNS_AHEAD)]);
+                connection.send_ahead(&turns[at..turns.len().min(at + TURNS_AHEAD)]);
             }
             let (first, second) =
                 (&turn.answers, connection.exchange(turn.request.clone()).answers);
@@ -174,16 +179,15 @@ impl Dialogue {
         };
         let turns = self.turns.iter().enumerate().take_while(is_wanted).count();
         let lease = self.program.lease()?;
+        let turns = self.taken_turns(turns, &lease);
         let shared = lease.tree.as_ref().and_then(|tree| {
-            let end = self.turns[..turns]
-                .iter()
-                .try_fold(0, |node, turn| lock(tree).insert(node, turn))?;
+            let end = turns.iter().try_fold(0, |node, turn| lock(tree).insert(node, turn))?;
             Some((tree, (end, patience)))
         });
         if shared.is_some_and(|(tree, check)| lock(tree).verified.contains(&check)) {
             return Ok(());
         }
-        match self.repeat(turns, Interpreter::Second)?.listen(patience) {
+        match self.repeat(&turns, Interpreter::Second)?.listen(patience) {
             None => {
                 if let Some((tree, check)) = shared {
                     lock(tree).verified.insert(check);
@@ -270,6 +274,9 @@ impl Child {
             Some(lease) => lease,
             None => self.lease.insert(program.lease()?),
         };
+        if lease.ignores(request) {
+            return Ok(Arc::new(Turn::new(request.clone(), Vec::new())));
+        }
         let position = lease.tree.as_ref().zip(self.node);
         let is_stateless = position.is_some_and(|(tree, _)| lock(tree).is_stateless(request));
         if (is_stateless || self.connection.is_none())
@@ -283,7 +290,10 @@ impl Child {
         let history = if is_stateless { 1 } else { turns.len() };
         let connection = match &mut self.connection {
             Some(connection) => connection,
-            None => self.connection.insert(self.dialogue.repeat(history, Interpreter::First)?),
+            None => {
+                let turns = self.dialogue.taken_turns(history, lease);
+                self.connection.insert(self.dialogue.repeat(&turns, Interpreter::First)?)
+            }
         };
         let turn = Arc::new(connection.exchange(request.clone()));
         self.node = position.and_then(|(tree, node)| lock(tree).insert(node, &turn));

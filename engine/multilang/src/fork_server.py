@@ -7,6 +7,7 @@ null if the caller must do without this server. `purity.py` precedes this text.
 # Importing these starts no thread, opens no connection and draws nothing that a fork would keep.
 PRELOADED = {*PURE_MODULES, *"inspect os random runpy subprocess threading traceback types".split()}
 LIBRARIES = {"pystorm", "streamparse"}
+HOLD_SECONDS = 0.1
 
 
 def search_folder(arguments):
@@ -34,7 +35,32 @@ def preload(*arguments):
     return packages
 
 
-def fork(arguments, pipes):
+def hold_output():
+    """Writes all answers of a turn at once, before the next read: each write wakes the reader.
+
+    A timer writes those of a child that is slow or hangs.
+    """
+    source, sink = (getattr(file.buffer, "raw", file.buffer) for file in (sys.stdin, sys.stdout))
+    held, read = open(1, "wb", 1 << 16, closefd=False), source.readinto
+
+    def flush(*_):
+        try:
+            held.flush()
+        except RuntimeError:  # The timer has interrupted a write.
+            pass
+
+    @atexit.register
+    def release():
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        del sink.write
+        flush()
+
+    sink.write, source.readinto = held.write, lambda buffer: flush() or read(buffer)
+    signal.signal(signal.SIGALRM, flush)
+    signal.setitimer(signal.ITIMER_REAL, HOLD_SECONDS, HOLD_SECONDS)
+
+
+def fork(arguments, pipes, is_pure):
     """Returns the id of a child whose standard streams are these descriptors of the caller."""
     preload(*arguments)
     own = {name.removesuffix(".py") for name in os.listdir(search_folder(arguments) or ".")}
@@ -51,6 +77,8 @@ def fork(arguments, pipes):
         os.setpgid(pid, pid)
     except OSError:  # Both processes try, and the other one was first.
         pass
+    if pid == 0 and is_pure:
+        hold_output()
     return pid
 
 
@@ -60,7 +88,7 @@ def wait(pid):
 
 def serve():
     """Returns only in a child, with its arguments."""
-    functions = {"pid": os.getpid, "purity": purity, "fork": fork, "wait": wait}
+    functions = dict(pid=os.getpid, purity=purity, ignores_acks=ignores_acks, fork=fork, wait=wait)
     with open(0, "rb", closefd=False) as requests:
         for line in requests:
             name, *arguments = json.loads(line)

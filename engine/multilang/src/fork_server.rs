@@ -86,16 +86,21 @@ impl ForkServer {
         }
     }
 
+    pub(crate) fn ignores_acks(&self, script: &str) -> bool {
+        self.call(&json!(["ignores_acks", script])) == Some(1)
+    }
+
     pub(crate) fn fork(
         self: Arc<Self>,
         arguments: &[String],
         framing: Framing,
+        is_pure: bool,
     ) -> Option<ChildProcess> {
         // The libraries of macOS do not survive a fork.
         if !cfg!(target_os = "linux") {
             return None;
         }
-        let fork = |pipes: [i32; 3]| self.call(&json!(["fork", arguments, pipes]));
+        let fork = |pipes: [i32; 3]| self.call(&json!(["fork", arguments, pipes, is_pure]));
         let mut child = ChildProcess::adopt(Box::new(Arc::clone(&self)), fork, framing)?;
         // The warnings of imports belong to the child's log.
         child.errors = lock(&self.process).as_ref()?.errors.clone();
@@ -161,6 +166,16 @@ mod tests {
             std::fs::write(folder.path().join("job.py"), source).unwrap();
             assert_eq!(server.purity("job.py"), purity, "{source}");
         }
+        std::fs::write(folder.path().join("base.py"), "class B:\n def ack(s, n): pass").unwrap();
+        for (ignores, source) in [
+            (true, "class S(Spout): pass"),
+            (false, "class S(Spout): ack = f"),
+            (false, "from pystorm import ReliableSpout as Spout"),
+            (false, "import base\nclass S(base.B, Spout): pass"),
+        ] {
+            std::fs::write(folder.path().join("job.py"), source).unwrap();
+            assert_eq!(server.ignores_acks("job.py"), ignores, "{source}");
+        }
     }
 
     #[test]
@@ -183,10 +198,13 @@ exec(sys.argv[1])";
         for line in ["job.py 1/0", "job.py sys.exit(3)", "-m job pass"] {
             let command = Vec::from_iter(format!("python3 {line}").split(' ').map(String::from));
             let started = ChildProcess::start(&command, &BTreeMap::new(), folder.path(), FRAMING);
-            let forked = Arc::clone(&server).fork(&command[1..], FRAMING);
-            assert_eq!(behaviour(forked.unwrap()), behaviour(started.unwrap()));
+            let started = behaviour(started.unwrap());
+            for is_pure in [false, true] {
+                let forked = Arc::clone(&server).fork(&command[1..], FRAMING, is_pure);
+                assert_eq!(behaviour(forked.unwrap()), started);
+            }
         }
         std::fs::write(folder.path().join("json.py"), "").unwrap();
-        assert!(server.fork(&["job.py".into()], FRAMING).is_none(), "it has another `json`");
+        assert!(server.fork(&["job.py".into()], FRAMING, false).is_none(), "it has another `json`");
     }
 }

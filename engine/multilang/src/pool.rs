@@ -111,8 +111,9 @@ impl ChildPool {
             each.min().unwrap_or(Purity::Impure)
         });
         let launcher = job.launcher(if purity >= Purity::Pure { 0 } else { seed });
-        let tree = (purity != Purity::Impure)
-            .then(|| launcher.trees.get(program.clone(), || Mutex::new(TurnTree::new(purity))));
+        let tree = (purity != Purity::Impure).then(|| {
+            launcher.trees.get(program.clone(), || Mutex::new(launcher.new_tree(&program, purity)))
+        });
         Lease { program, launcher, tree }
     }
 }
@@ -146,6 +147,17 @@ impl Launcher {
         Some((Option::clone(&self.servers.get(key, start))?, arguments))
     }
 
+    fn new_tree(&self, program: &Invocation, purity: Purity) -> TurnTree {
+        let program = program.clone().revealed(self.seed);
+        let server = self.server(&program, Interpreter::First);
+        TurnTree {
+            calls: (purity == Purity::Stateless).then(BTreeMap::new),
+            ignores_acks: server
+                .is_some_and(|(server, arguments)| server.ignores_acks(&arguments[0])),
+            ..TurnTree::default()
+        }
+    }
+
     fn purity(&self, program: &Invocation) -> Purity {
         self.server(&program.clone().revealed(self.seed), Interpreter::First)
             .map_or(Purity::Impure, |(server, arguments)| server.purity(&arguments[0]))
@@ -168,14 +180,23 @@ impl fmt::Debug for Lease {
 }
 
 impl Lease {
+    /// Whether a request reaches no code of the program, so that no process needs it.
+    pub(crate) fn ignores(&self, request: &Request) -> bool {
+        matches!(request, Request::Command("ack", _))
+            && self.tree.as_ref().is_some_and(|tree| lock(tree).ignores_acks)
+    }
+
     pub(crate) fn start(&self, interpreter: Interpreter) -> io::Result<Connection> {
         let program = self.program.clone().revealed(self.launcher.seed);
+        let is_pure = self.tree.is_some();
         let server = self.launcher.server(&program, interpreter);
-        let process = match server.and_then(|(server, arguments)| server.fork(arguments, FRAMING)) {
+        let process = match server
+            .and_then(|(server, arguments)| server.fork(arguments, FRAMING, is_pure))
+        {
             Some(process) => process,
             None => ChildProcess::start(&program.command, &program.env, &program.folder, FRAMING)?,
         };
-        Ok(Connection::new(process, program.timeout, program.secrets, self.tree.is_some()))
+        Ok(Connection::new(process, program.timeout, program.secrets, is_pure))
     }
 }
 
@@ -186,16 +207,13 @@ pub(crate) struct TurnTree {
     calls: Option<BTreeMap<String, Arc<Turn>>>,
     /// The turns that have followed each node, with the nodes after them.
     edges: Vec<Vec<(usize, Arc<Turn>)>>,
+    ignores_acks: bool,
     bytes: usize,
     /// The nodes up to which a second child has agreed, with the time of its silence.
     pub(crate) verified: BTreeSet<(usize, Span)>,
 }
 
 impl TurnTree {
-    fn new(purity: Purity) -> TurnTree {
-        TurnTree { calls: (purity == Purity::Stateless).then(BTreeMap::new), ..TurnTree::default() }
-    }
-
     /// Whether a request has no effect on later answers.
     pub(crate) fn is_stateless(&self, request: &Request) -> bool {
         self.calls.is_some() && matches!(request, Request::Call(_))

@@ -4,7 +4,7 @@ import sys
 
 # A file of the user must not replace one of these modules.
 sys.path.remove("")
-import ast, builtins, functools, gc, json, os, warnings
+import ast, atexit, builtins, functools, gc, json, os, signal, warnings
 
 # As `Purity` in Rust.
 IMPURE, SEEDED, PURE, STATELESS = range(4)
@@ -68,9 +68,9 @@ def is_pure_member(name, module=None):
 
 
 def only_reads(call):
-    """Whether a call of `open` has a mode that reads."""
+    """Whether a call of `open` reads, and not from standard input."""
     modes = call.args[1:2] + [named.value for named in call.keywords if named.arg in ("mode", None)]
-    is_plain = not any(isinstance(argument, ast.Starred) for argument in call.args)
+    is_plain = not any(ast.unparse(argument)[0] in "*0" for argument in call.args)
     return is_plain and all(getattr(mode, "value", None) in ("r", "rb", "rt") for mode in modes)
 
 
@@ -80,7 +80,7 @@ def is_pure(node, parent, modules):
     if isinstance(node, ast.ImportFrom):
         return all(is_pure_member(alias.name, node.module) for alias in node.names)
     if isinstance(node, ast.FunctionDef):
-        return node.name not in IMPURE_MEMBERS | {"__del__"}
+        return node.name not in IMPURE_MEMBERS | {"__del__", "run"}
     if isinstance(node, ast.Attribute):
         # `Path.replace` moves a file, and `str.replace` has two arguments.
         moves = node.attr == "replace" and not (is_called and len(parent.args) != 1)
@@ -127,22 +127,24 @@ def may_remember(node, parent):
     return isinstance(node, (ast.Global, ast.Nonlocal)) or getattr(node, "id", "") == "setcontext"
 
 
-def purity(script):
-    """Inspects a script, and the modules beside it that it imports."""
-    folder, paths, result = os.path.dirname(os.path.realpath(script)), [script], STATELESS
+def sources(script):
+    """Yields the nodes of a script, and of each module beside it that it imports."""
+    folder, paths = os.path.dirname(os.path.realpath(script)), [script]
     for path in paths:
-        nodes, modules = list(ast.walk(parse(read_source(path)))), {}
-        for node in nodes:
-            for name in imported(node):
-                own = os.path.join(folder, name.partition(".")[0])
-                if os.path.isdir(own):
-                    return IMPURE
-                if os.path.exists(own + ".py"):
-                    paths += {own + ".py"} - set(paths)
-                elif name not in PURE_MODULES:
-                    return IMPURE
-            for alias in node.names if isinstance(node, ast.Import) else []:
-                modules[alias.asname or alias.name.partition(".")[0]] = alias.name
+        nodes = list(ast.walk(parse(read_source(path))))
+        for name in (name for node in nodes for name in imported(node)):
+            own = os.path.join(folder, name.partition(".")[0])
+            if os.path.isdir(own) or not (os.path.exists(own + ".py") or name in PURE_MODULES):
+                raise ImportError(f"{name} may be impure")
+            paths += filter(os.path.exists, {own + ".py"} - set(paths))
+        yield nodes
+
+
+def purity(script):
+    result = STATELESS
+    for nodes in sources(script):
+        aliases = [alias for node in nodes if isinstance(node, ast.Import) for alias in node.names]
+        modules = {alias.asname or alias.name.partition(".")[0]: alias.name for alias in aliases}
         for parent in nodes:
             for node in ast.iter_child_nodes(parent):
                 if not is_pure(node, parent, modules):
@@ -152,3 +154,10 @@ def purity(script):
                 elif may_remember(node, parent):
                     result = min(result, PURE)
     return result
+
+
+def ignores_acks(script):
+    """Returns 1 if a pure program leaves acks to the library's `Spout`, which does nothing."""
+    nodes = [node for nodes in sources(script) for node in nodes]
+    words = {word for node in nodes for word in vars(node).values() if isinstance(word, str)}
+    return int("Spout" in words and not words & {"ack", "ReliableSpout", "__getattribute__"})
