@@ -21,6 +21,8 @@ use timer_queue::TimerQueue;
 
 /// Maximum number of rows with lists that are prefetched together.
 const PREFETCH_ROWS: usize = 512;
+/// Number of rows up to which a changed one stays in the CPU cache for the rest of its epoch.
+const CACHED_ROWS: usize = 2_048;
 /// Number of rows that are encoded before their checksums are computed.
 const ENCODED_ROWS: usize = 32;
 
@@ -265,7 +267,8 @@ impl OracleTable {
 
     /// Whether an epoch needs more state than fits into the CPU cache.
     fn has_many_lists(&self) -> bool {
-        self.rows.len() > 0 && needs_prefetch(self.rows.len(), self.row(self.rows.len() / 2).1)
+        let rows = self.rows.len();
+        rows > 0 && (1..5).any(|nth| needs_prefetch(rows, self.row(rows * nth / 5).1))
     }
 
     /// Like [`OracleTable::prefetch`], for the next few lookups in a table with many lists.
@@ -275,7 +278,10 @@ impl OracleTable {
             let rows = Vec::from_iter(
                 hashes.take(PREFETCH_ROWS).filter_map(|hash| self.rows.with_hash(hash).next()),
             );
-            prefetch(rows.into_iter().map(|at| self.rows.key_and_cells(at)));
+            let is_cached = |at: &usize| self.rows.len() <= CACHED_ROWS && self.changed[*at];
+            prefetch(
+                rows.into_iter().filter(|at| !is_cached(at)).map(|at| self.rows.key_and_cells(at)),
+            );
         }
     }
 
