@@ -202,7 +202,7 @@ if (D.checkpoints.length) tracks.push({ name: "checkpoints", height: ROW + 6, dr
   chart("Lag", times, [{ label: "records that are not read yet", colour: "series-0", values: peak("lag") }], count, { steps: WHOLE });
   chart("Watermarks", J.times, byComponent("watermark", time => isEnd(time) ? null : time), eventTime,
     { tick: dateTick, steps: hasDates ? TIME_STEPS.map(us => us / 1e3).filter(ms => ms >= 1) : WHOLE, fromZero: false, size: 86 });
-  chart("State in memory", J.times, byComponent("state").map(one => ({ ...one, sparse: true })), bytes, { steps: WHOLE });
+  chart("State in memory", J.times, byComponent("state").map(one => ({ ...one, sparse: one.values.includes(null, 1) })), bytes, { steps: WHOLE });
   let total = 0;
   chart("Outputs", times, [{ label: "visible so far", colour: "series-0", values: merged("visible", all => total += all.reduce((a, b) => a + b)) }], count, { steps: WHOLE });
 }
