@@ -12,7 +12,6 @@
 //! * `names` binds expressions to a `formula`, which computes with open cells by `ranges`.
 //! * `partitions` groups open lines, `order` sorts them, and `fold` with `sums` aggregates them.
 
-use stormglass_api::ids::Root;
 use stormglass_api::topology::ReadPartition;
 use stormglass_sql::job::{Insert, WrittenQuery};
 use stormglass_sql::physical::facts::{OverCallSite, PlannedJob, PlannedSink};
@@ -20,11 +19,11 @@ use stormglass_sql::{OnConflict, UpsertMaterialize};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
 
-use self::context::{Context, Database, Moment};
+use self::context::{Context, Database, Inputs, Moment};
 use crate::cell::OpenCause;
 use crate::line::Line;
 use crate::meaning::{ClockRange, Meaning, NoMeaning};
-use crate::table_input::{InputGaps, ReadOrder, TableInput};
+use crate::table_input::{InputGaps, ReadOrder, TableInput, TableRecords};
 
 mod changelogs;
 mod context;
@@ -97,6 +96,10 @@ impl SinkQuery {
     /// # Errors
     /// See [`NoMeaning`].
     pub fn meaning(&self, inputs: &[TableInput]) -> Result<Meaning, NoMeaning> {
+        self.evaluate(Inputs::Decoded(inputs))
+    }
+
+    fn evaluate(&self, inputs: Inputs<'_>) -> Result<Meaning, NoMeaning> {
         let mut database = Database::new(&self.tables, inputs, self.clock);
         database.watermark = self.gaps.watermark;
         database.event_time_calls = &self.event_time_calls;
@@ -135,23 +138,19 @@ impl SinkQuery {
         input: &[ReadPartition<'_>],
         order: ReadOrder<'_>,
     ) -> Result<Meaning, NoMeaning> {
-        let empty = |table: &Table| TableInput {
-            in_order: order.is_known_for(table),
-            ..TableInput::default()
-        };
-        let mut inputs = Vec::from_iter(self.tables.iter().map(empty));
         let read =
             Vec::from_iter(self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()));
-        for (at, table) in self.tables.iter().enumerate().filter(|(at, _)| read.contains(at)) {
-            for partition in input.iter().filter(|partition| partition.spout == table.name) {
-                for (record, offset) in partition.log.records().zip(0..) {
-                    let position = Root::new(partition.in_topic, offset);
-                    let removal = self.gaps.removal(&table.name, position);
-                    inputs[at].push_unless_unread(table, &record, position, removal)?;
-                }
+        let records = Vec::from_iter(self.tables.iter().enumerate().map(|(at, table)| {
+            let own = input.iter().filter(|it| it.spout == table.name && read.contains(&at));
+            TableRecords {
+                table,
+                partitions: own.collect(),
+                gaps: &self.gaps,
+                in_order: order.is_known_for(table),
+                decoded: Default::default(),
             }
-        }
-        self.meaning(&inputs)
+        }));
+        self.evaluate(Inputs::Records(&records))
     }
 }
 
@@ -167,7 +166,7 @@ pub(crate) fn static_meaning(
     tables: &[Table],
     inputs: &[TableInput],
 ) -> Result<Meaning, NoMeaning> {
-    let database = Database::new(tables, inputs, None);
+    let database = Database::new(tables, Inputs::Decoded(inputs), None);
     let grid = Context::of_static_query(&database, query).query(&query.query)?;
     let types = grid.columns().map(|column| column.ty).collect();
     Meaning::new(grid.lines, types, None)

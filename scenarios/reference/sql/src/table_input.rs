@@ -1,11 +1,12 @@
 //! The input of the naive evaluation: the decoded changes of each table.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::topology::{SourceKind, Topology};
+use stormglass_api::topology::{ReadPartition, SourceKind, Topology};
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ColumnOrigin;
@@ -73,6 +74,39 @@ impl ReadOrder<'_> {
     }
 }
 
+/// The records of a table in a run, which are decoded when a query reads them.
+pub(crate) struct TableRecords<'a> {
+    pub(crate) table: &'a Table,
+    pub(crate) partitions: Vec<&'a ReadPartition<'a>>,
+    pub(crate) gaps: &'a InputGaps,
+    pub(crate) in_order: bool,
+    pub(crate) decoded: OnceCell<Outcome<TableInput>>,
+}
+
+impl TableRecords<'_> {
+    pub(crate) fn count(&self) -> usize {
+        self.partitions.iter().map(|partition| partition.log.len() as usize).sum()
+    }
+
+    pub(crate) fn all(&self) -> Outcome<&TableInput> {
+        self.decoded.get_or_init(|| self.decode(&mut |_| {})).as_ref().map_err(Clone::clone)
+    }
+
+    /// Returns the changes that `drain` has left, which is called after each record.
+    pub(crate) fn decode(&self, drain: &mut dyn FnMut(&mut TableInput)) -> Outcome<TableInput> {
+        let mut input = TableInput { in_order: self.in_order, ..TableInput::default() };
+        for partition in &self.partitions {
+            for (record, offset) in partition.log.records().zip(0..) {
+                let position = Root::new(partition.in_topic, offset);
+                let removal = self.gaps.removal(&self.table.name, position);
+                input.push_unless_unread(self.table, &record, position, removal)?;
+                drain(&mut input);
+            }
+        }
+        Ok(input)
+    }
+}
+
 /// Returns the columns by which a retraction finds its row. It can have its own metadata.
 pub(crate) fn physical_columns(table: &Table) -> Vec<usize> {
     let columns = &table.description.columns;
@@ -97,7 +131,7 @@ impl TableInput {
         Ok(())
     }
 
-    pub(crate) fn push_unless_unread(
+    fn push_unless_unread(
         &mut self,
         table: &Table,
         record: &Record,

@@ -146,7 +146,7 @@ impl Context<'_> {
         let count = match &relation.operator {
             Operator::Table(at) => {
                 let adds_old_rows = self.insert?.settings.normalizes(&self.database.tables[*at]);
-                self.database.inputs[*at].changes.len() as u64 * if adds_old_rows { 2 } else { 1 }
+                self.database.inputs.change_count(*at) as u64 * if adds_old_rows { 2 } else { 1 }
             }
             Operator::Values(rows) => rows.len() as u64,
             Operator::Step(Step::Windows(_, windows)) => {

@@ -11,7 +11,7 @@ use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
 use crate::meaning::{ClockRange, NoMeaning};
-use crate::table_input::TableInput;
+use crate::table_input::{TableInput, TableRecords};
 
 /// Maximum number of lines that a join or a window function may return.
 const MAX_LINES: usize = 2_000_000;
@@ -37,7 +37,7 @@ pub(super) fn can_wait(due: Option<i64>, watermark: Option<i64>) -> bool {
 
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
-    pub(super) inputs: &'a [TableInput],
+    pub(super) inputs: Inputs<'a>,
     pub(super) clock: Option<ClockRange>,
     /// A watermark that all operators have reached, unless they have got the final one.
     pub(super) watermark: Option<i64>,
@@ -45,10 +45,31 @@ pub(super) struct Database<'a> {
     ties: std::cell::Cell<u64>,
 }
 
+/// The input of each table.
+#[derive(Clone, Copy)]
+pub(super) enum Inputs<'a> {
+    Decoded(&'a [TableInput]),
+    Records(&'a [TableRecords<'a>]),
+}
+
+impl<'a> Inputs<'a> {
+    pub(super) fn of(self, table: usize) -> Evaluated<&'a TableInput> {
+        match self {
+            Inputs::Decoded(inputs) => Ok(&inputs[table]),
+            Inputs::Records(records) => Ok(records[table].all()?),
+        }
+    }
+
+    /// Returns 0 if a record does not fit the table, which fails the query where it is read.
+    pub(super) fn change_count(self, table: usize) -> usize {
+        self.of(table).map_or(0, |input| input.changes.len())
+    }
+}
+
 impl<'a> Database<'a> {
     pub(super) fn new(
         tables: &'a [Table],
-        inputs: &'a [TableInput],
+        inputs: Inputs<'a>,
         clock: Option<ClockRange>,
     ) -> Self {
         Database { tables, inputs, clock, watermark: None, event_time_calls: &[], ties: 0.into() }

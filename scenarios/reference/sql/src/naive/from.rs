@@ -93,18 +93,23 @@ impl Context<'_> {
                 grid.project(&self.formulas(&values, &name.location), Scope::new(columns, None));
                 Ok(grid)
             }
-            _ => Ok(self.reader(name)?.read()),
+            _ => TableReader::scan(*self, self.table_index(name)?, &name.location),
         }
     }
 
     pub(super) fn reader<'r>(&'r self, name: &'r Ident) -> Evaluated<TableReader<'r>> {
+        let index = self.table_index(name)?;
+        Ok(TableReader::new(*self, index, self.database.inputs.of(index)?, &name.location))
+    }
+
+    fn table_index(&self, name: &Ident) -> Evaluated<usize> {
         let index = match self.written.sources.get(&name.location.start) {
             Some(WrittenSource::Table(at)) => Some(*at),
             Some(WrittenSource::View(..) | WrittenSource::Materialized(..)) => None,
             None => self.database.tables.iter().rposition(|table| table.name == name.name),
         };
         match index {
-            Some(index) => Ok(TableReader::new(*self, index, &name.location)),
+            Some(index) => Ok(index),
             None => unsupported(
                 &name.location,
                 &format!("`{}` is no table", name.name),

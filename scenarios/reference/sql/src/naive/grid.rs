@@ -6,7 +6,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::Ident;
 
 use super::formula::{Formula, all_hold, eval_all};
-use crate::cell::Cell;
+use crate::cell::{Cell, NULL};
 use crate::line::{Line, Truth};
 
 #[derive(Clone, Debug, Default)]
@@ -59,8 +59,12 @@ impl Grid {
 
     /// Appends a column without a name, and returns its index.
     pub(super) fn append(&mut self, ty: SqlType, mut cell: impl FnMut(&Line) -> Cell) -> usize {
+        let width = self.width();
         for line in &mut self.lines {
-            line.cells.reserve_exact(1);
+            // The columns of pending windows have no cells yet.
+            let missing = width.saturating_sub(line.cells.len());
+            line.cells.reserve_exact(missing + 1);
+            line.cells.extend(std::iter::repeat_n(NULL, missing));
             line.cells.push(cell(line));
         }
         self.declare(ty)

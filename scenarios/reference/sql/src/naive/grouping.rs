@@ -244,7 +244,8 @@ impl Grouping<'_> {
     /// Widens the rounding of sums to all numbers that can ever have been in them.
     fn allow_for_retractions(&mut self, block: &SelectBlock<'_>) {
         let context = &self.context;
-        let changes: usize = context.database.inputs.iter().map(|input| input.changes.len()).sum();
+        let tables = 0..context.database.tables.len();
+let changes = || tables.clone().map(|at| context.database.inputs.change_count(at)).sum::<usize>();
         for aggregator in self.aggregators.iter_mut().filter(|call| call.is_rounded()) {
             let argument = &aggregator.argument;
             let has_argument = |grid: &&Grid| argument.columns.iter().all(|at| *at < grid.width());
@@ -257,7 +258,7 @@ impl Grouping<'_> {
                 traffic.add(cell, argument.ty());
             }
             // Each change of the input can retract and add each line.
-            traffic.operations *= 2.0 * (changes + 1) as f64;
+            traffic.operations *= 2.0 * (changes() + 1) as f64;
             aggregator.rounding = Rounding::WithRetractions(traffic);
         }
     }
@@ -276,22 +277,21 @@ impl Grouping<'_> {
     }
 
     fn of_set(&self, set: &[usize], lines: Vec<Line>, windows: Option<&FixedWindows>) -> Vec<Line> {
-        let key = Vec::from_iter(set.iter().map(|at| self.key_columns[*at]));
+        let mut filled = set.to_vec();
+        filled.retain(|at| windows.is_none_or(|it| !it.columns.contains(&self.key_columns[*at])));
+        let key = Vec::from_iter(filled.iter().map(|at| self.key_columns[*at]));
         if set.is_empty() && self.empty_input == EmptyInput::OneRow {
             return vec![self.group_line(
-                set,
-                Line::default(),
+set, &filled, Line::default(),
                 &self.aggregate(&lines, None, EmptyInput::OneRow),
             )];
         }
         let mut groups = Vec::new();
-        let mut filled = key.clone();
-        filled.retain(|at| windows.is_none_or(|windows| !windows.columns.contains(at)));
-        for Part { mut lines, mixed } in partition(lines, &filled) {
+        for Part { mut lines, mixed } in partition(lines, &key) {
             let of_lines = |lines: &[Line]| {
                 let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
                 let keys = distinct_keys(lines, mixed.as_ref(), &key);
-                Vec::from_iter(keys.into_iter().map(|key| self.group_line(set, key, &results)))
+                Vec::from_iter(keys.into_iter().map(|key| self.group_line(set, &filled, key, &results)))
             };
             let Some(windows) = windows else {
                 groups.extend(of_lines(&lines));
@@ -357,10 +357,11 @@ impl Grouping<'_> {
         self.aggregators.iter().map(result).collect()
     }
 
-    /// `key` has the cells of the keys in `set`. The other keys are null.
-    fn group_line(&self, set: &[usize], key: Line, results: &[Cell]) -> Line {
-        let mut cells = vec![NULL; self.key_columns.len()];
-        set.iter().zip(key.cells).for_each(|(at, cell)| cells[*at] = cell);
+    /// `key` has the cells of the keys in `filled`, a part of `set`. The other keys are null.
+    fn group_line(&self, set: &[usize], filled: &[usize], key: Line, results: &[Cell]) -> Line {
+        let mut cells = Vec::with_capacity(self.key_columns.len() + results.len());
+        cells.resize(self.key_columns.len(), NULL);
+        filled.iter().zip(key.cells).for_each(|(at, cell)| cells[*at] = cell);
         cells.extend_from_slice(results);
         for keys in &self.masks {
             let mask =

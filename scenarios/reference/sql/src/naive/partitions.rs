@@ -30,17 +30,22 @@ pub(super) fn by_equal_cells(lines: Vec<Line>, columns: &[usize]) -> Vec<Vec<Lin
     if columns.is_empty() && !lines.is_empty() {
         return vec![lines];
     }
-    let mut groups = BTreeMap::<Vec<Cell>, Vec<Line>>::new();
-    let mut key = Vec::new();
-    for line in lines {
+    let mut numbers = BTreeMap::<Vec<Cell>, usize>::new();
+    let (mut key, mut sizes) = (Vec::new(), Vec::new());
+    let by_line = Vec::from_iter(lines.iter().map(|line| {
         key.clear();
         key.extend(columns.iter().map(|at| line.cells[*at].clone()));
-        match groups.get_mut(&key) {
-            Some(group) => group.push(line),
-            None => _ = groups.insert(key.clone(), vec![line]),
+        let number = numbers.get(&key).copied().unwrap_or(sizes.len());
+        if number == sizes.len() {
+            numbers.insert(key.clone(), number);
+            sizes.push(0);
         }
-    }
-    groups.into_values().collect()
+        sizes[number] += 1;
+        number
+    }));
+    let mut groups = Vec::from_iter(sizes.into_iter().map(Vec::with_capacity));
+    lines.into_iter().zip(by_line).for_each(|(line, number)| groups[number].push(line));
+    numbers.into_values().map(|number| std::mem::take(&mut groups[number])).collect()
 }
 
 /// Separates the lines whose ranges in a column do not overlap.

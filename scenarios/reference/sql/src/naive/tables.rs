@@ -11,7 +11,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_syntax::TextRange;
 
-use super::context::{Context, Moment, can_wait};
+use super::context::{Context, Evaluated, Inputs, Moment, can_wait};
 use super::formula::{Formula, clock_reading};
 use super::grid::Grid;
 use crate::cell::{Cell, OpenCause, Origin};
@@ -20,12 +20,16 @@ use crate::table_input::{InputChange, TableInput, physical_columns};
 
 /// The end of a validity that no change ends.
 pub(super) const FOREVER: i64 = i64::MAX;
+/// Number of inserts that are decoded before they become lines.
+const CHUNK: usize = 256;
 
 /// Its methods refer to changes by their index.
 pub(super) struct TableReader<'a> {
     context: Context<'a>,
     table: &'a Table,
     changes: &'a [InputChange],
+    /// Number of changes of the table before these.
+    earlier: usize,
     in_order: bool,
     /// Whether `TO_CHANGELOG` can turn the old rows of change events into inserts.
     shows_retractions: bool,
@@ -39,9 +43,35 @@ pub(super) struct TableReader<'a> {
 }
 
 impl<'a> TableReader<'a> {
-    pub(super) fn new(context: Context<'a>, index: usize, location: &'a TextRange) -> Self {
+    /// Reads a table. Inserts do not depend on each other, and need not be kept as changes, too.
+    pub(super) fn scan(context: Context<'a>, index: usize, location: &TextRange) -> Evaluated<Grid> {
+        let (table, inputs) = (&context.database.tables[index], context.database.inputs);
+        let read = |input: &TableInput, earlier| {
+            TableReader { earlier, ..TableReader::new(context, index, input, location) }.read()
+        };
+        let is_plain = table.mode == ChangelogMode::Insert
+            && context.moment == Moment::End
+            && context.insert.is_some_and(|insert| !insert.settings.normalizes(table));
+        let records = match inputs {
+            Inputs::Records(records) if is_plain => &records[index],
+            _ => return Ok(read(inputs.of(index)?, 0)),
+        };
+        let mut lines = Vec::with_capacity(records.count());
+        let rest = records.decode(&mut |input| {
+            if input.changes.len() >= CHUNK {
+                lines.extend(read(input, lines.len()).lines);
+                input.changes.clear();
+                input.uncertain.clear();
+            }
+        })?;
+        let mut grid = read(&rest, lines.len());
+        lines.append(&mut grid.lines);
+        Ok(Grid { lines, ..grid })
+    }
+
+    pub(super) fn new(context: Context<'a>, index: usize, input: &'a TableInput, location: &'a TextRange) -> Self {
         let table = &context.database.tables[index];
-        let TableInput { changes, in_order, uncertain, .. } = &context.database.inputs[index];
+        let TableInput { changes, in_order, uncertain, .. } = input;
         let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
         // Initial rows are computed before the run.
         let clock = context.database.clock.filter(|_| table.initial.is_none());
@@ -61,6 +91,7 @@ impl<'a> TableReader<'a> {
             context,
             table,
             changes,
+            earlier: 0,
             in_order: *in_order,
             shows_retractions: table.mode == ChangelogMode::All
                 && context.insert.is_some_and(|insert| is_below_changelog(&insert.relation, index)),
@@ -71,7 +102,7 @@ impl<'a> TableReader<'a> {
         }
     }
 
-    pub(super) fn read(&self) -> Grid {
+    fn read(&self) -> Grid {
         let has_upserts =
             self.context.insert.is_some_and(|insert| insert.settings.normalizes(self.table));
         self.grid(match self.context.moment {
@@ -166,7 +197,7 @@ impl<'a> TableReader<'a> {
     }
 
     fn arrival(&self, at: usize) -> Arrival {
-        let (InputChange { step, partition, .. }, number) = (&self.changes[at], at as u32);
+        let (InputChange { step, partition, .. }, number) = (&self.changes[at], (self.earlier + at) as u32);
         match step {
             Some(step) => Arrival { lane: Lane::Steps, number: *step as u32 },
             None if self.in_order => Arrival { lane: Lane::Partition(partition.0), number },

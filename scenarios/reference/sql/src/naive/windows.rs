@@ -52,7 +52,7 @@ impl Closing {
 /// A grid whose lines may still have to be copied into their windows. An aggregate needs no copies.
 pub(super) struct Windowed {
     pub(super) grid: Grid,
-    /// If present, its columns are null so far.
+    /// If present, its columns are null so far, or missing at the end of the lines.
     pub(super) pending: Option<FixedWindows>,
 }
 
@@ -110,6 +110,7 @@ impl FixedWindows {
     fn copies(&self, line: &Line) -> Vec<Line> {
         let copy = |window: [Cell; 3]| {
             let mut copy = line.clone();
+            copy.cells.resize(line.cells.len().max(self.columns.end), NULL);
             copy.cells[self.columns.clone()].clone_from_slice(&window);
             self.doubt_if_open(copy, &window)
         };
@@ -134,7 +135,12 @@ impl FixedWindows {
         lines.sort_by_cached_key(|line| self.local_time(line));
         let times = Vec::from_iter(lines.iter().filter_map(|line| self.local_time(line)));
         let mut windows = BTreeSet::new();
+        let mut latest = None;
         for time in &times {
+            let own = self.around(*time).next();
+            if std::mem::replace(&mut latest, own) == own {
+                continue;
+            }
             // An earlier line in one of these windows is in the remaining ones, too.
             self.around(*time).find(|window| !windows.insert(*window));
         }
@@ -219,10 +225,6 @@ impl Context<'_> {
             location,
         };
         declare_window(&mut grid, time);
-        for line in &mut grid.lines {
-            line.cells.reserve_exact(3);
-            line.cells.extend([NULL; 3]);
-        }
         Ok(Windowed { grid, pending: Some(windows) })
     }
 

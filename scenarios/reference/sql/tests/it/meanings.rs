@@ -3,6 +3,7 @@
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
@@ -11,7 +12,7 @@ use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_reference::meaning::{Meaning, NoMeaning, Row, RowCounts};
 use stormglass_sql_reference::naive::SinkQuery;
 use stormglass_sql_reference::schedule::{InputStep, Schedule, StepRecord};
-use stormglass_sql_reference::table_input::TableInput;
+use stormglass_sql_reference::table_input::{ReadOrder, TableInput};
 
 const TABLES: &str = "
 CREATE TABLE t (id INT, k INT, v INT, d DOUBLE, s STRING, ms BIGINT, part AS MOD(id, 2),
@@ -106,6 +107,20 @@ fn the_shortcut_for_exact_lines_changes_no_aggregate() {
             });
             assert_eq!(short, general, "{from}, seed {seed}");
         }
+    }
+}
+
+#[test]
+fn inserts_that_are_decoded_in_chunks_keep_their_order() {
+    let planned =
+        plan("SELECT id, k FROM t QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY pt DESC) = 1");
+    for count in [0, 511, 513, 1_100] {
+        let mut steps = random_records(&mut Dice::new(count, &[]), count);
+        steps.retain(|step| step.table == "t" && step.position.partition() == Partition(0));
+        let records = Vec::from_iter(steps.iter().map(|step| step.record.clone()));
+        let query = SinkQuery::new(&planned, &planned.sinks[0]);
+        let read = query.meaning_of_run(&[ReadPartition::only("t", records)], ReadOrder::ByPartition);
+        assert_eq!(read.unwrap().rows(), meaning(&planned, &steps).unwrap().rows(), "{count}");
     }
 }
 
