@@ -182,26 +182,42 @@ impl Summary {
     }
 
     pub(crate) fn add(&mut self, calls: Calls<'_>, row: &[Value]) -> Outcome {
-        if self.rows == 0 {
-            self.by_call = vec![(0, Value::Null); calls.list.len()];
-        }
-        self.rows += 1;
-        let pairs = calls.list.iter().zip(&mut self.by_call);
-        for (call, (count, best)) in pairs.filter(|(call, _)| Summary::covers(call)) {
-            let argument = argument_of(call, row)?.filter(|it| it.value != Value::Null);
-            let Some(Typed { value, ty }) = argument else { continue };
-            *count += 1;
-            let is_best = match call.function {
-                Aggregate::Count => false,
-                _ if *count == 1 => true,
-                Aggregate::Minimum => cast::compare(&value, best, ty).is_lt(),
-                _ => cast::compare(&value, best, ty).is_gt(),
-            };
-            if is_best {
-                *best = value;
+        self.count(calls, 1);
+        for (at, call) in calls.list.iter().enumerate().filter(|(_, call)| Summary::covers(call)) {
+            if let Some(argument) = argument_of(call, row)?.filter(|it| it.value != Value::Null) {
+                self.add_values(at, call, 1, &argument.value);
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn merge(&mut self, calls: Calls<'_>, other: &Summary) {
+        self.count(calls, other.rows);
+        for (at, (count, best)) in other.by_call.iter().enumerate().filter(|(_, it)| it.0 > 0) {
+            self.add_values(at, &calls.list[at], *count, best);
+        }
+    }
+
+    fn count(&mut self, calls: Calls<'_>, rows: i64) {
+        if self.rows == 0 {
+            self.by_call = vec![(0, Value::Null); calls.list.len()];
+        }
+        self.rows += rows;
+    }
+
+    /// Adds a number of values to a call, of which `value` is the best.
+    fn add_values(&mut self, at: usize, call: &AggregateCall, number: i64, value: &Value) {
+        let (count, best) = &mut self.by_call[at];
+        let is_best = match call.function {
+            Aggregate::Count => false,
+            _ if *count == 0 => true,
+            Aggregate::Minimum => cast::compare(value, best, call.args[0].ty).is_lt(),
+            _ => cast::compare(value, best, call.args[0].ty).is_gt(),
+        };
+        *count += number;
+        if is_best {
+            best.clone_from(value);
+        }
     }
 }
 

@@ -25,6 +25,9 @@ use crate::model::{Expectation, Incoming, Model};
 pub(crate) mod clock;
 pub(crate) mod sessions;
 
+/// Number of summaries up to which a window merges them anew, and keeps nothing for the next.
+const MAX_MERGED: usize = 16;
+
 /// Returns the end of the first window of an input row.
 fn first_end(aggregate: &SliceAggregate, row: &[Value]) -> i64 {
     row[aggregate.slicing.end_column].as_int().unwrap_or(0)
@@ -161,6 +164,22 @@ impl MovingWindow {
 }
 
 impl Overlapping {
+    /// Returns the aggregate of the inputs up to `end`, if these are a few summaries.
+    fn merged_until(&self, calls: Calls<'_>, end: i64) -> Outcome<Option<Group>> {
+        if self.window.is_some() || self.inputs.len() > MAX_MERGED {
+            return Ok(None);
+        }
+        let (mut all, mut group) = (Summary::default(), Group::default());
+        for (_, inputs) in self.inputs.range(..=end) {
+            match &inputs.summary {
+                Some(summary) if inputs.changes.is_empty() => all.merge(calls, summary),
+                _ => return Ok(None),
+            }
+        }
+        group.add_summary(calls, &all, 1)?;
+        Ok(Some(group))
+    }
+
     fn window_until(&mut self, calls: Calls<'_>, end: i64) -> Outcome<&Group> {
         self.window.take_if(|window| window.end >= end);
         let window =
@@ -255,7 +274,11 @@ impl Model for Overlapping {
     fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
         let (calls, shape) = (moving_calls(aggregate), aggregate.slicing.windows);
         while let Some(end) = self.next_end.filter(|end| closes(aggregate, *end) <= cx.watermark) {
-            let group = self.window_until(calls, end)?;
+            let merged = self.merged_until(calls, end)?;
+            let group = match &merged {
+                Some(group) => group,
+                None => self.window_until(calls, end)?,
+            };
             if group.rows != 0 {
                 // Flink adds partial sums, in an order that it does not define.
                 let observed = cx.next_observed().get(aggregate.slicing.key_bounds.len()..);
