@@ -52,7 +52,7 @@ pub(crate) struct LifeWriter<'a> {
 pub(crate) fn shortened(text: &str) -> String {
     let cut = (text.len() > MAX_TEXT).then(|| text.char_indices().nth(MAX_TEXT)).flatten();
     let shown = cut.map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…");
-    shown.replace("  ", "␣␣")
+    if shown.contains("  ") { shown.replace("  ", "␣␣") } else { shown }
 }
 
 impl<'a> LifeWriter<'a> {

@@ -143,6 +143,7 @@ impl TraceRecorder {
             && topology.sinks().all(|sink| rows(sink.id) >= TRACED_ROWS)
         {
             self.trace.full_at.get_or_insert(now);
+            self.emitters.clear();
         }
     }
 

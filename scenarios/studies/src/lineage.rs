@@ -43,7 +43,8 @@ pub struct Lineage<'a> {
     pub trace: &'a Trace,
     /// The steps that read a record, or act on a held tuple of it.
     by_record: BTreeMap<Root, Vec<usize>>,
-    children: BTreeMap<usize, Vec<usize>>,
+    /// By entry.
+    children: Vec<Vec<usize>>,
     by_key: BTreeMap<(ComponentId, &'a [Value]), KeyHistory>,
     /// The steps of bolts that have only operator state.
     by_task: BTreeMap<TaskId, KeyHistory>,
@@ -64,14 +65,15 @@ fn after(list: &[usize], index: usize) -> &[usize] {
 
 impl<'a> Lineage<'a> {
     pub fn new(trace: &'a Trace) -> Lineage<'a> {
-        let (by_record, children, by_key, by_task, holding, observed, outputs) = Default::default();
+        let children = vec![Vec::new(); trace.entries.len()];
+        let (by_record, by_key, by_task, holding, observed, outputs) = Default::default();
         let mut lineage =
             Lineage { trace, by_record, children, by_key, by_task, holding, observed, outputs };
         for (index, entry) in trace.entries.iter().enumerate() {
             match &entry.event {
                 TraceEvent::Step(step, parent) => lineage.add_step(index, step, *parent),
                 // An error directly follows the step that reported it.
-                TraceEvent::Error(_) => lineage.children.entry(index - 1).or_default().push(index),
+                TraceEvent::Error(_) => lineage.children[index - 1].push(index),
                 TraceEvent::Observed(observation) => {
                     if let Some(concern) = Concern::of(observation) {
                         lineage.observed.entry(concern).or_default().push(index);
@@ -95,7 +97,7 @@ impl<'a> Lineage<'a> {
             self.by_task.entry(step.task).or_default().push(index, step);
         }
         if let Some(parent) = parent {
-            self.children.entry(parent).or_default().push(index);
+            self.children[parent].push(index);
         }
         if let Some(key) = &step.key {
             self.by_key.entry((component.id, key)).or_default().push(index, step);
@@ -149,7 +151,7 @@ impl<'a> Lineage<'a> {
 
     /// Whether a step has emitted a tuple for a subscriber, and no task has executed any.
     pub fn is_cut_off(&self, index: usize) -> bool {
-        !self.children.contains_key(&index)
+        self.children[index].is_empty()
             && self.trace.full_at.is_none()
             && self.trace.step(index).is_some_and(|step| {
                 let mut readers = self.trace.topology.subscribers(self.component(step).id);
@@ -217,7 +219,7 @@ impl<'a> Lineage<'a> {
         let mut visited = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
         while let Some(index) = open.pop_first() {
             visited.insert(index);
-            open.extend(listed(&self.children, &index));
+            open.extend(&self.children[index]);
         }
         visited
     }
@@ -306,10 +308,10 @@ impl<'a> Lineage<'a> {
                     step.held_roots().all(|root| root != child.root()) || is_followed(child.root())
                 })
             };
-            open.extend(listed(&self.children, &index).iter().filter(is_own));
+            open.extend(self.children[index].iter().filter(is_own));
             let Some(history) = self.history(index) else { continue };
             for later in history.results_of(self.trace, index) {
-                let results = listed(&self.children, &later);
+                let results = &self.children[later];
                 let includes_tuple = |at: &&usize| history.is_in(self.trace, index, later, **at);
                 let own = Vec::from_iter(results.iter().take(MAX_RESULTS).filter(includes_tuple));
                 if results.is_empty() || !own.is_empty() {
@@ -374,7 +376,7 @@ impl<'a> Lineage<'a> {
         let place =
             |at: &usize| self.trace.step(*at).map(|step| (self.component(step).id, &step.key));
         let places = BTreeSet::from_iter(steps.iter().map(place));
-        let children = steps.iter().flat_map(|at| listed(&self.children, at));
+        let children = steps.iter().flat_map(|at| &self.children[*at]);
         steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at))).copied()));
     }
 

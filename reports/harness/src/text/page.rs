@@ -265,7 +265,7 @@ pub fn escaped(text: &str) -> String {
 
 /// Escapes control characters, so that untrusted text is safe to print on a terminal.
 pub fn printable(text: &str) -> String {
-    if !text.contains(char::is_control) {
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return text.to_string();
     }
     let shown = |c: char| match c.is_control() && !"\n\t".contains(c) {

@@ -67,11 +67,7 @@ impl<'a> Inputs<'a> {
 }
 
 impl<'a> Database<'a> {
-    pub(super) fn new(
-        tables: &'a [Table],
-        inputs: Inputs<'a>,
-        clock: Option<ClockRange>,
-    ) -> Self {
+    pub(super) fn new(tables: &'a [Table], inputs: Inputs<'a>, clock: Option<ClockRange>) -> Self {
         Database { tables, inputs, clock, watermark: None, event_time_calls: &[], ties: 0.into() }
     }
 

@@ -245,7 +245,8 @@ impl Grouping<'_> {
     fn allow_for_retractions(&mut self, block: &SelectBlock<'_>) {
         let context = &self.context;
         let tables = 0..context.database.tables.len();
-let changes = || tables.clone().map(|at| context.database.inputs.change_count(at)).sum::<usize>();
+        let changes =
+            || tables.clone().map(|at| context.database.inputs.change_count(at)).sum::<usize>();
         for aggregator in self.aggregators.iter_mut().filter(|call| call.is_rounded()) {
             let argument = &aggregator.argument;
             let has_argument = |grid: &&Grid| argument.columns.iter().all(|at| *at < grid.width());
@@ -282,7 +283,9 @@ let changes = || tables.clone().map(|at| context.database.inputs.change_count(at
         let key = Vec::from_iter(filled.iter().map(|at| self.key_columns[*at]));
         if set.is_empty() && self.empty_input == EmptyInput::OneRow {
             return vec![self.group_line(
-set, &filled, Line::default(),
+                set,
+                &filled,
+                Line::default(),
                 &self.aggregate(&lines, None, EmptyInput::OneRow),
             )];
         }
@@ -291,7 +294,9 @@ set, &filled, Line::default(),
             let of_lines = |lines: &[Line]| {
                 let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
                 let keys = distinct_keys(lines, mixed.as_ref(), &key);
-                Vec::from_iter(keys.into_iter().map(|key| self.group_line(set, &filled, key, &results)))
+                Vec::from_iter(
+                    keys.into_iter().map(|key| self.group_line(set, &filled, key, &results)),
+                )
             };
             let Some(windows) = windows else {
                 groups.extend(of_lines(&lines));

@@ -44,7 +44,11 @@ pub(super) struct TableReader<'a> {
 
 impl<'a> TableReader<'a> {
     /// Reads a table. Inserts do not depend on each other, and need not be kept as changes, too.
-    pub(super) fn scan(context: Context<'a>, index: usize, location: &TextRange) -> Evaluated<Grid> {
+    pub(super) fn scan(
+        context: Context<'a>,
+        index: usize,
+        location: &TextRange,
+    ) -> Evaluated<Grid> {
         let (table, inputs) = (&context.database.tables[index], context.database.inputs);
         let read = |input: &TableInput, earlier| {
             TableReader { earlier, ..TableReader::new(context, index, input, location) }.read()
@@ -69,7 +73,12 @@ impl<'a> TableReader<'a> {
         Ok(Grid { lines, ..grid })
     }
 
-    pub(super) fn new(context: Context<'a>, index: usize, input: &'a TableInput, location: &'a TextRange) -> Self {
+    pub(super) fn new(
+        context: Context<'a>,
+        index: usize,
+        input: &'a TableInput,
+        location: &'a TextRange,
+    ) -> Self {
         let table = &context.database.tables[index];
         let TableInput { changes, in_order, uncertain, .. } = input;
         let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
@@ -197,7 +206,8 @@ impl<'a> TableReader<'a> {
     }
 
     fn arrival(&self, at: usize) -> Arrival {
-        let (InputChange { step, partition, .. }, number) = (&self.changes[at], (self.earlier + at) as u32);
+        let (InputChange { step, partition, .. }, number) =
+            (&self.changes[at], (self.earlier + at) as u32);
         match step {
             Some(step) => Arrival { lane: Lane::Steps, number: *step as u32 },
             None if self.in_order => Arrival { lane: Lane::Partition(partition.0), number },

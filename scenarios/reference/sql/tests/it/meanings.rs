@@ -119,7 +119,8 @@ fn inserts_that_are_decoded_in_chunks_keep_their_order() {
         steps.retain(|step| step.table == "t" && step.position.partition() == Partition(0));
         let records = Vec::from_iter(steps.iter().map(|step| step.record.clone()));
         let query = SinkQuery::new(&planned, &planned.sinks[0]);
-        let read = query.meaning_of_run(&[ReadPartition::only("t", records)], ReadOrder::ByPartition);
+        let read =
+            query.meaning_of_run(&[ReadPartition::only("t", records)], ReadOrder::ByPartition);
         assert_eq!(read.unwrap().rows(), meaning(&planned, &steps).unwrap().rows(), "{count}");
     }
 }
