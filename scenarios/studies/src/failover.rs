@@ -405,7 +405,7 @@ impl<'a> FailoverStudy<'a> {
             Ok(steady) => self.worst_outage(steady)?,
             Err(why) => Err(*why),
         };
-        let topology = self.topology(&scenario)?;
+        let topology = self.setup(&scenario)?.topology.clone();
         Ok(TriedSettings {
             scenario,
             topology,
