@@ -646,7 +646,7 @@ impl RunObserver {
             self.last_executed = Some((*task, *root, at.event));
             // A hosted task also executes for each checkpoint, so its calls count instead.
             if self.host.is_none() || !self.topology.component_of(*task).is_hosted() {
-                self.activity.on_work(at.time);
+                self.activity.on_executed(at.time, *task);
             }
         }
         self.counts[EventKind::Executed as usize] += batch.len() as u64;
@@ -684,6 +684,9 @@ impl RunObserver {
     /// Handles a task's snapshot, source position or checkpoint acknowledgement.
     #[inline(never)]
     fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        if let Observation::Cut { task, .. } = observation {
+            self.activity.on_snapshot(*task);
+        }
         if let Some(rows) = &mut self.rows {
             rows.on_observation(at.time, observation);
         }

@@ -379,14 +379,20 @@ impl Run {
         self.for_each_job(&mut |run| {
             period = run.quiet_period().zip(period).map(|(own, all)| all.shared_with(own))
         });
-        let Some(mut end) = period.and_then(|period| period.end(now)) else { return };
+        let Some(period) = period else { return };
+        let Some(limit) = period.end(now) else { return };
         let Some(timers) = self.first.cluster.world.idle_timers() else {
             self.skip_retry = quiet::retry_time(now);
             return;
         };
-        self.for_each_job(&mut |run| end = end.min(run.quiet.next_deadline(&timers, &run.cluster)));
+        let mut deadline = Instant::FAR;
+        self.for_each_job(&mut |run| {
+            deadline = deadline.min(run.quiet.next_deadline(&timers, &run.cluster))
+        });
+        let end = limit.min(deadline);
         let Some(length) = quiet::skip_length(now, end).filter(|_| !self.is_over()) else { return };
-        self.for_each_job(&mut |run| run.skip_until(now + length, &timers));
+        let empty_until = period.empty_until(now + length, deadline);
+        self.for_each_job(&mut |run| run.skip_until(now + length, empty_until, &timers));
         self.next_sample = now + length;
         self.limits.skipped += length;
     }

@@ -1,7 +1,8 @@
 //! Tracks whether a job does more than its routine. A rehearsal sees the same as a judged run.
 
-use stormglass_api::ids::CheckpointId;
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
+use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub(crate) struct Activity {
     pub(crate) idle_checkpoints: u64,
     /// First checkpoint that has begun since then.
     first_idle: Option<CheckpointId>,
+    /// If snapshots are tracked: the tasks that have taken one since that checkpoint began.
+    snapshots: Option<SortedSet<TaskId>>,
 }
 
 impl Activity {
@@ -25,10 +28,31 @@ impl Activity {
         (self.worked_at, self.idle_checkpoints, self.first_idle) = (now, 0, None);
     }
 
+    /// Lets a checkpoint cover the executions between its trigger and the snapshots of their tasks.
+    /// No checkpoint may be in progress.
+    pub(crate) fn track_snapshots(&mut self) {
+        self.snapshots.get_or_insert_with(SortedSet::new);
+    }
+
+    pub(super) fn on_snapshot(&mut self, task: TaskId) {
+        self.snapshots.iter_mut().for_each(|tasks| _ = tasks.insert(task));
+    }
+
+    #[inline]
+    pub(super) fn on_executed(&mut self, now: Instant, task: TaskId) {
+        match &self.snapshots {
+            Some(tasks) if self.idle_checkpoints == 0 && !tasks.contains(&task) => {
+                self.worked_at = now
+            }
+            _ => self.on_work(now),
+        }
+    }
+
     pub(super) fn on_observation(&mut self, now: Instant, observation: &Observation) {
         match *observation {
-            Observation::CheckpointTriggered { checkpoint, .. } => {
-                self.first_idle.get_or_insert(checkpoint);
+            Observation::CheckpointTriggered { checkpoint, .. } if self.first_idle.is_none() => {
+                self.first_idle = Some(checkpoint);
+                self.snapshots.iter_mut().for_each(SortedSet::clear);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } if !kind.is_savepoint() => {
                 self.idle_checkpoints +=

@@ -339,8 +339,8 @@ fn runnable_tasks(
         for (task, _) in idle {
             let component = cluster.setup.topology.component_of(task);
             let is_source = matches!(component.kind, ComponentKind::Spout(_));
-            let medium =
-                cluster.setup.scenario.place_of(Partition(component.partitions.start)).medium;
+            let partition = is_source.then_some(Partition(component.partitions.start));
+            let medium = partition.and_then(|first| cluster.setup.scenario.place_of(first).medium);
             // Only a queue knows which source gets the next record, and only the name node or a
             // named service knows which records are readable.
             let is_lag_unknown =
@@ -378,7 +378,8 @@ fn runnable_tasks(
 }
 
 fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
-    cluster.workers().find_map(|(node, worker)| {
+    let mut holders = cluster.workers().filter(|(node, _)| cluster.world.memory_held(*node) > 0);
+    holders.find_map(|(node, worker)| {
         Site::ALL.iter().find_map(|&site| {
             let bytes = cluster.world.memory_held_at(node, site);
             let is_leaked = bytes > 0 && !worker.needs_memory(site);

@@ -113,8 +113,13 @@ impl TopologyRun {
         self.quiet.sample(&mut self.cluster, &self.faults, &self.progress)
     }
 
-    pub(super) fn skip_until(&mut self, end: Instant, timers: &[PendingTimer]) {
-        let skip = self.quiet.skip_until(end, timers, &mut self.cluster);
+    pub(super) fn skip_until(
+        &mut self,
+        end: Instant,
+        empty_until: Instant,
+        timers: &[PendingTimer],
+    ) {
+        let skip = self.quiet.skip_until(end, empty_until, timers, &mut self.cluster);
         self.progress.on_skip(&self.cluster, skip);
         let rest_of_input =
             (Instant::ZERO + self.progress.input_duration).since(self.cluster.world.now());
@@ -122,11 +127,13 @@ impl TopologyRun {
     }
 
     pub(super) fn drain_storage_events(&mut self) {
-        for event in std::mem::take(&mut self.cluster.world.watcher_mut().storage_events) {
+        let mut events = std::mem::take(&mut self.cluster.world.watcher_mut().storage_events);
+        for event in events.drain(..) {
             if self.cluster.world.watcher().is_judging {
                 self.inspector.on_storage_event(&mut self.cluster, &self.faults, event);
             }
         }
+        self.cluster.world.watcher_mut().storage_events = events;
     }
 
     /// Whether nothing is left to wait for. A job that is not judged waits for nothing.

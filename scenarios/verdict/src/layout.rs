@@ -207,6 +207,7 @@ impl ClusterLayout {
         self.machines().filter(is_used).chain(self.shared_machines())
     }
 
+    #[inline]
     pub fn worker_machines(&self) -> std::ops::Range<u16> {
         let first = self.first_supervisor().machine.0;
         first..first + self.workers

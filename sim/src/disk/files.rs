@@ -361,9 +361,9 @@ impl Files {
 
     /// Makes all directory changes durable.
     fn commit_all(&mut self) {
-        for (change, _) in core::mem::take(&mut self.changes) {
-            self.commit(change);
-        }
+        let mut changes = core::mem::take(&mut self.changes);
+        changes.drain(..).for_each(|(change, _)| self.commit(change));
+        self.changes = changes;
         self.free_orphans();
     }
 

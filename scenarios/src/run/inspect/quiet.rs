@@ -13,7 +13,9 @@ use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_engine::node::Node;
 use stormglass_format::plan::{PlannedFault, Trigger};
-use stormglass_format::scenario::{EventKind, Medium, Phase, ProtocolKind, Scenario, TriggerEvent};
+use stormglass_format::scenario::{
+    EventKind, Medium, Phase, ProtocolKind, RecoveryMechanism, Scenario, TriggerEvent,
+};
 use stormglass_sim::node::MachineId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
@@ -37,6 +39,9 @@ const MIN_GAP: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
 /// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
 const GAPS_PER_EMPTY_CHECKPOINT: u64 = 32;
+/// Number of gaps that also simulate the empty checkpoints next to a record. From then on, it
+/// replaces [`GAPS_PER_EMPTY_CHECKPOINT`].
+const FIRST_GAPS: u64 = 256;
 /// Checkpoints after the needed ones up to an empty one. The first can still remove files.
 const UNTIL_EMPTY: u64 = 2;
 /// Time for a record to be readable after its arrival, and for a fetch to be repeated.
@@ -51,16 +56,27 @@ pub(crate) struct QuietPeriod {
     awaited: Instant,
     /// Latest end of a skip.
     limit: Instant,
+    /// Checkpoints that are due before this time are empty, even after the end of the skip.
+    empty_until: Instant,
 }
 
 impl QuietPeriod {
     pub(crate) fn before(awaited: Option<Instant>) -> Self {
         let awaited = awaited.unwrap_or(Instant::FAR);
-        QuietPeriod { awaited, limit: awaited }
+        QuietPeriod { awaited, limit: awaited, empty_until: awaited }
     }
 
     pub(crate) fn shared_with(self, other: Self) -> Self {
-        QuietPeriod { awaited: self.awaited.min(other.awaited), limit: self.limit.min(other.limit) }
+        QuietPeriod {
+            awaited: self.awaited.min(other.awaited),
+            limit: self.limit.min(other.limit),
+            empty_until: self.empty_until.min(other.empty_until),
+        }
+    }
+
+    /// Returns the time up to which a skip leaves out checkpoints, given the next deadline.
+    pub(crate) fn empty_until(self, end: Instant, deadline: Instant) -> Instant {
+        if deadline < self.awaited { end } else { end.max(self.empty_until) }
     }
 
     pub(crate) fn end(self, now: Instant) -> Option<Instant> {
@@ -98,6 +114,8 @@ pub(crate) struct QuietTime {
     calm_time: Span,
     /// Time that is simulated before and after each record.
     poll_time: Span,
+    /// The part of it in which no source waits for its next poll.
+    fetch_time: Span,
     /// Time after work or an arrival within which polls can still find a record that may lag.
     reading_time: Span,
     /// Further time within which heartbeats can lead to a new placement.
@@ -153,6 +171,7 @@ impl QuietTime {
             facts: QuietFacts { omits_lost_heartbeats: is_unreliable, ..QuietFacts::default() },
             calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
             poll_time: FETCH_TIME + poll + latency * 4,
+            fetch_time: FETCH_TIME + latency * 4,
             reading_time: SLOW_FETCH_TIME + poll * 2,
             balancing_time: balancing * u64::from(cluster.scheduler == Scheduler::Load),
             needed_checkpoints: scenario.checkpoints_per_record() + u64::from(further),
@@ -227,7 +246,20 @@ impl QuietTime {
         let waiting = own.filter(|(_, state)| state.resolved.is_none());
         let triggers = waiting.filter_map(|(fault, _)| may_fire_at(fault, active_at, cluster));
         let limit = triggers.fold(awaited.min(file_deadline).min(self.next_adaptation), Ord::min);
-        Some(QuietPeriod { awaited, limit: limit.max(now + self.poll_time) - self.poll_time })
+        let is_record_next =
+            arrival == Some(limit) && faults.next_due().is_none_or(|at| at > limit + MIN_GAP);
+        let empty_until =
+            if is_record_next && self.is_long(cluster) { limit - self.fetch_time } else { now };
+        Some(QuietPeriod {
+            awaited,
+            limit: limit.max(now + self.poll_time) - self.poll_time,
+            empty_until,
+        })
+    }
+
+    /// Whether a job with barriers is past its [`FIRST_GAPS`].
+    fn is_long(&self, cluster: &SimulatedCluster) -> bool {
+        self.gaps > FIRST_GAPS && cluster.setup.scenario.recovery == RecoveryMechanism::Checkpoints
     }
 
     /// Makes checkpoints happen when a file or partition that has received rows can time out.
@@ -255,9 +287,9 @@ impl QuietTime {
         cluster: &SimulatedCluster,
     ) -> Instant {
         let (world, now) = (&cluster.world, cluster.world.now());
-        let own = world.nodes().filter(|node| cluster.layout.contains(*node));
-        let work = own.filter_map(|node| {
-            let (at, clock) = (world.process(node)?.next_work()?, world.clock(node.machine));
+        let work = world.nodes().filter_map(|node| {
+            let at = world.process(node)?.next_work().filter(|_| cluster.layout.contains(node))?;
+            let clock = world.clock(node.machine);
             Some(clock.after(now, at.since(clock.uptime(now))))
         });
         let deadline = self.roles(timers, cluster).find(|(_, role)| *role == TimerRole::Deadline);
@@ -271,8 +303,9 @@ impl QuietTime {
         cluster: &SimulatedCluster,
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
-        let needed = self.needed_checkpoints
-            + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
+        let every = if self.is_long(cluster) { FIRST_GAPS } else { GAPS_PER_EMPTY_CHECKPOINT };
+        let needed =
+            self.needed_checkpoints + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(every));
         let mut unpublished = observer.protocols.transactions.unpublished();
         let are_checkpoints_empty = observer.activity.idle_checkpoints >= needed
             && !unpublished.any(|(task, generation, _)| {
@@ -292,11 +325,15 @@ impl QuietTime {
     pub(crate) fn skip_until(
         &mut self,
         end: Instant,
+        empty_until: Instant,
         timers: &[PendingTimer],
         cluster: &mut SimulatedCluster,
     ) -> QuietSkip {
         let mut roles = Vec::with_capacity(timers.len());
         roles.extend(self.roles(timers, cluster));
+        if self.is_long(cluster) {
+            cluster.world.watcher_mut().activity.track_snapshots();
+        }
         let (now, SimulatedCluster { world, layout, .. }) = (cluster.world.now(), cluster);
         let mut skip = QuietSkip { length: end.since(now), checkpoint_delay: Span::ZERO };
         let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
@@ -315,7 +352,7 @@ impl QuietTime {
                     period * periods_in(clock.measure(timer.at, end), period)
                 }
                 TimerRole::Checkpoint { due, period } => {
-                    checkpoints = periods_in(clock.uptime(end).since(due), period);
+                    checkpoints = periods_in(clock.uptime(empty_until).since(due), period);
                     leader_delay = period * checkpoints;
                     skip.checkpoint_delay = clock.after(now, leader_delay).since(now);
                     leader_delay
@@ -324,7 +361,8 @@ impl QuietTime {
             let until = clock.after(timer.at, delay).max(end);
             world.postpone_timer(&timer, until);
         }
-        for node in Vec::from_iter(world.nodes().filter(|node| layout.contains(*node))) {
+        for node in Vec::from_iter(world.nodes()).into_iter().filter(|node| layout.contains(*node))
+        {
             let length = world.clock(node.machine).measure(now, end);
             if let Some(process) = world.process_mut(node) {
                 process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });

@@ -85,6 +85,19 @@ fn each_mechanism_and_poller_skips() {
 }
 
 #[test]
+#[ignore = "slow: hours without skipping"]
+fn a_long_run_simulates_only_the_checkpoints_that_cover_records() {
+    let words = |count: &str| WORDS.replace("17/h", "293/h").replace("= 8", count);
+    let simulated = |run: &RunOutcome| run.checkpoints.completed - run.quiet.checkpoints;
+    for settings in ["", "checkpoint.alignment = 'unaligned'", "checkpoint.timer = 'flink'"] {
+        let [short, long] =
+            ["= 300", "= 500"].map(|count| setup_of(&(words(count) + settings), 1, true).run());
+        assert!((200..225).contains(&(simulated(&long) - simulated(&short))), "{settings}");
+        assert_holds(&assert_skips_nothing_else(&(words("= 500") + settings)));
+    }
+}
+
+#[test]
 fn timers_and_expiries_keep_their_times() {
     assert_holds(&assert_skips_nothing_else(include_str!("../../../cases/quiet-time.toml")));
 }
