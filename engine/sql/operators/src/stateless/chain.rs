@@ -402,3 +402,85 @@ pub fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use stormglass_sql_functions::dice::Dice;
+    use stormglass_sql_functions::environment::Reading;
+    use stormglass_sql_functions::expression::{AT_MOST, Operation};
+    use stormglass_sql_functions::types::Arithmetic;
+
+    use super::*;
+
+    /// A clock that counts its readings, so that results show their number and order.
+    #[derive(Default)]
+    struct CountingClock(Cell<i64>);
+
+    impl Environment for CountingClock {
+        fn now(&self) -> i64 {
+            self.0.replace(self.0.get() + 1)
+        }
+        fn random(&self) -> u64 {
+            0
+        }
+    }
+
+    fn expression(width: usize, dice: &mut Dice) -> Expression {
+        let ty = SqlType::BigInt;
+        match dice.below(7) {
+            0 => Expression::literal(7_i64, ty),
+            1 => Expression::call(Operation::Read(Reading::Now), Vec::new(), ty),
+            2 => {
+                let args = vec![expression(width, dice), expression(width, dice)];
+                Expression::call(Operation::Arithmetic(Arithmetic::Divide), args, ty)
+            }
+            _ => Expression::column(dice.below(width as u64) as usize, ty),
+        }
+    }
+
+    /// Returns a step and the width of its rows.
+    fn step(width: usize, dice: &mut Dice) -> (Step, usize) {
+        let pair = vec![expression(width, dice), expression(width, dice)];
+        let windows = WindowAssigner { size: 4, step: 2, offset: 0, is_cumulative: false, in_group_by: false, zone: None };
+        match dice.below(5) {
+            0 => (Step::Filter(Expression::predicate(AT_MOST, pair)), width),
+            1 => (Step::Windows(width - 1, windows), width + 3),
+            2 => (Step::Extend(pair), width + 2),
+            _ => (Step::Project(pair), 2),
+        }
+    }
+
+    fn one_by_one(steps: &[Step], row: &[Value], clock: &CountingClock) -> Option<Vec<Vec<Value>>> {
+        let Some((first, rest)) = steps.split_first() else { return Some(vec![row.to_vec()]) };
+        let eval = |exprs: &[Expression]| {
+            exprs.iter().map(|expr| expr.eval_in(row, clock).ok()).collect::<Option<Vec<_>>>()
+        };
+        let rows = match first {
+            Step::Project(exprs) => vec![eval(exprs)?],
+            Step::Extend(exprs) => vec![[row, &eval(exprs)?].concat()],
+            _ => Chain::new(row.len(), vec![first.clone()]).rows(row, clock).ok()?,
+        };
+        let results = rows.iter().map(|row| one_by_one(rest, row, clock));
+        Some(results.collect::<Option<Vec<_>>>()?.concat())
+    }
+
+    #[test]
+    fn fused_steps_have_the_rows_errors_and_readings_of_single_ones() {
+        for seed in 0..2_000 {
+            let (mut dice, mut width, mut steps) = (Dice::new(seed, &[]), 2, Vec::new());
+            for _ in 0..dice.below(5) {
+                let (next, after) = step(width, &mut dice);
+                steps.push(next);
+                width = after;
+            }
+            let mut chain = Chain::new(2, steps.clone());
+            let [fused, single]: [CountingClock; 2] = Default::default();
+            for row in [[9.into(), 2.into()], [Value::Null, 0.into()], [3.into(), Value::Null]] {
+                let expected = one_by_one(&steps, &row, &single);
+                assert_eq!(chain.rows(&row, &fused).ok(), expected, "{steps:?}");
+            }
+        }
+    }
+}
