@@ -242,6 +242,8 @@ impl Value {
                 encode_len(self.tag(), items.len(), out);
                 if (64..=256).contains(&items.len()) && matches!(items[0], Value::List(_)) {
                     prefetch(items.chunks(4));
+                } else if items.len() > 16 {
+                    prefetch_list(items);
                 }
                 for item in items.iter() {
                     item.encode(out);
@@ -383,32 +385,53 @@ pub fn prefetch<'a>(mut rows: impl Iterator<Item = &'a [Value]>) {
     }
 }
 
-/// Has no branch on loaded data, because a wrong guess would wait for the memory.
+/// Computes addresses and loads them in separate loops: the shorter a loop, the more of its misses
+/// overlap. No branch depends on loaded data, because a wrong guess would wait for the memory.
 fn prefetch_levels(level: &mut [&[Value]; 4 * PREFETCHED_ROWS], mut count: usize) {
-    const NO_LIST: &Vec<Value> = &Vec::new();
-    let (mut lists, mut nulls) = ([NO_LIST; 4 * PREFETCHED_ROWS], false);
+    let mut cells = [&Value::Null; 6 * PREFETCHED_ROWS];
     // Lists are searched in all cells, and then in the last two items of each.
     for searched in [usize::MAX, 2, 0] {
-        for row in &level[..count] {
-            let Some(last) = row.len().checked_sub(1) else { continue };
-            // A cache line has between two and three values.
-            let is_null = |at: usize| matches!(row[at.min(last)], Value::Null);
-            nulls ^= is_null(0) ^ is_null(2) ^ is_null(4) ^ is_null(last);
-            nulls ^= is_null(last.wrapping_sub(2)) ^ is_null(last.wrapping_sub(5));
+        for rows in level[..count].chunks(PREFETCHED_ROWS) {
+            let mut found = 0;
+            for row in rows {
+                let Some(last) = row.len().checked_sub(1) else { continue };
+                let places = [0, last, 2, last.wrapping_sub(2), 5, last.wrapping_sub(5)];
+                for (cell, at) in cells[found..found + 6].iter_mut().zip(places) {
+                    *cell = &row[at.min(last)];
+                }
+                found += places.len().min(row.len() / 2 + 1);
+            }
+            load(cells[..found].iter().copied());
         }
         let mut found = 0_usize;
         for row in &level[..count] {
             for value in &row[row.len().saturating_sub(searched)..] {
-                let list = if let Value::List(items) = value { &**items } else { NO_LIST };
-                lists[found % (4 * PREFETCHED_ROWS)] = list;
+                cells[found % (4 * PREFETCHED_ROWS)] = value;
                 found = found.wrapping_add(matches!(value, Value::List(_)).into());
             }
         }
-        count = found.min(lists.len());
-        level.iter_mut().zip(&lists[..count]).for_each(|(row, list)| *row = list.as_slice());
+        count = found.min(level.len());
+        let mut owners = 0;
+        for (row, cell) in level.iter_mut().zip(&cells[..count]) {
+            if let Value::List(items) = *cell {
+                (*row, owners) = (items.as_slice(), owners ^ Arc::strong_count(items));
+            }
+        }
+        core::hint::black_box(owners);
     }
+}
+
+/// Loads the first values of a list into the CPU cache, with overlapping misses.
+#[inline]
+pub fn prefetch_list(items: &[Value]) {
+    // A cache line has between two and three values.
+    load(items[..items.len().min(96)].as_chunks::<2>().0.iter().map(|pair| &pair[1]));
+}
+
+#[inline]
+fn load<'a>(values: impl Iterator<Item = &'a Value>) {
     // The result is meaningless, but keeps the compiler from removing the reads.
-    core::hint::black_box(nulls);
+    core::hint::black_box(values.fold(false, |odd, value| odd ^ matches!(value, Value::Null)));
 }
 
 /// Short lists that are no longer used. Unlike new memory, they are likely in the CPU cache.
@@ -449,7 +472,7 @@ impl ListPool {
 #[inline]
 pub fn needs_prefetch(rows: usize, sample: &[Value]) -> bool {
     let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
-    rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 8_192
+    rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 1_024
 }
 
 /// The fingerprint of a row of values.
@@ -478,6 +501,19 @@ pub fn rank(key: &[Value]) -> u32 {
                 | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(zero_padded)) >> 1
         }
         Some(Value::Bytes(_) | Value::List(_)) => u32::MAX,
+    }
+}
+
+/// Continues the prefix of [`rank`], for large integers and texts that begin alike.
+pub(crate) fn subrank(key: &[Value]) -> u64 {
+    match key.first() {
+        None | Some(Value::Null | Value::Bool(_)) => 0,
+        Some(Value::Int(n)) => (n ^ i64::MIN) as u64,
+        // The rank lacks one bit of the fourth byte.
+        Some(Value::Str(s)) => {
+            (3..11).fold(0, |word, at| word << 8 | u64::from(*s.as_bytes().get(at).unwrap_or(&0)))
+        }
+        Some(Value::Float(_) | Value::Bytes(_) | Value::List(_)) => u64::MAX,
     }
 }
 

@@ -15,7 +15,8 @@ use super::schema::Mapping;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};
 use crate::value::{
-    PREFETCHED_ROWS, Value, compare_keys, needs_prefetch, prefetch, push_row, rank, truncate_row,
+    PREFETCHED_ROWS, Value, compare_keys, needs_prefetch, prefetch, push_row, rank, subrank,
+    truncate_row,
 };
 
 /// Marks an unused bucket of the index.
@@ -55,8 +56,9 @@ struct GroupEntries {
 /// An entry as a part of its group's encoding.
 #[derive(Clone, Copy, Debug, Default)]
 struct Member {
-    /// The [`rank`] of the key.
+    /// The [`rank`] and the [`subrank`] of the key.
     rank: u32,
+    subrank: u64,
     /// Position of the entry, or [`REMOVED`].
     position: u32,
     /// Place and checksum in the last encoding. Valid unless the row has changed.
@@ -364,8 +366,10 @@ impl Table {
         let GroupEntries { keys, members, .. } = &mut self.groups[usize::from(entry.group)];
         *keys += 1;
         self.entries.push(Entry { member: members.len() as u32, ..entry });
+        let key = &self.values[position * self.width..][..usize::from(entry.key_len)];
         members.push(Member {
-            rank: rank(&self.values[position * self.width..][..usize::from(entry.key_len)]),
+            rank: rank(key),
+            subrank: subrank(key),
             position: position as u32,
             ..encoded
         });
@@ -478,7 +482,7 @@ impl Table {
         let mut new = core::mem::take(&mut self.spare);
         let compare = |a: &Member, b: &Member| {
             let key = |member: &Member| self.key(member.position as usize);
-            a.rank.cmp(&b.rank).then_with(|| compare_keys(key(a), key(b)))
+            (a.rank, a.subrank).cmp(&(b.rank, b.subrank)).then_with(|| compare_keys(key(a), key(b)))
         };
         new.extend_from_slice(&members[sorted..]);
         new.sort_unstable_by(compare);

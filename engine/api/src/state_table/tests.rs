@@ -390,6 +390,13 @@ proptest! {
         }
     }
 
+    #[test]
+    fn ranks_and_subranks_ascend_with_the_keys(mut keys in prop::collection::vec(keys(), 40)) {
+        keys.extend(["userb", "usesa", "user-123456z", "user-123457"].map(|key| vec![key.into()]));
+        keys.sort();
+        prop_assert!(keys.is_sorted_by_key(|key| (rank(key), crate::value::subrank(key))));
+    }
+
     /// Keys of any kind come and go between snapshots, and the groups stay sorted.
     #[test]
     fn new_keys_are_merged_among_removed_ones(

@@ -357,6 +357,9 @@ impl Accumulators {
         row: &[Value],
         adds: bool,
     ) -> Outcome {
+        if monotonic.is_empty() {
+            return self.update(states, row, adds);
+        }
         for (at, (call, state)) in self.calls.iter().zip(states).enumerate() {
             let is_monotonic = monotonic.contains(&at);
             if adds || !is_monotonic {
@@ -563,7 +566,9 @@ impl Accumulators {
     /// Appends the current result of each call to `row`.
     #[inline]
     pub fn push_results(&self, states: &[Value], row: &mut Vec<Value>) {
-        self.calls.iter().zip(states).for_each(|(call, state)| self.push_result(call, state, row));
+        for (call, state) in self.calls.iter().zip(states) {
+            self.push_result(call, state, row);
+        }
     }
 
     #[inline(always)]
@@ -571,6 +576,13 @@ impl Accumulators {
         match state {
             // An accumulator that is one integer is its own result.
             Value::Int(_) => state.push_to(row),
+            _ => self.push_derived(call, state, row),
+        }
+    }
+
+    #[inline(never)]
+    fn push_derived(&self, call: &AggregateCall, state: &Value, row: &mut Vec<Value>) {
+        match state {
             Value::List(fields) if call.distinct => row.push(self.result(call, &fields[0])),
             Value::List(fields)
                 if let (Aggregate::Sum, [Value::Int(1..), sum]) = (call.function, &fields[..]) =>
@@ -744,8 +756,7 @@ impl AggregateCall {
         match (self.sum_type(), ty) {
             _ if *sum == Value::Null => Value::Null,
             (SqlType::Decimal(_, from), _) => {
-                let (units, scale) = decimal::divide(decimal::unpack(sum), count.into());
-                cast::from_exact(units, scale + i32::from(from), ty)
+                cast::from_quotient(decimal::unpack(sum), count.into(), from.into(), ty)
             }
             (from, _) if from.is_integer() => {
                 ty.wrap(sum.as_int().unwrap_or(0).wrapping_div(count)).into()

@@ -98,12 +98,34 @@ pub fn from_float(number: f64, ty: SqlType) -> Value {
 pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) -> Value {
     let (units, scale) = (units.into(), scale.into());
     match ty {
+        SqlType::Decimal(19.., to)
+            if scale == i32::from(to)
+                && let Ok(units) = i64::try_from(units) =>
+        {
+            Value::Int(units)
+        }
         SqlType::Decimal(digits, to) => decimal::rescale(units, scale, to.into())
             .filter(|units| decimal::fits(*units, digits))
             .map_or(Value::Null, decimal::pack_wide),
         ty if scale == 0 => Value::Int(ty.wrap(units.as_i64())),
         ty => Value::Int(ty.wrap((units / decimal::pow10(scale as u8).unwrap_or(1)).as_i64())),
     }
+}
+
+/// As [`from_exact`] for `a / b` with this scale. `b` is not 0.
+pub fn from_quotient(a: i128, b: i128, scale: i32, ty: SqlType) -> Value {
+    // With operands of 64 bits, rounding to 38 digits first cannot change the result.
+    if let SqlType::Decimal(_, to) = ty
+        && let Some(factor) = u8::try_from(i32::from(to) - scale).ok().and_then(decimal::pow10)
+        && let Some(Ok(dividend)) = a.checked_mul(factor).map(|a| u64::try_from(a.unsigned_abs()))
+        && let Ok(divisor) = u64::try_from(b.unsigned_abs())
+    {
+        let (whole, rest) = (i128::from(dividend / divisor), dividend % divisor);
+        let rounded = whole + i128::from(rest >= divisor - rest);
+        return from_exact(if (a < 0) == (b < 0) { rounded } else { -rounded }, to, ty);
+    }
+    let (units, shift) = decimal::divide(a, b);
+    from_exact(units, shift + scale, ty)
 }
 
 /// Formats a double like Java's `Double.toString`.

@@ -2,22 +2,30 @@
 //!
 //! Integers, times, booleans and decimals of up to 64 bits are words. A closure gives up on a null,
 //! an overflow or an error, and the interpreter of [`Expression`] then evaluates the row.
+//!
+//! Short texts mostly come from a small set, so an expression of one such column has a memo.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, fingerprint};
 
 use crate::datetime::{DAY, MAX_TIME_MS};
 use crate::environment::Environment;
 use crate::expression::{Expression, Node, Operation, result_for};
 use crate::types::{Arithmetic, SqlType};
 
+/// Number of pairs of a text and its result in a memo.
+const MEMO_ENTRIES: usize = 64;
+
 #[derive(Clone)]
 pub struct CompiledExpression {
     source: Expression,
     code: Option<Code>,
+    /// The text column that determines the result, if there is no code.
+    memo_column: Option<usize>,
 }
 
 impl fmt::Debug for CompiledExpression {
@@ -28,7 +36,15 @@ impl fmt::Debug for CompiledExpression {
 
 impl CompiledExpression {
     pub fn new(source: Expression) -> Self {
-        CompiledExpression { code: compile(&source), source }
+        let code = compile(&source);
+        let memo_column = only_text_column(&source).filter(|_| code.is_none());
+        CompiledExpression { source, code, memo_column }
+    }
+
+    /// Returns the number of values in the memo, which are null at first.
+    #[inline]
+    pub fn memo_len(&self) -> usize {
+        self.memo_column.map_or(0, |_| 2 * MEMO_ENTRIES)
     }
 
     /// Returns the result as a word, unless the row needs the interpreter.
@@ -52,15 +68,40 @@ impl CompiledExpression {
         &self,
         row: &[Value],
         environment: &dyn Environment,
+        memo: &mut [Value],
         result: &mut Value,
     ) -> Outcome {
         match self.word(row) {
             Some(word) if is_boolean(&self.source) => result.set(Value::Bool(word != 0)),
             Some(word) => result.set(Value::Int(word)),
+            None if let Some(at) = self.memo_column
+                && matches!(&row[at], Value::Str(text) if !text.is_heap_allocated()) =>
+            {
+                let entry = (fingerprint(&row[at..=at]) >> 32) as usize % MEMO_ENTRIES;
+                let [text, known] = &mut memo.as_chunks_mut::<2>().0[entry];
+                if *text != row[at] {
+                    known.set(self.source.eval_in(row, environment)?);
+                    text.clone_from(&row[at]);
+                }
+                result.clone_from(known);
+            }
             None => result.set(self.source.eval_in(row, environment)?),
         }
         Ok(())
     }
+}
+
+/// Returns the text column, if the result depends on nothing else. A user's function may.
+fn only_text_column(expression: &Expression) -> Option<usize> {
+    let column = Cell::new(None);
+    let reads_more = expression.any_part(&|part| match part.node {
+        Node::Column(at) => {
+            !part.ty.is_text() || column.replace(Some(at)).is_some_and(|other| other != at)
+        }
+        Node::Call(Operation::Read(_) | Operation::StandIn(_), _) => true,
+        _ => false,
+    });
+    column.get().filter(|_| !reads_more)
 }
 
 type Closure = dyn Fn(&[Value]) -> Option<i64> + Send + Sync;

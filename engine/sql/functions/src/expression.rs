@@ -643,10 +643,7 @@ pub fn eval_arithmetic(
         Arithmetic::Minus => (align(a, a_scale) - align(b, b_scale), common),
         Arithmetic::Times => (I256::new(a) * b, a_scale + b_scale),
         _ if b == 0 => return Err(by_zero()),
-        Arithmetic::Divide => {
-            let (units, scale) = decimal::divide(a, b);
-            (units, scale + a_scale - b_scale)
-        }
+        Arithmetic::Divide => return Ok(cast::from_quotient(a, b, a_scale - b_scale, ty)),
         Arithmetic::Remainder => (align(a, a_scale) % align(b, b_scale), common),
     };
     Ok(cast::from_exact(units, scale, ty))

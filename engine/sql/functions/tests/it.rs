@@ -13,7 +13,7 @@ use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
-use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, scalar};
+use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, decimal, scalar};
 
 const LITERAL: &str = r"(?:TIMESTAMP |DATE )?'(?:[^']|'')*'|-?\d{1,9}\b";
 
@@ -132,8 +132,39 @@ proptest! {
         let mut row = numbers.map(|number| number.map_or(Value::Null, Value::Int)).to_vec();
         row.push(text);
         let (compiled, mut found) = (CompiledExpression::new(expression.clone()), Value::Null);
-        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut found);
+        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut [], &mut found);
         prop_assert_eq!(outcome.ok().map(|()| found), expression.eval(&row).ok());
+    }
+
+    #[test]
+    fn a_memo_changes_no_result(
+        rows in prop::collection::vec(prop::array::uniform2(118_i32..132), 12),
+        second in 0_usize..2,
+    ) {
+        let ty = SqlType::TinyInt;
+        let args = [0, second].map(|at| Expression::column(at, STRING).cast(ty)).to_vec();
+        let sum = Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, ty);
+        let compiled = CompiledExpression::new(sum.clone());
+        let mut memo = vec![Value::Null; compiled.memo_len()];
+        prop_assert_eq!(memo.is_empty(), second == 1);
+        for row in rows {
+            let (row, mut found) = (row.map(|n| Value::from(n.to_string())), Value::Null);
+            let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut memo, &mut found);
+            prop_assert_eq!(outcome.ok().map(|()| found), sum.eval(&row).ok());
+        }
+    }
+
+    #[test]
+    fn short_quotients_are_rounded_as_long_ones(
+        a in words(),
+        b in words().prop_filter("a divisor", |b| *b != 0),
+        scale in -2_i32..4,
+        (digits, to) in select(vec![(5, 2), (19, 0), (38, 6)]),
+    ) {
+        let ty = SqlType::Decimal(digits, to);
+        let (units, shift) = decimal::divide(a.into(), b.into());
+        let expected = cast::from_exact(units, shift + scale, ty);
+        prop_assert_eq!(cast::from_quotient(a.into(), b.into(), scale, ty), expected);
     }
 
     #[test]

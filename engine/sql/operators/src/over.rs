@@ -4,7 +4,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, clear_row, push_row, remove_values};
+use stormglass_api::value::{Value, clear_row, prefetch_list, push_row, remove_values};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -95,6 +95,7 @@ impl OverTime {
             let states = pack_row(&self.calls.initial_states());
             partition.extend([0.into(), 0.into(), states, at.into()]);
         }
+        prefetch_list(partition);
         let stride = 1 + self.width;
         let old = (partition.len() - HEADER) / stride;
         let mut total = old;
@@ -188,7 +189,7 @@ impl StreamOperator for OverTime {
         } else {
             cx.update_list(&WAITING, |pages| {
                 let mut rows = PagedRows { pages, width: self.width };
-                let at = rows.search(RowCursor::default(), |other| other[column] <= row[column]);
+                let at = rows.search_near_end(|other| other[column].as_int() <= Some(time));
                 rows.insert(at, row);
             });
             cx.set_timer(time);

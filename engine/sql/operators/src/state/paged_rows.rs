@@ -107,6 +107,18 @@ impl PagedRows<'_> {
         RowCursor { page, start: skipped + row * self.width }
     }
 
+    /// As [`PagedRows::search`] in all rows, for a position that is mostly among the last ones.
+    #[inline]
+    pub(crate) fn search_near_end(&self, is_before: impl Fn(&[Value]) -> bool) -> RowCursor {
+        let page = self.pages.len().saturating_sub(1);
+        let values = self.page(page);
+        match values.rchunks(self.width).position(&is_before) {
+            Some(0) => self.end(),
+            Some(later) => RowCursor { page, start: values.len() - later * self.width },
+            None => self.search(RowCursor::default(), is_before),
+        }
+    }
+
     pub fn insert(&mut self, mut at: RowCursor, row: &[Value]) {
         assert_eq!(row.len(), self.width, "all rows of a state have the same columns");
         if at == self.end() {
@@ -168,6 +180,7 @@ mod tests {
             let index = model.partition_point(|other| other[0] < row[0]);
             let at = rows.search(rows.nth(0), |other| other[0] < row[0]);
             assert_eq!((rows.nth(index), rows.index_of(at, 150)), (at, index.min(150)));
+            assert_eq!(rows.search_near_end(|other| other[0] < row[0]), at);
             let later = rows.search(rows.nth(skipped), |other| other[0] < row[0]);
             let found = rows.find(rows.nth(skipped)..rows.end(), |other| other[0] >= row[0]);
             assert_eq!([later, found.unwrap_or(rows.end())], [rows.nth(index.max(skipped)); 2]);

@@ -37,7 +37,7 @@ pub struct Chain {
     pub(crate) drops_update_before: bool,
     /// Whether each change is emitted as it is.
     is_identity: bool,
-    /// The last result of each stage.
+    /// The last result of each stage. That of a [`Calc`] is followed by the memos of its outputs.
     tuples: Vec<Vec<Value>>,
 }
 
@@ -90,6 +90,10 @@ impl Output {
             Node::Literal(value) => Output::Literal(value),
             _ => Output::Computed(Arc::new(CompiledExpression::new(expr))),
         }
+    }
+
+    fn memo_len(&self) -> usize {
+        if let Output::Computed(expr) = self { expr.memo_len() } else { 0 }
     }
 
     fn as_leaf(&self) -> Option<Node> {
@@ -220,7 +224,12 @@ impl Chain {
         let last = builder.take_calc(&|_| true);
         builder.stages.push(Stage::Calc(last));
         let tuples = Vec::from_iter(builder.stages.iter().map(|stage| match stage {
-            Stage::Calc(calc) => vec![Value::Null; 1 + calc.outputs.len()],
+            Stage::Calc(calc) => {
+                vec![
+                    Value::Null;
+                    calc.outputs.iter().fold(1, |len, output| len + 1 + output.memo_len())
+                ]
+            }
             _ => Vec::new(),
         }));
         Chain { stages: builder.stages.into(), drops_update_before, is_identity, tuples }
@@ -297,11 +306,16 @@ impl ChainPass<'_> {
     ) -> Outcome {
         let (tuple, tuples) = tuples.split_first_mut().expect("each stage has a tuple");
         let (kind, values) = tuple.split_first_mut().expect("a tuple has a kind");
+        let (values, mut memos) = values.split_at_mut(calc.outputs.len());
         for (value, output) in values.iter_mut().zip(&calc.outputs) {
             match output {
                 Output::Column(at) => value.clone_from(&row[*at]),
                 Output::Literal(literal) => value.clone_from(literal),
-                Output::Computed(expr) => expr.eval_into(row, self.environment, value)?,
+                Output::Computed(expr) => {
+                    let memo =
+                        memos.split_off_mut(..expr.memo_len()).expect("each output has its memo");
+                    expr.eval_into(row, self.environment, memo, value)?;
+                }
                 Output::Window(at) => value.set(Value::Int(window[*at])),
             }
         }
@@ -443,7 +457,14 @@ mod tests {
     /// Returns a step and the width of its rows.
     fn step(width: usize, dice: &mut Dice) -> (Step, usize) {
         let pair = vec![expression(width, dice), expression(width, dice)];
-        let windows = WindowAssigner { size: 4, step: 2, offset: 0, is_cumulative: false, in_group_by: false, zone: None };
+        let windows = WindowAssigner {
+            size: 4,
+            step: 2,
+            offset: 0,
+            is_cumulative: false,
+            in_group_by: false,
+            zone: None,
+        };
         match dice.below(5) {
             0 => (Step::Filter(Expression::predicate(AT_MOST, pair)), width),
             1 => (Step::Windows(width - 1, windows), width + 3),
