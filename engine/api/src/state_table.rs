@@ -14,7 +14,7 @@
 //!
 //! [`delta`] encodes the changes since an earlier encoding, [`operator`] holds state that belongs
 //! to a task instead of a key, and [`rows`] handles individual rows. [`schema`] describes the
-//! states in a snapshot and maps them to the declared ones.
+//! states in a snapshot and maps them to the declared ones. [`prefetch`] hides cache misses.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -33,6 +33,7 @@ use crate::value::{Value, clear_row, push_row};
 pub mod delta;
 mod keyed_table;
 pub mod operator;
+pub mod prefetch;
 pub mod rows;
 pub mod schema;
 #[cfg(test)]
@@ -175,7 +176,7 @@ impl KeyedState {
     /// Prefetches the rows of the keys with these hashes into the CPU cache, so that the cache
     /// misses overlap instead of stalling each tuple.
     #[inline(never)]
-    pub fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
+    pub fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
         self.rows.prefetch(hashes);
     }
 
@@ -193,6 +194,7 @@ impl KeyedState {
     /// If the key belongs to a group of another task.
     #[inline(always)]
     pub fn select(&mut self, hash: i32, key: &[Value]) -> KeyGroup {
+        self.rows.advance_prefetcher();
         self.position = self.rows.find(hash, key);
         self.is_change_noted = false;
         self.current_group = match self.position {
@@ -336,6 +338,8 @@ impl KeyedState {
         {
             return Arc::clone(last);
         }
+        let changed = (0..=u16::MAX).zip(&self.groups).filter(|(_, group)| group.changed);
+        self.rows.prefetch_changes(changed.map(|(at, _)| at));
         let mut snapshots = Vec::with_capacity(self.groups.len().min(self.rows.len()));
         for local_group in 0..self.groups.len() as u16 {
             match self.rows.key_count(local_group) {

@@ -273,7 +273,7 @@ impl Batch {
     /// Tuples in order, grouped into consecutive runs of the same stream.
     pub fn by_stream(
         &self,
-    ) -> impl Iterator<Item = (StreamId, impl Iterator<Item = (&Head, &[Value])>)> {
+    ) -> impl Iterator<Item = (StreamId, impl Iterator<Item = (&Head, &[Value])> + Clone)> {
         let mut remaining = self.tuples.values.as_slice();
         let mut heads = self.tuples.heads.as_slice();
         core::iter::from_fn(move || {

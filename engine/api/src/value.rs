@@ -226,6 +226,7 @@ impl Value {
             Value::Int(n) => encode_word(INT_TAG, *n as u64, out),
             Value::Str(s) => encode_bytes(STR_TAG, s.as_bytes(), out),
             Value::Null => out.push(NULL_TAG),
+            Value::List(items) => encode_list(items, out),
             other => other.encode_slow(out),
         }
     }
@@ -238,17 +239,7 @@ impl Value {
             Value::Int(_) | Value::Str(_) => self.encode(out),
             Value::Float(x) => encode_word(self.tag(), x.to_bits(), out),
             Value::Bytes(b) => encode_bytes(self.tag(), b, out),
-            Value::List(items) => {
-                encode_len(self.tag(), items.len(), out);
-                if (64..=256).contains(&items.len()) && matches!(items[0], Value::List(_)) {
-                    prefetch(items.chunks(4));
-                } else if items.len() > 16 {
-                    prefetch_list(items);
-                }
-                for item in items.iter() {
-                    item.encode(out);
-                }
-            }
+            Value::List(items) => encode_list(items, out),
         }
     }
 
@@ -365,73 +356,36 @@ pub(crate) fn skip_encoded(bytes: &mut &[u8], mut count: u64) -> Option<()> {
     Some(())
 }
 
-/// Number of rows whose cache misses overlap.
-pub(crate) const PREFETCHED_ROWS: usize = 32;
+/// Starts to load an address into the CPU cache, without waiting. Any address is allowed.
+#[inline(always)]
+pub fn prefetch<T>(address: *const T) {
+    branches::prefetch_read_data::<T, 0>(address);
+}
 
-/// Loads rows and the lists in them into the CPU cache. It reads level by level, so that the cache
-/// misses of many rows overlap. Of a long list it reads only both ends.
-#[inline(never)]
-pub fn prefetch<'a>(mut rows: impl Iterator<Item = &'a [Value]>) {
-    let mut level: [&[Value]; 4 * PREFETCHED_ROWS] = [&[]; _];
-    loop {
-        let mut count = 0;
-        for row in rows.by_ref().take(PREFETCHED_ROWS) {
-            (level[count], count) = (row, count + 1);
-        }
-        prefetch_levels(&mut level, count);
-        if count < PREFETCHED_ROWS {
-            return;
-        }
+/// Prefetches the reference counts of a list, and the place and number of its items.
+#[inline(always)]
+pub(crate) fn prefetch_header(list: &Value) {
+    if let Value::List(items) = list {
+        prefetch_shared(items);
     }
 }
 
-/// Computes addresses and loads them in separate loops: the shorter a loop, the more of its misses
-/// overlap. No branch depends on loaded data, because a wrong guess would wait for the memory.
-fn prefetch_levels(level: &mut [&[Value]; 4 * PREFETCHED_ROWS], mut count: usize) {
-    let mut cells = [&Value::Null; 6 * PREFETCHED_ROWS];
-    // Lists are searched in all cells, and then in the last two items of each.
-    for searched in [usize::MAX, 2, 0] {
-        for rows in level[..count].chunks(PREFETCHED_ROWS) {
-            let mut found = 0;
-            for row in rows {
-                let Some(last) = row.len().checked_sub(1) else { continue };
-                let places = [0, last, 2, last.wrapping_sub(2), 5, last.wrapping_sub(5)];
-                for (cell, at) in cells[found..found + 6].iter_mut().zip(places) {
-                    *cell = &row[at.min(last)];
-                }
-                found += places.len().min(row.len() / 2 + 1);
-            }
-            load(cells[..found].iter().copied());
-        }
-        let mut found = 0_usize;
-        for row in &level[..count] {
-            for value in &row[row.len().saturating_sub(searched)..] {
-                cells[found % (4 * PREFETCHED_ROWS)] = value;
-                found = found.wrapping_add(matches!(value, Value::List(_)).into());
-            }
-        }
-        count = found.min(level.len());
-        let mut owners = 0;
-        for (row, cell) in level.iter_mut().zip(&cells[..count]) {
-            if let Value::List(items) = *cell {
-                (*row, owners) = (items.as_slice(), owners ^ Arc::strong_count(items));
-            }
-        }
-        core::hint::black_box(owners);
+#[inline(always)]
+fn prefetch_shared(items: &Arc<Vec<Value>>) {
+    // The counts precede the vector, and either end may be in another cache line.
+    prefetch(Arc::as_ptr(items).wrapping_byte_sub(16));
+    prefetch(Arc::as_ptr(items).wrapping_byte_add(16));
+}
+
+/// Prefetches consecutive values, up to where the CPU's own prefetching takes over.
+#[inline(always)]
+pub(crate) fn prefetch_values(values: &[Value]) {
+    let (last, mut offset) = (size_of_val(values).clamp(1, 2_048) - 1, 0);
+    while offset < last {
+        prefetch(values.as_ptr().wrapping_byte_add(offset));
+        offset += 64;
     }
-}
-
-/// Loads the first values of a list into the CPU cache, with overlapping misses.
-#[inline]
-pub fn prefetch_list(items: &[Value]) {
-    // A cache line has between two and three values.
-    load(items[..items.len().min(96)].as_chunks::<2>().0.iter().map(|pair| &pair[1]));
-}
-
-#[inline]
-fn load<'a>(values: impl Iterator<Item = &'a Value>) {
-    // The result is meaningless, but keeps the compiler from removing the reads.
-    core::hint::black_box(values.fold(false, |odd, value| odd ^ matches!(value, Value::Null)));
+    prefetch(values.as_ptr().wrapping_byte_add(last));
 }
 
 /// Short lists that are no longer used. Unlike new memory, they are likely in the CPU cache.
@@ -452,6 +406,12 @@ impl ListPool {
     /// Returns an empty list.
     #[inline]
     pub fn take(&mut self) -> Arc<Vec<Value>> {
+        if let [.., later, _, next, _, _] = &self.0[..] {
+            prefetch_shared(later);
+            for offset in [0, 64] {
+                prefetch(next.as_ptr().wrapping_byte_add(offset));
+            }
+        }
         self.0.pop().unwrap_or_default()
     }
 
@@ -466,13 +426,6 @@ impl ListPool {
             self.0.push(list);
         }
     }
-}
-
-/// Whether state of this many rows, of which `sample` is one, is large enough for [`prefetch`].
-#[inline]
-pub fn needs_prefetch(rows: usize, sample: &[Value]) -> bool {
-    let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
-    rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 1_024
 }
 
 /// The fingerprint of a row of values.
@@ -527,6 +480,33 @@ pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
 }
 
 // The encoders below append fixed-length arrays: one capacity check covers several bytes.
+
+#[inline(never)]
+fn encode_list(mut items: &[Value], out: &mut Vec<u8>) {
+    encode_len(LIST_TAG, items.len(), out);
+    loop {
+        while let [Value::Int(first), Value::Int(second), rest @ ..] = items {
+            let start = out.len();
+            out.extend_from_slice(&[INT_TAG; 18]);
+            let pair = &mut out[start..][..18];
+            pair[1..9].copy_from_slice(&first.to_le_bytes());
+            pair[10..].copy_from_slice(&second.to_le_bytes());
+            items = rest;
+        }
+        match items.split_off_first() {
+            None => return,
+            Some(Value::Bool(b)) => out.extend_from_slice(&[BOOL_TAG, u8::from(*b)]),
+            Some(Value::List(nested)) => {
+                if let (Some(next), Some(later)) = (items.get(5), items.get(11)) {
+                    prefetch_header(later);
+                    prefetch_values(next.items());
+                }
+                encode_list(nested, out);
+            }
+            Some(item) => item.encode(out),
+        }
+    }
+}
 
 #[inline]
 fn encode_word(tag: u8, word: u64, out: &mut Vec<u8>) {

@@ -235,9 +235,6 @@ impl BoltTask {
         let emitter = env.component(data.from);
         let (from, source, generation) = (data.from, emitter.id, env.generation);
         let States { keyed, operator, clock, recorder, .. } = &mut self.states;
-        if let Some(keyed) = keyed {
-            keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
-        }
         let keyed = keyed.as_mut().map(Arc::make_mut);
         // Each tuple has `width` rows: one per declared read, then the answer to its look-up.
         let mut rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
@@ -265,6 +262,7 @@ impl BoltTask {
                 }
                 continue;
             }
+            cx.prefetch(tuples.clone().map(|(head, _)| head.hash));
             let grouping = &component.inputs[input].grouping;
             let broadcast = matches!(grouping, Grouping::All);
             let Stream { fields, name: stream, .. } = &emitter.streams[usize::from(stream.0)];

@@ -447,6 +447,14 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.keyed.as_deref_mut().filter(|_| !self.input.is_broadcast)
     }
 
+    /// Announces the key hashes of the next tuples.
+    #[inline]
+    pub(crate) fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
+        if let Some(keyed) = &mut self.keyed {
+            keyed.prefetch(hashes);
+        }
+    }
+
     #[inline(never)]
     fn emit_on(&mut self, stream: StreamId, values: &[Value]) {
         let child = self.prepare_emit(stream, values);

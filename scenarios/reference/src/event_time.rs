@@ -11,7 +11,7 @@ use stormglass_api::ids::{Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::time::{BEGINNING, END, LateTuple, TimeDomain, WatermarkStrategy};
 use stormglass_api::topology::{Component, ComponentKind, Topology};
-use stormglass_api::value::Value;
+use stormglass_api::value::{ListPool, Value};
 
 /// Watermark generator of a spout: event time per partition, and the last emission of each task.
 #[derive(Clone, Debug, Default)]
@@ -421,28 +421,42 @@ fn encode_timer(domain: TimeDomain, time: i64) -> Value {
 }
 
 /// Returns whether the timer is new in the cell.
-pub(crate) fn add_timer(cell: &mut Value, domain: TimeDomain, time: i64) -> bool {
-    let new = encode_timer(domain, time);
-    match (find_timer(cell, decode_timer(&new)), &mut *cell) {
+pub(crate) fn add_timer(
+    cell: &mut Value,
+    domain: TimeDomain,
+    time: i64,
+    pool: &mut ListPool,
+) -> bool {
+    let new = || encode_timer(domain, time);
+    match (find_timer(cell, decode_timer(&new())), &mut *cell) {
         (Ok(_), _) => return false,
-        (Err(_), Value::Null) => *cell = new,
-        (Err(index), Value::List(timers)) => Arc::make_mut(timers).insert(index, new),
+        (Err(_), Value::Null) => cell.set(new()),
+        (Err(index), Value::List(timers)) => {
+            let timers = Arc::make_mut(timers);
+            timers.insert(index, Value::Null);
+            timers[index].set(new());
+        }
         (Err(index), only) => {
-            let mut timers = Vec::with_capacity(4);
-            timers.push(only.clone());
-            timers.insert(index, new);
-            *cell = Value::List(timers.into());
+            let mut list = pool.take();
+            let timers = Arc::make_mut(&mut list);
+            only.push_to(timers);
+            only.push_to(timers);
+            timers[index].set(new());
+            cell.set(Value::List(list));
         }
     }
     true
 }
 
-pub(crate) fn delete_timer(cell: &mut Value, domain: TimeDomain, time: i64) {
+pub(crate) fn delete_timer(cell: &mut Value, domain: TimeDomain, time: i64, pool: &mut ListPool) {
     let Ok(index) = find_timer(cell, decode_timer(&encode_timer(domain, time))) else { return };
-    let Value::List(timers) = cell else { return *cell = Value::Null };
-    Arc::make_mut(timers).remove(index);
-    if let [only] = &timers[..] {
-        *cell = only.clone();
+    let Value::List(timers) = cell else { return cell.set(Value::Null) };
+    if timers.len() == 2 {
+        let (domain, time) = decode_timer(&timers[1 - index]);
+        pool.release(cell);
+        cell.set(encode_timer(domain, time));
+    } else {
+        Arc::make_mut(timers).remove(index);
     }
 }
 

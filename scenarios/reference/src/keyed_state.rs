@@ -4,12 +4,13 @@
 
 use std::ops::Range;
 
+use stormglass_api::state_table::prefetch::{ListPart, RowPrefetcher, has_many_lists};
 use stormglass_api::time::{BEGINNING, TimeDomain};
-use stormglass_api::value::{Value, fingerprint, needs_prefetch, prefetch, push_row};
+use stormglass_api::value::{ListPool, Value, clear_row, fingerprint, prefetch, push_row};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;
-use super::event_time::{decode_timer, find_timer, timers_in};
+use super::event_time::{add_timer, decode_timer, delete_timer, find_timer, timers_in};
 
 mod rows;
 #[cfg(test)]
@@ -19,8 +20,6 @@ mod timer_queue;
 use rows::Rows;
 use timer_queue::TimerQueue;
 
-/// Maximum number of rows with lists that are prefetched together.
-const PREFETCH_ROWS: usize = 512;
 /// Number of rows up to which a changed one stays in the CPU cache for the rest of its epoch.
 const CACHED_ROWS: usize = 2_048;
 /// Number of rows that are encoded before their checksums are computed.
@@ -41,8 +40,9 @@ pub struct OracleTable {
     empty_cells: Vec<Value>,
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
-    /// Timers that the current change has set.
-    new_timers: Vec<(TimeDomain, i64)>,
+    timers: TimerChanges,
+    /// Runs ahead of the tuples of a batch, or of the checksums.
+    prefetcher: RowPrefetcher,
     /// One for each task that has asked for its timers.
     schedules: Vec<TimerSchedule>,
     /// Highest watermark reached before a restart reset event time.
@@ -53,6 +53,14 @@ pub struct OracleTable {
     pub(crate) has_late_timer_input: bool,
 }
 
+/// What a table needs for changes of its timer cells.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TimerChanges {
+    /// Timers that the current change has set.
+    added: Vec<(TimeDomain, i64)>,
+    pool: ListPool,
+}
+
 /// The timers of some key groups, including deleted ones that are not due yet.
 #[derive(Clone, Debug)]
 struct TimerSchedule {
@@ -61,6 +69,7 @@ struct TimerSchedule {
     timers: [TimerQueue; 2],
     /// Number of entries at which the schedule is built again, without the deleted ones.
     max_len: usize,
+    prefetcher: RowPrefetcher,
 }
 
 impl TimerSchedule {
@@ -94,8 +103,7 @@ pub struct KeyRow<'a> {
     /// All cells; nulls if there is no row.
     pub cells: &'a mut [Value],
     pub(crate) exists: &'a mut bool,
-    /// Receives the timers that are added to the cells.
-    pub(crate) new_timers: &'a mut Vec<(TimeDomain, i64)>,
+    pub(crate) timers: &'a mut TimerChanges,
 }
 
 impl KeyRow<'_> {
@@ -105,6 +113,24 @@ impl KeyRow<'_> {
     }
     pub(crate) fn has_value(&self) -> bool {
         self.cells.iter().any(|value| !matches!(value, Value::Null))
+    }
+    /// Sets or deletes a timer in the cell at `slot`, like [`KeyRow::update`].
+    #[inline]
+    pub(crate) fn change_timer(
+        &mut self,
+        slot: usize,
+        domain: TimeDomain,
+        at: i64,
+        sets: bool,
+    ) -> bool {
+        let (existed, cell) = (*self.exists, &mut self.cells[slot]);
+        if !sets {
+            delete_timer(cell, domain, at, &mut self.timers.pool);
+        } else if add_timer(cell, domain, at, &mut self.timers.pool) {
+            self.timers.added.push((domain, at));
+        }
+        *self.exists = sets || self.has_value();
+        existed || *self.exists
     }
     /// Changes a cell, and deletes the row if all cells are then null. Returns whether the row may
     /// have changed.
@@ -133,7 +159,8 @@ impl OracleTable {
             groups,
             checksums: Vec::new(),
             has_changes: false,
-            new_timers: Vec::new(),
+            timers: TimerChanges::default(),
+            prefetcher: RowPrefetcher::default(),
             assigner,
             empty_cells: vec![Value::Null; cells],
             timer_slot: None,
@@ -190,7 +217,7 @@ impl OracleTable {
     ) -> Option<(i64, KeyLookup<'k>)> {
         let DueTimer { time, row, schedule } = self.next_timer(domain, until, groups)?;
         self.schedules[schedule].timers[domain as usize].pop();
-        key.clear();
+        clear_row(key);
         push_row(key, self.row(row).0);
         let header = self.rows.header(row);
         Some((time, KeyLookup { key, hash: header.hash, group: header.group, row: Some(row) }))
@@ -209,12 +236,17 @@ impl OracleTable {
             .position(|schedule| schedule.groups == groups && schedule.len() < schedule.max_len);
         let schedule = known.or_else(|| self.build_schedule(groups))?;
         loop {
-            let has_opened = self.schedules[schedule].timers[domain as usize].open_period(until);
-            let queue = &self.schedules[schedule].timers[domain as usize];
-            if has_opened {
-                self.prefetch_lists(queue.upcoming().map(|(_, hash)| hash));
+            let TimerSchedule { timers, prefetcher, .. } = &mut self.schedules[schedule];
+            let (queue, rows) = (&mut timers[domain as usize], &self.rows);
+            if queue.open_period(until) && has_many_lists(rows.flat(), rows.len()) {
+                let upcoming = queue.upcoming().map(|(_, hash)| rows.likely_row(hash));
+                // Many timers remove their row, and its checksum with it.
+                let checksums = self.checksums.as_ptr();
+                let upcoming = upcoming.inspect(|at| prefetch(checksums.wrapping_add(*at)));
+                prefetcher.start(rows.flat(), ListPart::All, upcoming);
             }
             let (time, hash) = queue.peek().filter(|(time, _)| *time <= until)?;
+            prefetcher.advance(rows.flat());
             if let Some(row) = self.timer_row((domain, time), hash) {
                 return Some(DueTimer { time, row, schedule });
             }
@@ -229,8 +261,12 @@ impl OracleTable {
         self.schedules.retain(|schedule| {
             schedule.groups.end <= groups.start || groups.end <= schedule.groups.start
         });
-        let mut schedule =
-            TimerSchedule { groups: groups.clone(), timers: Default::default(), max_len: 0 };
+        let mut schedule = TimerSchedule {
+            groups: groups.clone(),
+            timers: Default::default(),
+            max_len: 0,
+            prefetcher: RowPrefetcher::default(),
+        };
         for at in (0..self.rows.len()).filter(|at| groups.contains(&self.rows.header(*at).group)) {
             for timer in timers_in(&self.row(at).1[slot]) {
                 schedule.add(decode_timer(timer), self.rows.header(at).hash);
@@ -267,21 +303,17 @@ impl OracleTable {
 
     /// Whether an epoch needs more state than fits into the CPU cache.
     fn has_many_lists(&self) -> bool {
-        let rows = self.rows.len();
-        rows > 0 && (1..5).any(|nth| needs_prefetch(rows, self.row(rows * nth / 5).1))
+        has_many_lists(self.rows.flat(), self.rows.len())
     }
 
     /// Like [`OracleTable::prefetch`], for the next few lookups in a table with many lists.
     #[inline(never)]
-    pub(crate) fn prefetch_lists(&self, hashes: impl Iterator<Item = i32>) {
+    pub(crate) fn prefetch_lists(&mut self, hashes: impl Iterator<Item = i32>) {
         if self.has_many_lists() {
-            let rows = Vec::from_iter(
-                hashes.take(PREFETCH_ROWS).filter_map(|hash| self.rows.with_hash(hash).next()),
-            );
-            let is_cached = |at: &usize| self.rows.len() <= CACHED_ROWS && self.changed[*at];
-            prefetch(
-                rows.into_iter().filter(|at| !is_cached(at)).map(|at| self.rows.key_and_cells(at)),
-            );
+            let is_cached =
+                |at: &usize| self.rows.len() <= CACHED_ROWS && self.changed.get(*at) == Some(&true);
+            let rows = hashes.map(|hash| self.rows.likely_row(hash)).filter(|at| !is_cached(at));
+            self.prefetcher.start(self.rows.flat(), ListPart::Ends, rows);
         }
     }
 
@@ -300,17 +332,18 @@ impl OracleTable {
         lookup: KeyLookup<'_>,
         change: impl FnOnce(KeyRow<'_>) -> (bool, R),
     ) -> R {
+        self.prefetcher.advance(self.rows.flat());
         let cells = match lookup.row {
             Some(at) => &mut self.rows.cells_mut(at, lookup.key.len())[..self.empty_cells.len()],
             None => &mut self.empty_cells,
         };
         let mut exists = lookup.row.is_some();
         let (changed, result) =
-            change(KeyRow { cells, exists: &mut exists, new_timers: &mut self.new_timers });
+            change(KeyRow { cells, exists: &mut exists, timers: &mut self.timers });
         if changed && let Some(at) = lookup.row {
             (self.changed[at], self.has_changes) = (true, true);
         }
-        if exists != lookup.row.is_some() || !self.new_timers.is_empty() {
+        if exists != lookup.row.is_some() || !self.timers.added.is_empty() {
             self.finish_change(lookup.key, lookup.hash, lookup.group, lookup.row, exists);
         }
         result
@@ -340,9 +373,9 @@ impl OracleTable {
         if let Some(schedule) =
             self.schedules.iter_mut().find(|schedule| schedule.groups.contains(&group))
         {
-            self.new_timers.iter().for_each(|timer| schedule.add(*timer, hash));
+            self.timers.added.iter().for_each(|timer| schedule.add(*timer, hash));
         }
-        self.new_timers.clear();
+        self.timers.added.clear();
         let GroupState { keys, fingerprint } = &mut self.groups[usize::from(group)];
         match row {
             Some(at) if !exists => {
@@ -377,15 +410,16 @@ impl OracleTable {
         let flags = self.changed.iter().enumerate();
         let changed = Vec::from_iter(flags.filter_map(|(at, changed)| changed.then_some(at)));
         self.changed.fill(false);
-        let (mut encoding, has_many_lists) = (Vec::new(), self.has_many_lists());
+        if self.has_many_lists() {
+            self.prefetcher.start(self.rows.flat(), ListPart::All, changed.iter().copied());
+        }
+        let mut encoding = Vec::new();
         for rows in changed.chunks(ENCODED_ROWS) {
-            if has_many_lists {
-                prefetch(rows.iter().map(|at| self.rows.key_and_cells(*at)));
-            }
             // Bytes that were written last are slow to read in other pieces.
             let mut starts = [0; ENCODED_ROWS + 1];
             encoding.clear();
             for (at, next) in rows.iter().zip(&mut starts[1..]) {
+                self.prefetcher.advance(self.rows.flat());
                 let (key, cells) = self.row(*at);
                 encode_values(key, &mut encoding);
                 encode_values(cells, &mut encoding);

@@ -27,7 +27,6 @@ use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
 use stormglass_verdict::report::Findings;
 
 use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
-use super::event_time::delete_timer;
 use super::grouping::{ExpectedTargets, GroupingRouter};
 use super::keyed_state::OracleTable;
 use super::results::SinkResults;
@@ -862,7 +861,7 @@ impl BlockReplay<'_> {
             (self.time, self.watermark) = (at, at);
         }
         let outcome = table.change(found, |mut row| {
-            row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
+            row.change_timer(slot.into(), domain, at, false);
             let mut execution = Execution::new(&mut *self, Some(row), operator_state);
             (true, bolt.on_timer(&Timer { domain, at, key: found.key }, &mut execution))
         });

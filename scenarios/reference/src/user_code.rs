@@ -17,10 +17,8 @@ use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 
-use super::event_time::delete_timer;
 use super::keyed_state::KeyRow;
 use super::keyed_state::OracleTable;
-use crate::event_time::add_timer;
 
 /// A copy of the user's spout or bolt.
 #[derive(Clone, Debug)]
@@ -301,12 +299,7 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
         let slot = self.out.component().timing.timer_slot.unwrap_or(u16::MAX);
         match &mut self.row {
             Some(row) if usize::from(slot) < row.cells.len() => {
-                let mut is_new = false;
-                self.changed |= row.update(slot.into(), &mut |cell| match sets {
-                    true => is_new = add_timer(cell, domain, at),
-                    false => delete_timer(cell, domain, at),
-                });
-                row.new_timers.extend(is_new.then_some((domain, at)));
+                self.changed |= row.change_timer(slot.into(), domain, at, sets);
             }
             _ => self.undeclared = Some(slot),
         }

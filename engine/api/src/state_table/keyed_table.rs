@@ -11,13 +11,11 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
+use super::prefetch::{FlatRows, ListPart, RowPrefetcher, has_many_lists};
 use super::schema::Mapping;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};
-use crate::value::{
-    PREFETCHED_ROWS, Value, compare_keys, needs_prefetch, prefetch, push_row, rank, subrank,
-    truncate_row,
-};
+use crate::value::{Value, compare_keys, prefetch, push_row, rank, subrank, truncate_row};
 
 /// Marks an unused bucket of the index.
 const EMPTY: u32 = 0;
@@ -43,6 +41,8 @@ pub(super) struct Table {
     groups: Vec<GroupEntries>,
     /// Buffer for merging the members of a group.
     spare: Vec<Member>,
+    /// Runs ahead of the tuples of a batch, or of a snapshot.
+    prefetcher: RowPrefetcher,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -90,6 +90,7 @@ impl Table {
             cells: cells.into(),
             groups: vec![GroupEntries::default(); groups],
             spare: Vec::new(),
+            prefetcher: RowPrefetcher::default(),
         }
     }
 
@@ -217,58 +218,63 @@ impl Table {
         }
     }
 
-    pub(super) fn has_many_lists(&self) -> bool {
-        self.len() > 0 && needs_prefetch(self.len(), self.key_and_row(self.len() / 2))
-    }
-
-    #[inline]
-    fn key_and_row(&self, position: usize) -> &[Value] {
-        &self.values[position * self.width..][..self.width]
-    }
-
-    /// Loads the first candidate entry of each hash into the CPU cache.
     #[inline(always)]
-    pub(super) fn prefetch(&self, mut hashes: impl Iterator<Item = i32>) {
-        let Some(mask) = self.index.len().checked_sub(1) else { return };
-        if self.has_many_lists() {
-            return self.prefetch_lists(&mut hashes);
-        }
-        // Safe Rust has no prefetch instruction: read a little of each entry instead.
-        let mut read = 0;
-        for hash in hashes {
-            let position = (self.index[spread(hash) & mask] as usize & mask).saturating_sub(1);
-            let first = position.wrapping_mul(self.width);
-            if let Some(entry) = self.entries.get(position)
-                && let Some([key, .., cell]) =
-                    self.values.get(first..first.wrapping_add(self.width))
-            {
-                read ^= entry.key_len
-                    ^ u16::from(matches!(key, Value::Null) ^ matches!(cell, Value::Null));
-            }
-        }
-        core::hint::black_box(read);
+    pub(super) fn flat(&self) -> FlatRows<'_> {
+        (&self.values, self.width)
     }
 
-    /// Loads the buckets of some hashes, then their entries, and then their rows and lists.
-    fn prefetch_lists(&self, hashes: &mut dyn Iterator<Item = i32>) {
-        let (mask, mut count) = (self.index.len() - 1, PREFETCHED_ROWS);
-        while count == PREFETCHED_ROWS {
-            let (mut positions, mut found) = ([0; PREFETCHED_ROWS], 0);
-            count = 0;
-            for spread in (&mut *hashes).take(PREFETCHED_ROWS).map(spread) {
-                // Few keys are beyond their second bucket. Only a match cancels the high bits.
-                let link = |step: usize| self.index[spread.wrapping_add(step) & mask] as usize;
-                let lowest = (link(0) ^ spread & !mask).min(link(1) ^ spread & !mask);
-                positions[count] = lowest.wrapping_sub(1);
-                count += 1;
-            }
-            for at in 0..count {
-                positions[found] = positions[at];
-                found += usize::from(positions[at] < self.len());
-            }
-            let positions = positions[..found].iter();
-            core::hint::black_box(positions.clone().fold(0, |read, at| read ^ self.group(*at)));
-            prefetch(positions.map(|at| self.key_and_row(*at)));
+    /// Announces the key hashes of a batch.
+    #[inline]
+    pub(super) fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
+        let mut prefetcher = core::mem::take(&mut self.prefetcher);
+        self.prefetch_with(&mut prefetcher, ListPart::Ends, hashes);
+        self.prefetcher = prefetcher;
+    }
+
+    #[inline(always)]
+    pub(super) fn advance_prefetcher(&mut self) {
+        self.prefetcher.advance((&self.values, self.width));
+    }
+
+    /// Prefetches the likely entry of each hash. Rows with many lists are left to `prefetcher`.
+    #[inline]
+    pub(super) fn prefetch_with(
+        &self,
+        prefetcher: &mut RowPrefetcher,
+        part: ListPart,
+        hashes: impl Iterator<Item = i32>,
+    ) {
+        let Some(mask) = self.index.len().checked_sub(1) else { return };
+        // Only a match cancels the high bits.
+        let candidate = |hash: i32, step: usize| {
+            let link = self.index[spread(hash).wrapping_add(step) & mask] as usize;
+            (link ^ spread(hash) & !mask).wrapping_sub(1)
+        };
+        if has_many_lists(self.flat(), self.len()) {
+            // Few keys are beyond their third bucket.
+            let positions = hashes.map(|hash| {
+                let position = candidate(hash, 0).min(candidate(hash, 1)).min(candidate(hash, 2));
+                prefetch(self.entries.as_ptr().wrapping_add(position.min(self.len())));
+                position.min(self.len())
+            });
+            return prefetcher.start(self.flat(), part, positions);
+        }
+        for position in hashes.map(|hash| candidate(hash, 0).wrapping_add(1) & mask) {
+            let end = self.values.as_ptr().wrapping_add(position.wrapping_mul(self.width));
+            prefetch(self.entries.as_ptr().wrapping_add(position).wrapping_sub(1));
+            prefetch(end.wrapping_sub(self.width));
+            prefetch(end.wrapping_byte_sub(1));
+        }
+    }
+
+    /// Announces the groups that are encoded next.
+    pub(super) fn prefetch_changes(&mut self, groups: impl Iterator<Item = u16> + Clone) {
+        if has_many_lists(self.flat(), self.len()) {
+            groups.clone().for_each(|group| self.sort_group(group));
+            let members = groups.flat_map(|group| &self.groups[usize::from(group)].members);
+            let positions = members.map(|member| member.position as usize);
+            let changed = positions.filter(|at| self.changed[*at]);
+            self.prefetcher.start((&self.values, self.width), ListPart::All, changed);
         }
     }
 
@@ -495,9 +501,8 @@ impl Table {
         self.spare = new;
     }
 
-    /// Returns the canonical encoding of a group that has keys. Unchanged rows are copied from
-    /// `previous`, the encoding that was last produced or restored.
-    pub(super) fn encode(&mut self, group: u16, previous: &[u8]) -> Payload {
+    /// Drops the removed members of a group, and sorts the others.
+    fn sort_group(&mut self, group: u16) {
         let GroupEntries { keys, mut members, sorted } =
             core::mem::take(&mut self.groups[usize::from(group)]);
         let new = members.len() - sorted;
@@ -509,10 +514,15 @@ impl Table {
                 self.entries[member.position as usize].member = at as u32;
             }
         }
-        if self.has_many_lists() {
-            let positions = members.iter().map(|member| member.position as usize);
-            prefetch(positions.filter(|at| self.changed[*at]).map(|at| self.key_and_row(at)));
-        }
+        self.groups[usize::from(group)] = GroupEntries { keys, sorted: members.len(), members };
+    }
+
+    /// Returns the canonical encoding of a group that has keys. Unchanged rows are copied from
+    /// `previous`, the encoding that was last produced or restored.
+    pub(super) fn encode(&mut self, group: u16, previous: &[u8]) -> Payload {
+        self.sort_group(group);
+        let GroupEntries { keys, mut members, .. } =
+            core::mem::take(&mut self.groups[usize::from(group)]);
         let mut out = Vec::with_capacity(previous.len() + previous.len() / 4 + 64);
         out.extend_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
@@ -528,6 +538,7 @@ impl Table {
             }
             let start = out.len() + run.len();
             if is_changed {
+                self.advance_prefetcher();
                 encode_values(self.key(position), &mut out);
                 encode_values(self.row(position), &mut out);
                 (member.len, member.checksum) =

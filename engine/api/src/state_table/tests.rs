@@ -391,6 +391,22 @@ proptest! {
     }
 
     #[test]
+    fn a_list_is_encoded_as_its_items(kinds in prop::collection::vec((0..8, any::<i64>()), 0..40)) {
+        let items = Vec::from_iter(kinds.into_iter().map(|(kind, n)| match kind {
+            0 => Value::Null,
+            1 => Value::Bool(n > 0),
+            2 => Value::List(vec![Value::Int(n), "text".into()].into()),
+            _ => Value::Int(n),
+        }));
+        let (mut singly, mut whole) = (Vec::new(), Vec::new());
+        items.iter().for_each(|item| item.encode(&mut singly));
+        let list = Value::List(items.into());
+        list.encode(&mut whole);
+        prop_assert_eq!(&whole[5..], &singly[..]);
+        prop_assert_eq!(Value::decode(&mut &whole[..]), Some(list));
+    }
+
+    #[test]
     fn ranks_and_subranks_ascend_with_the_keys(mut keys in prop::collection::vec(keys(), 40)) {
         keys.extend(["userb", "usesa", "user-123456z", "user-123457"].map(|key| vec![key.into()]));
         keys.sort();

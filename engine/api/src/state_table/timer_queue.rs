@@ -10,7 +10,7 @@ use core::cmp::Reverse;
 /// Binary logarithm of a period's length in milliseconds.
 const PERIOD_BITS: u32 = 8;
 /// Maximum number of timers in [`TimerQueue::take_upcoming`].
-const MAX_UPCOMING: usize = 64;
+const MAX_UPCOMING: usize = 512;
 
 #[derive(Clone, Debug)]
 pub(super) struct TimerQueue {
@@ -88,7 +88,8 @@ impl TimerQueue {
         let first_due = self.current.partition_point(|timer| unpack(period, *timer).0 > until);
         self.distant = first_due.max(len.saturating_sub(MAX_UPCOMING));
         let upcoming = &self.current[self.distant..];
-        (upcoming.len() > 1).then(|| upcoming.iter().map(move |timer| unpack(period, *timer).1))
+        (upcoming.len() > 1)
+            .then(|| upcoming.iter().rev().map(move |timer| unpack(period, *timer).1))
     }
 
     #[inline(never)]

@@ -9,6 +9,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::prefetch::{ListPart, RowPrefetcher};
 use super::timer_heap::TimerHeap;
 use super::timer_queue::TimerQueue;
 use super::{Key, KeyedState};
@@ -26,6 +27,7 @@ pub(super) struct Timers {
     /// The event-time timers again, if those of equal time fire in Flink's order.
     heap: Option<TimerHeap>,
     pool: ListPool,
+    prefetcher: RowPrefetcher,
 }
 
 const fn encode_time(domain: TimeDomain, at: i64) -> Value {
@@ -116,6 +118,7 @@ impl KeyedState {
             deleted: 0,
             heap: None,
             pool: ListPool::default(),
+            prefetcher: RowPrefetcher::default(),
         });
         self
     }
@@ -233,14 +236,16 @@ impl KeyedState {
         let (at, mut position) = self.due_timer(domain, until)?;
         self.timer_heap(domain).into_iter().for_each(|heap| heap.flush(until));
         let first_in_heap = self.pop_heap(domain, at);
-        let queue = &mut self.timers.as_mut()?.index.as_mut()?[domain as usize];
+        let Timers { index, prefetcher, .. } = self.timers.as_mut()?;
+        let queue = &mut index.as_mut()?[domain as usize];
         match first_in_heap {
             Some(first) => position = first,
             None => queue.pop(),
         }
         if let Some(hashes) = queue.take_upcoming(until) {
-            self.rows.prefetch(hashes);
+            self.rows.prefetch_with(prefetcher, ListPart::All, hashes);
         }
+        prefetcher.advance(self.rows.flat());
         clear_row(key);
         push_row(key, self.rows.key(position));
         (self.position, self.is_change_noted) = (Some(position), false);
@@ -266,6 +271,7 @@ impl KeyedState {
                 return Some((at, position));
             }
             self.timer_queue(domain)?.pop();
+            self.timers.as_mut()?.prefetcher.advance(self.rows.flat());
         }
     }
 

@@ -4,7 +4,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, clear_row, prefetch_list, push_row, remove_values};
+use stormglass_api::value::{Value, clear_row, push_row, remove_values};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -95,7 +95,6 @@ impl OverTime {
             let states = pack_row(&self.calls.initial_states());
             partition.extend([0.into(), 0.into(), states, at.into()]);
         }
-        prefetch_list(partition);
         let stride = 1 + self.width;
         let old = (partition.len() - HEADER) / stride;
         let mut total = old;

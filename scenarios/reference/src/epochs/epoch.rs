@@ -23,7 +23,7 @@ use super::in_flight::senders;
 use super::repeatability::{DigestCollector, ShadowBolt};
 use super::{Oracle, TaskInstance, reader_task};
 use crate::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups};
-use crate::event_time::{SpoutWatermarks, WatermarkMerger, delete_timer};
+use crate::event_time::{SpoutWatermarks, WatermarkMerger};
 use crate::expected_outputs::{EpochWrites, SinkOutput};
 use crate::grouping::GroupingRouter;
 use crate::history::{CutPosition, ExecutionEntry, History, StateRead, TaskHistory};
@@ -542,8 +542,8 @@ impl EpochReplay<'_> {
                             }
                         }
                         shadow.take_if(|shadow| shadow.is_done());
-                        let table = table.as_deref_mut().filter(|_| feed.is_keyed);
-                        table.iter().for_each(|table| {
+                        let mut table = table.as_deref_mut().filter(|_| feed.is_keyed);
+                        table.iter_mut().for_each(|table| {
                             table.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
                         });
                         let task = BoltTask { bolt, table, operator_state };
@@ -759,7 +759,7 @@ impl EpochReplay<'_> {
                 out.kind = ElementKind::TimerResult(at);
             }
             table.change(found, |mut row| {
-                row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
+                row.change_timer(slot.into(), domain, at, false);
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
                 let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));

@@ -97,8 +97,8 @@ impl ShadowBolt {
         let (mut row, mut own) =
             (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
 
-        let new_timers = &mut Vec::new();
-        let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, new_timers });
+        let timers = &mut Default::default();
+        let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, timers });
         let mut execution = Execution::new(&mut collector, row, &mut own);
         if self.bolt.execute(tuple, &mut execution).is_err() {
             // A failure is not a result to compare: in the engine, the worker would exit.

@@ -1,6 +1,7 @@
 //! Hash table that stores the rows of keyed state.
 
-use stormglass_api::value::Value;
+use stormglass_api::state_table::prefetch::FlatRows;
+use stormglass_api::value::{Value, prefetch, push_row, truncate_row};
 
 const EMPTY_SLOT: u32 = 0;
 const MIN_SLOTS: usize = 8;
@@ -55,7 +56,11 @@ impl Rows {
         self.key_and_cells(row).split_at(self.headers[row].key_len.into())
     }
     #[inline(always)]
-    pub(super) fn key_and_cells(&self, row: usize) -> &[Value] {
+    pub(super) fn flat(&self) -> FlatRows<'_> {
+        (&self.values, self.width)
+    }
+    #[inline(always)]
+    fn key_and_cells(&self, row: usize) -> &[Value] {
         &self.values[row * self.width..][..self.width]
     }
     /// Returns the values from a row's first cell on.
@@ -112,6 +117,19 @@ impl Rows {
         std::hint::black_box(nulls);
     }
 
+    /// Guesses the row of a hash without a branch, and prefetches its header. Returns the number
+    /// of rows if there seems to be none. The table must have rows.
+    #[inline(always)]
+    pub(super) fn likely_row(&self, hash: i32) -> usize {
+        let (mask, mixed) = (self.mask(), mix(hash));
+        let candidate = |step: usize| {
+            (self.slots[mixed.wrapping_add(step) & mask] as usize ^ mixed & !mask).wrapping_sub(1)
+        };
+        let row = candidate(0).min(candidate(1)).min(candidate(2)).min(self.len());
+        prefetch(self.headers.as_ptr().wrapping_add(row));
+        row
+    }
+
     /// The numbers of all rows with this hash.
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let slots = self.slots.len();
@@ -128,7 +146,7 @@ impl Rows {
         if end > self.width {
             self.widen(end);
         }
-        self.values.extend_from_slice(key);
+        push_row(&mut self.values, key);
         let cells = cells.iter_mut().map(|cell| std::mem::replace(cell, Value::Null));
         self.values.extend(cells);
         if end < self.width {
@@ -197,10 +215,11 @@ impl Rows {
         self.slots[hole] = EMPTY_SLOT;
         let last = self.len() - 1;
         let moved = (row < last).then(|| self.slot_of(last));
-        for value in 0..self.width {
-            self.values.swap(row * self.width + value, last * self.width + value);
+        if row < last {
+            let (others, last_row) = self.values.split_at_mut(last * self.width);
+            others[row * self.width..][..self.width].swap_with_slice(last_row);
         }
-        self.values.truncate(last * self.width);
+        truncate_row(&mut self.values, last * self.width);
         self.headers.swap_remove(row);
         if let Some(slot) = moved {
             self.slots[slot] = self.slot_entry(row);

@@ -1,0 +1,181 @@
+//! Loads rows of state and their lists into the CPU cache shortly before they are used.
+//!
+//! The items of a list are several dependent cache misses away from its key. A software pipeline
+//! (Chen et al., 2004) follows one pointer in each stage, while the caller works on earlier rows.
+//! It never affects a result, so positions may be out of date.
+
+use alloc::vec::Vec;
+
+use crate::value::{Value, prefetch, prefetch_header, prefetch_values};
+
+/// Number of visits between two stages of a row.
+const GAP: usize = 2;
+/// The stages load a row, the headers of its lists, their items, and both for nested lists.
+const STAGES: usize = 5;
+
+/// The part of each list that will be used.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ListPart {
+    #[default]
+    Ends,
+    All,
+}
+
+/// The keys and cells of a table, and their number in each row.
+pub type FlatRows<'a> = (&'a [Value], usize);
+
+/// Whether a table has so many values in lists that a [`RowPrefetcher`] pays off.
+pub fn has_many_lists((values, width): FlatRows<'_>, rows: usize) -> bool {
+    let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
+    let mut samples = (1..5).map(|nth| &values[rows * nth / 5 * width..][..width]);
+    rows >= 64 && samples.any(|row| rows * row.iter().map(nested).sum::<usize>() >= 1_024)
+}
+
+#[derive(Clone, Copy, Debug)]
+struct UpcomingRow {
+    /// Index of its first value.
+    start: u32,
+    /// One bit for each value that is a list for the next stage.
+    lists: u32,
+}
+
+impl UpcomingRow {
+    #[inline(always)]
+    fn values<'a>(self, (values, width): FlatRows<'a>) -> &'a [Value] {
+        let start = self.start as usize;
+        // The address of the default slice is not mapped, which makes a prefetch slow.
+        values.get(start..start.wrapping_add(width)).unwrap_or(&values[..0])
+    }
+
+    #[inline(always)]
+    fn visit_lists(mut self, values: &[Value], mut visit: impl FnMut(&Value)) {
+        while self.lists != 0 {
+            let index = self.start.wrapping_add(self.lists.trailing_zeros());
+            if let Some(list) = values.get(index as usize) {
+                visit(list);
+            }
+            self.lists &= self.lists - 1;
+        }
+    }
+
+    /// Visits the lists among the last two items of each list.
+    #[inline(always)]
+    fn visit_nested(self, values: &[Value], mut visit: impl FnMut(&Value)) {
+        self.visit_lists(values, |list| {
+            for item in &list.items()[list.items().len().saturating_sub(2)..] {
+                if matches!(item, Value::List(_)) {
+                    visit(item);
+                }
+            }
+        });
+    }
+}
+
+/// Runs ahead of a caller that visits rows in a known order.
+#[derive(Clone, Debug, Default)]
+pub struct RowPrefetcher {
+    upcoming: Vec<UpcomingRow>,
+    part: ListPart,
+    /// Number of rows that were visited.
+    visited: usize,
+    has_nested_lists: bool,
+}
+
+impl RowPrefetcher {
+    /// Announces the positions of the next rows.
+    #[inline]
+    pub fn start(
+        &mut self,
+        rows: FlatRows<'_>,
+        part: ListPart,
+        positions: impl Iterator<Item = usize>,
+    ) {
+        self.upcoming.clear();
+        positions.for_each(|at| {
+            self.upcoming.push(UpcomingRow { start: at.wrapping_mul(rows.1) as u32, lists: 0 })
+        });
+        (self.part, self.visited) = (part, 0);
+        self.fill(rows);
+    }
+
+    /// Fills the pipeline stage by stage, so that the first misses overlap too.
+    fn fill(&mut self, rows: FlatRows<'_>) {
+        for stage in 0..STAGES {
+            let count = self.upcoming.len().min((STAGES - stage) * GAP);
+            (0..count).for_each(|index| self.load(rows, stage, index));
+        }
+    }
+
+    /// Reports the visit of a row.
+    #[inline(always)]
+    pub fn advance(&mut self, rows: FlatRows<'_>) {
+        if self.visited < self.upcoming.len() {
+            self.step(rows);
+        }
+    }
+
+    #[inline(never)]
+    fn step(&mut self, rows: FlatRows<'_>) {
+        let visited = self.visited;
+        let index = |stage: usize| visited.wrapping_add((STAGES - stage) * GAP);
+        self.visited += 1;
+        self.load(rows, 0, index(0));
+        self.load(rows, 1, index(1));
+        self.load(rows, 2, index(2));
+        if self.has_nested_lists {
+            self.load(rows, 3, index(3));
+            self.load(rows, 4, index(4));
+        }
+    }
+
+    #[inline(always)]
+    fn load(&mut self, rows: FlatRows<'_>, stage: usize, index: usize) {
+        let (Some(row), part) = (self.upcoming.get_mut(index), self.part) else { return };
+        match stage {
+            0 => prefetch_values(row.values(rows)),
+            1 => {
+                // Without a branch, because the CPU cannot predict which cells are set.
+                let is_list = row.values(rows).iter().map(|cell| matches!(cell, Value::List(_)));
+                row.lists = is_list.rfold(0, |bits, is_list| bits << 1 | u32::from(is_list));
+                row.visit_lists(rows.0, prefetch_header);
+            }
+            2 => row.visit_lists(rows.0, |list| prefetch_items(list.items(), part)),
+            3 => row.visit_nested(rows.0, |list| {
+                self.has_nested_lists = true;
+                prefetch_header(list);
+            }),
+            _ => row.visit_nested(rows.0, |list| prefetch_items(list.items(), part)),
+        }
+    }
+}
+
+#[inline(always)]
+fn prefetch_items(items: &[Value], part: ListPart) {
+    let last = size_of_val(items).saturating_sub(1);
+    if part == ListPart::All && last > 320 {
+        return prefetch_values(items);
+    }
+    let tail = |bytes: usize| last.saturating_sub(bytes);
+    for offset in [0, last.min(64), last.min(128), tail(128), tail(64), last] {
+        prefetch(items.as_ptr().wrapping_byte_add(offset));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+
+    #[test]
+    fn lists_are_found_in_a_table_that_shrinks() {
+        let list = |items: Vec<Value>| Value::List(items.into());
+        let row = [Value::Int(1), list(vec![]), Value::Null, list(vec![list(vec![])])];
+        let values = Vec::from_iter(row.iter().cycle().take(400).cloned());
+        let mut prefetcher = RowPrefetcher::default();
+        prefetcher.start((&values, 4), ListPart::All, (0..100).chain([usize::MAX]));
+        (0..200).for_each(|at| prefetcher.advance((&values[..400 - 2 * at], 4)));
+        assert!(prefetcher.has_nested_lists);
+        assert_eq!([0, 50, 99].map(|at| prefetcher.upcoming[at].lists), [0b1010, 0b1010, 0]);
+    }
+}
