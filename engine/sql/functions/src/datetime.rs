@@ -5,6 +5,7 @@ use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::Offset;
 use smol_str::SmolStr;
 use stormglass_api::component::text_words::repeated;
+use stormglass_api::value::Value;
 
 use crate::types::SqlType;
 
@@ -191,41 +192,81 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 
 /// Formats a date, time or timestamp.
 pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
-    // Length of the part of `text` that the type shows.
-    let end = match ty {
-        SqlType::Date => 10,
-        SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
-            19 + usize::from(digits > 0) + usize::from(digits)
-        }
-        _ => 23,
-    };
     let days = if matches!(ty, SqlType::Date) { value } else { value.div_euclid(DAY) };
-    let (year, date) = civil_from_days(days);
-    let (time, short_year) = (value.rem_euclid(DAY) as u32, year as u32 % 10_000);
-    // Each field is added to a word of the text: a load of single bytes just stored would stall.
-    let words = [
-        u64::from_le_bytes(*b"0000-00-")
-            | two_digits(short_year / 100, 0)
-            | two_digits(short_year % 100, 2)
-            | two_digits(date.month() as u32, 5),
-        u64::from_le_bytes(*b"00 00:00")
-            | two_digits(date.day() as u32, 0)
-            | two_digits(time / 3_600_000, 3)
-            | two_digits(time / 60_000 % 60, 6),
-        u64::from_le_bytes(*b":00.0000")
-            | two_digits(time / 1_000 % 60, 1)
-            | two_digits(time / 10 % 100, 4)
-            | two_digits(time % 10, 5),
-        u64::from_le_bytes(*b"00000000"),
-    ];
-    let bytes = words.map(u64::to_le_bytes);
-    let text = &str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..end];
-    match (ty, year) {
-        (SqlType::Time(_), _) => text[11..].into(),
-        // A copy of constant length needs no call.
-        (_, 0..=9_999) if end == 23 => SmolStr::new_inline(&text[..23]),
-        (_, 0..=9_999) => text.into(),
-        _ => format!("{year:04}{}", &text[4..]).into(),
+    let time = value.rem_euclid(DAY) as u32;
+    MinuteText::new(days, time / 60_000).complete(time % 60_000, ty)
+}
+
+/// Formats a series of timestamps, most of which share their minute with the previous one.
+#[derive(Clone, Debug, Default)]
+pub struct TimestampFormatter {
+    /// Minutes since 1970, and their text.
+    last: Option<(i64, MinuteText)>,
+}
+
+impl TimestampFormatter {
+    /// As [`to_text`] for `TIMESTAMP(digits)`, but overwrites `text`.
+    pub fn format(&mut self, time: i64, digits: u8, text: &mut Value) {
+        let minutes = time.div_euclid(60_000);
+        self.last.take_if(|(last, _)| *last != minutes);
+        let (_, start) = self.last.get_or_insert_with(|| {
+            (minutes, MinuteText::new(time.div_euclid(DAY), time.rem_euclid(DAY) as u32 / 60_000))
+        });
+        let millis = time.rem_euclid(60_000) as u32;
+        text.set(Value::Str(start.complete(millis, SqlType::Timestamp(digits))));
+    }
+}
+
+/// The text `2026-01-31 10:00` as words, because a load of single bytes just stored would stall.
+#[derive(Clone, Debug)]
+struct MinuteText {
+    year: i64,
+    words: [u64; 2],
+}
+
+impl MinuteText {
+    fn new(days: i64, minute: u32) -> Self {
+        let (year, date) = civil_from_days(days);
+        let short_year = year as u32 % 10_000;
+        let words = [
+            u64::from_le_bytes(*b"0000-00-")
+                | two_digits(short_year / 100, 0)
+                | two_digits(short_year % 100, 2)
+                | two_digits(date.month() as u32, 5),
+            u64::from_le_bytes(*b"00 00:00")
+                | two_digits(date.day() as u32, 0)
+                | two_digits(minute / 60, 3)
+                | two_digits(minute % 60, 6),
+        ];
+        MinuteText { year, words }
+    }
+
+    /// Returns the text of the time that is `millis` into the minute.
+    #[inline(always)]
+    fn complete(&self, millis: u32, ty: SqlType) -> SmolStr {
+        // Length of the part of `text` that the type shows.
+        let end = match ty {
+            SqlType::Date => 10,
+            SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
+                19 + usize::from(digits > 0) + usize::from(digits)
+            }
+            _ => 23,
+        };
+        let MinuteText { year, words: [month, minute] } = *self;
+        let second = u64::from_le_bytes(*b":00.0000")
+            | two_digits(millis / 1_000, 1)
+            | two_digits(millis / 10 % 100, 4)
+            | two_digits(millis % 10, 5);
+        let words = [month, minute, second, u64::from_le_bytes(*b"00000000")];
+        let bytes = words.map(u64::to_le_bytes);
+        let text = &str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..end];
+        match (ty, year) {
+            (SqlType::Time(_), _) => text[11..].into(),
+            // A copy of constant length needs no call.
+            (_, 0..=9_999) if end == 23 => SmolStr::new_inline(&text[..23]),
+            (_, 0..=9_999) => text.into(),
+            _ => format!("{year:04}{}", &text[4..]).into(),
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
-use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, decimal, scalar};
+use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, datetime, decimal, scalar};
 
 const LITERAL: &str = r"(?:TIMESTAMP |DATE )?'(?:[^']|'')*'|-?\d{1,9}\b";
 
@@ -165,6 +165,17 @@ proptest! {
         let (units, shift) = decimal::divide(a.into(), b.into());
         let expected = cast::from_exact(units, shift + scale, ty);
         prop_assert_eq!(cast::from_quotient(a.into(), b.into(), scale, ty), expected);
+    }
+
+    #[test]
+    fn a_series_of_timestamps_has_the_texts_of_single_ones(start in words(), digits in 0_u8..10) {
+        let (mut formatter, mut text) = (datetime::TimestampFormatter::default(), Value::Null);
+        for step in [0, 1, -1, 59_999, 60_000, datetime::DAY + 60_000] {
+            let time = start % datetime::MAX_TIME_MS + step;
+            formatter.format(time, digits, &mut text);
+            let expected = Value::Str(datetime::to_text(time, SqlType::Timestamp(digits)));
+            prop_assert_eq!(&text, &expected);
+        }
     }
 
     #[test]

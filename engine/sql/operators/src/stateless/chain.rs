@@ -11,6 +11,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, clear_row, push_row};
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::compiled::CompiledExpression;
+use stormglass_sql_functions::datetime::TimestampFormatter;
 use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
@@ -23,10 +24,10 @@ use crate::join::JoinType;
 use crate::window::WindowAssigner;
 
 /// The first value of a sink's tuples, by [`RowKind`].
-static KIND_NAMES: [Value; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
+static KIND_NAMES: [SmolStr; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
 
-const fn kind_name(at: usize) -> Value {
-    Value::Str(SmolStr::new_inline(RowKind::ALL[at].name()))
+const fn kind_name(at: usize) -> SmolStr {
+    SmolStr::new_inline(RowKind::ALL[at].name())
 }
 
 /// Steps that are prepared for execution.
@@ -39,6 +40,7 @@ pub struct Chain {
     is_identity: bool,
     /// The last result of each stage. That of a [`Calc`] is followed by the memos of its outputs.
     tuples: Vec<Vec<Value>>,
+    times: TimestampFormatter,
 }
 
 #[derive(Debug)]
@@ -232,7 +234,13 @@ impl Chain {
             }
             _ => Vec::new(),
         }));
-        Chain { stages: builder.stages.into(), drops_update_before, is_identity, tuples }
+        Chain {
+            stages: builder.stages.into(),
+            drops_update_before,
+            is_identity,
+            tuples,
+            times: TimestampFormatter::default(),
+        }
     }
 
     /// Applies the steps to a change, and emits each result as a tuple: its kind, then its row.
@@ -247,8 +255,12 @@ impl Chain {
             return Ok(());
         }
         let task = TaskEnvironment::new(out);
-        let mut pass =
-            ChainPass { change, environment: &task, emit: &mut |tuple| task.emit(tuple) };
+        let mut pass = ChainPass {
+            change,
+            times: &mut self.times,
+            environment: &task,
+            emit: &mut |tuple| task.emit(tuple),
+        };
         pass.apply(&self.stages, row, &mut self.tuples)
     }
 
@@ -270,7 +282,8 @@ impl Chain {
     ) -> Outcome<Vec<Vec<Value>>> {
         let mut rows = Vec::new();
         let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
-        let mut pass = ChainPass { change: RowKind::Insert, environment, emit };
+        let mut pass =
+            ChainPass { change: RowKind::Insert, times: &mut self.times, environment, emit };
         pass.apply(&self.stages, row, &mut self.tuples)?;
         Ok(rows)
     }
@@ -279,6 +292,7 @@ impl Chain {
 /// The way of one change through the stages.
 struct ChainPass<'a> {
     change: RowKind,
+    times: &'a mut TimestampFormatter,
     environment: &'a dyn Environment,
     emit: &'a mut dyn FnMut(&[Value]),
 }
@@ -329,8 +343,15 @@ impl ChainPass<'_> {
                 if let Some(encoder) = encoder {
                     encoder.0.write(self.change, values)?;
                 }
-                kind.clone_from(&KIND_NAMES[self.change as usize]);
-                formatted.iter().for_each(|(at, ty)| format_value(&mut values[*at], *ty));
+                kind.set(Value::Str(KIND_NAMES[self.change as usize].clone()));
+                for &(at, ty) in formatted {
+                    match (values[at].as_int(), ty) {
+                        (Some(time), SqlType::Timestamp(digits)) => {
+                            self.times.format(time, digits, &mut values[at])
+                        }
+                        _ => format_value(&mut values[at], ty),
+                    }
+                }
                 *width
             }
             None => {
