@@ -541,6 +541,10 @@ impl Watcher<Node> for RunObserver {
             && self.fire_on_event(at, Some(kind), subject, is_repeat) != Watch::Continue
     }
 
+    fn is_audited(&self) -> bool {
+        !self.checkers.audit.is_off || !self.submitted.is_empty()
+    }
+
     fn traces_values(&self) -> bool {
         self.trace.as_ref().is_some_and(|trace| trace.needs_values())
     }

@@ -463,6 +463,10 @@ pub trait Context<P: Protocol> {
     fn traces_values(&self) -> bool {
         false
     }
+    /// Whether checkers still read details. Once false, it stays so.
+    fn is_audited(&self) -> bool {
+        true
+    }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
     /// Returns whether a rare event happens here. Always false outside a test world.

@@ -51,6 +51,10 @@ pub trait Watcher<P: Process> {
     fn traces_values(&self) -> bool {
         self.is_tracing()
     }
+    /// Answers [`Context::is_audited`](crate::node::Context::is_audited).
+    fn is_audited(&self) -> bool {
+        true
+    }
     /// Receives a [detail](crate::node::Context::detail) that a process reports.
     fn on_detail(&mut self, _at: Stamp, _detail: &dyn core::any::Any) {}
     /// Answers a [call](crate::node::Context::call_outside) in place.

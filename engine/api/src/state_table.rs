@@ -170,6 +170,11 @@ impl KeyedState {
 
     /// Returns the row of any key of this task, if it has one.
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
+        if let Some(at) = self.position.filter(|at| *at < self.rows.len())
+            && self.rows.key(at) == key
+        {
+            return Some(self.rows.row(at));
+        }
         Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))
     }
 

@@ -65,6 +65,7 @@ impl States {
 
     /// Reports to the audit that the task can be restored with its present state.
     fn report_saved(&mut self, task: TaskId, checkpoint: Option<CheckpointId>, env: &mut Env) {
+        self.recorder.take_if(|_| !env.cx.is_audited());
         let Some(recorder) = &mut self.recorder else { return };
         let (keyed, operator) = (self.keyed.as_deref(), self.operator.as_ref());
         let state = TaskState { component: env.component(task), keyed, operator };

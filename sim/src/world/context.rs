@@ -326,6 +326,9 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
     }
 
+    fn is_audited(&self) -> bool {
+        self.watcher.is_audited()
+    }
     fn traces_values(&self) -> bool {
         self.watcher.traces_values()
     }

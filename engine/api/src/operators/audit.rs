@@ -14,7 +14,7 @@ use stormglass_sim::hash::Mixer;
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
 use crate::topology::stream::DEFAULT_STREAM;
-use crate::value::{Value, fingerprint, push_row};
+use crate::value::{Value, clear_row, fingerprint, push_row};
 
 /// The keys that are audited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -219,8 +219,18 @@ impl Effects {
         self.late.extend_from_slice(&later.late);
     }
 
+    /// Whether the step has emitted, read and reported nothing.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.emitted.is_empty()
+            && self.intermediate.is_empty()
+            && self.readings.is_empty()
+            && self.late.is_empty()
+    }
+
+    #[inline]
     pub fn clear(&mut self) {
-        self.values.clear();
+        clear_row(&mut self.values);
         self.emitted.clear();
         self.intermediate.clear();
         self.readings.clear();

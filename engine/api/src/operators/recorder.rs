@@ -25,7 +25,7 @@ use crate::time::{BEGINNING, LateKind, TimeDomain, Timer};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, Grouping};
 use crate::tuple::{MessageId, Tuple};
-use crate::value::{Value, fingerprint, push_row};
+use crate::value::{Value, fingerprint};
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +38,7 @@ pub struct TaskState<'a> {
 impl<'a> TaskState<'a> {
     /// Returns the cells of a key, unless all are empty. Without keyed state these are the cells of
     /// the task, but not its watermark, which is the last.
+    #[inline]
     fn cells(self, key: &[Value]) -> Option<&'a [Value]> {
         let cells = match self.keyed {
             Some(keyed) => keyed.row(key)?,
@@ -81,11 +82,28 @@ pub struct Recorder {
     saved: HashTable<AuditedKey>,
     /// The event of the last call, whose buffers are used again.
     last_call: AuditEvent,
+    /// Whether the key of that call is known to be in `unsaved`.
+    is_last_unsaved: bool,
 }
 
 fn call_of(event: &mut AuditEvent) -> &mut Call {
     let AuditEventKind::Call(call) = &mut event.kind else { unreachable!("its kind is fixed") };
     call
+}
+
+#[inline]
+fn overwrite<'a>(buffer: &mut Vec<Value>, values: impl ExactSizeIterator<Item = &'a Value>) {
+    if buffer.len() != values.len() {
+        buffer.resize(values.len(), Value::Null);
+    }
+    for (old, new) in buffer.iter_mut().zip(values) {
+        old.clone_from(new);
+    }
+}
+
+/// Removes a key from a set, and returns it.
+fn take_key(set: &mut HashTable<AuditedKey>, key: &[Value]) -> Option<AuditedKey> {
+    Some(set.find_entry(fingerprint(key), |known| known.values() == key).ok()?.remove().0)
 }
 
 fn blank_event(component: &Component, task: TaskId, kind: AuditEventKind) -> AuditEvent {
@@ -107,6 +125,7 @@ impl Recorder {
             has_reported: false,
             unsaved: HashTable::new(),
             saved: HashTable::new(),
+            is_last_unsaved: false,
             last_call: blank_event(component, task, AuditEventKind::Call(Call::default())),
         }))
     }
@@ -114,6 +133,7 @@ impl Recorder {
     /// Starts anew, because the task's state has been replaced.
     pub fn on_restored(&mut self) {
         self.has_reported = false;
+        self.is_last_unsaved = false;
         self.unsaved.clear();
         self.saved.clear();
     }
@@ -137,15 +157,13 @@ impl Recorder {
         host: &mut dyn RecordingHost,
     ) -> Outcome {
         let Tuple { input, root, values, .. } = *tuple;
-        let is_keyed = self.is_keyed;
-        let call = self.begin_call(Some(TupleOrigin { input, root }));
-        if is_keyed
-            && let Grouping::Fields(fields) = &host.task_state().component.inputs[input].grouping
-        {
-            fields.iter().for_each(|at| values[usize::from(*at)].push_to(&mut call.key));
-        }
-        push_row(&mut call.values, values);
-        self.record(host, None, &mut |cx| bolt.execute(tuple, cx))
+        let fields = match &host.task_state().component.inputs[input].grouping {
+            Grouping::Fields(fields) if self.is_keyed => &fields[..],
+            _ => &[],
+        };
+        let key = fields.iter().map(|at| &values[usize::from(*at)]);
+        self.begin_call(Some(TupleOrigin { input, root }), key, values);
+        self.record(host, None, |cx| bolt.execute(tuple, cx))
     }
 
     /// Fires a timer of any key.
@@ -161,8 +179,8 @@ impl Recorder {
         if !self.wants(java::deep_hash_code(timer.key.iter())) {
             return bolt.on_timer(timer, host);
         }
-        push_row(&mut self.begin_call(None).key, timer.key);
-        self.record(host, Some(timer), &mut |cx| bolt.on_timer(timer, cx))
+        self.begin_call(None, timer.key.iter(), &[]);
+        self.record(host, Some(timer), |cx| bolt.on_timer(timer, cx))
     }
 
     /// Reports that all timers up to `until` have fired, also if there were none.
@@ -182,6 +200,7 @@ impl Recorder {
         state: TaskState<'_>,
     ) -> AuditEvent {
         let mut keys = Vec::with_capacity(self.unsaved.len());
+        self.is_last_unsaved = false;
         for key in self.unsaved.drain() {
             // A remote backend may have dropped an unchanged row from its cache.
             if let Some(cells) = state.cells(key.values()) {
@@ -192,30 +211,34 @@ impl Recorder {
         self.event(AuditEventKind::Saved { checkpoint, keys })
     }
 
-    fn begin_call(&mut self, origin: Option<TupleOrigin>) -> &mut Call {
+    fn begin_call<'a>(
+        &mut self,
+        origin: Option<TupleOrigin>,
+        key: impl ExactSizeIterator<Item = &'a Value> + Clone,
+        values: &[Value],
+    ) {
         let call = call_of(&mut self.last_call);
+        if call.key.len() != key.len() || key.clone().zip(&call.key).any(|(new, old)| new != old) {
+            self.is_last_unsaved = false;
+            overwrite(&mut call.key, key);
+        }
         call.origin = origin;
-        call.key.clear();
-        call.values.clear();
+        overwrite(&mut call.values, values.iter());
         call.effects.clear();
-        call
     }
 
     fn record(
         &mut self,
         host: &mut dyn RecordingHost,
         timer: Option<&Timer<'_>>,
-        run: &mut dyn FnMut(&mut dyn BoltContext) -> Outcome,
+        run: impl FnOnce(&mut dyn BoltContext) -> Outcome,
     ) -> Outcome {
         let call = call_of(&mut self.last_call);
-        let hash = fingerprint(&call.key);
         let is_own = |known: &AuditedKey| *known.values() == call.key[..];
-        let unsaved = self.unsaved.find_entry(hash, is_own).ok();
-        let saved = match unsaved {
-            Some(_) => None,
-            None => self.saved.find_entry(hash, is_own).ok().map(|entry| entry.remove().0),
-        };
-        call.restored = match unsaved.is_some() || saved.is_some() {
+        let is_unsaved =
+            self.is_last_unsaved || self.unsaved.find(fingerprint(&call.key), is_own).is_some();
+        let saved = if is_unsaved { None } else { take_key(&mut self.saved, &call.key) };
+        call.restored = match is_unsaved || saved.is_some() {
             true => None,
             false => host.task_state().fingerprint_before(&call.key, timer),
         };
@@ -228,14 +251,13 @@ impl Recorder {
         call.has_timers = timers.is_some_and(|timers| *timers != Value::Null);
         let items: usize = cells.unwrap_or_default().iter().map(|cell| cell.items().len()).sum();
         call.state_items = items - timers.map_or(0, |timers| timers.items().len());
-        match unsaved {
-            None if call.has_state => {
-                let key = saved.unwrap_or_else(|| AuditedKey::new(&call.key));
-                self.unsaved.insert_unique(hash, key, AuditedKey::fingerprint);
-            }
-            Some(entry) if !call.has_state => drop(entry.remove()),
-            _ => {}
+        if call.has_state && !is_unsaved {
+            let key = saved.unwrap_or_else(|| AuditedKey::new(&call.key));
+            self.unsaved.insert_unique(key.fingerprint(), key, AuditedKey::fingerprint);
+        } else if is_unsaved && !call.has_state {
+            take_key(&mut self.unsaved, &call.key);
         }
+        self.is_last_unsaved = call.has_state;
         self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
         report(&mut self.last_call, host);
         Ok(())

@@ -471,6 +471,7 @@ fn tuple_of<'a>(
     }
 }
 
+#[inline(always)]
 fn check(
     task: &mut TaskAudit,
     slot: Slot,

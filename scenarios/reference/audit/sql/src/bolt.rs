@@ -83,8 +83,7 @@ impl BoltSpecification {
 impl Specification for BoltSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let BoltDefinition { operator, sides, types, steps } = &*self.definition;
-        let Step { key, cause, watermark, clock, effects, probe } = *step;
-        let chain = ChainReplay::new(steps, effects, clock, probe);
+        let Step { key, watermark, clock, effects, probe, .. } = *step;
         let mut cx = Expectation {
             key,
             watermark,
@@ -92,9 +91,9 @@ impl Specification for BoltSpecification {
             changes: Vec::new(),
             late: Vec::new(),
             rules,
-            chain,
+            chain: ChainReplay::new(steps, effects, clock, probe),
         };
-        let outcome = match cause {
+        let outcome = match step.cause {
             Cause::Tuple(tuple) => {
                 let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
                 let input = InputChange { side: sides[tuple.input], change, row };
@@ -103,6 +102,9 @@ impl Specification for BoltSpecification {
             Cause::Watermark | Cause::Clock => self.key.on_time(operator, &mut cx),
             Cause::Record(_) => unreachable!("only spouts read records"),
         };
+        if outcome.is_ok() && effects.is_empty() && cx.is_empty() {
+            return Ok(());
+        }
         if outcome.is_err() || !agree(&cx.changes, effects, &*self.key.model) {
             let tuple =
                 |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
@@ -183,6 +185,7 @@ fn agree(expected: &[Change], effects: &Effects, model: &dyn AnyModel) -> bool {
     may_be_reordered && both[0] == both[1]
 }
 
+#[cold]
 fn mismatch(
     expected: Outcome<Vec<Vec<Value>>>,
     actual: &[&[Value]],

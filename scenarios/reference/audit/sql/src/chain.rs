@@ -9,7 +9,7 @@ use stormglass_api::value::{Value, push_row};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::decode_kind;
 use stormglass_sql_operators::join::JoinType;
@@ -97,16 +97,20 @@ impl<'a> ChainReplay<'a> {
             if kind == RowKind::UpdateBefore && self.steps.iter().any(drops_before) {
                 continue;
             }
-            let head = match self.steps.last() {
-                Some(Step::Format(..)) => &Value::from(kind.name()),
-                _ => &tuple[0],
+            let is_named = matches!(self.steps.last(), Some(Step::Format(..)));
+            let is_kind = |head: &Value| match is_named {
+                true => head.as_str() == Some(kind.name()),
+                false => *head == tuple[0],
             };
             apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
                 let emitted = self.effects.emitted_at(self.matched).and_then(<[_]>::split_first);
-                if self.differing.is_empty() && emitted == Some((head, row)) {
+                if self.differing.is_empty()
+                    && emitted.is_some_and(|(head, values)| is_kind(head) && values == row)
+                {
                     self.matched += 1;
                 } else {
-                    self.differing.push([std::slice::from_ref(head), row].concat());
+                    let head = if is_named { kind.name().into() } else { tuple[0].clone() };
+                    self.differing.push([&[head][..], row].concat());
                 }
                 Ok(())
             })?;
@@ -153,6 +157,7 @@ pub(crate) fn apply(
     match step {
         Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
         Step::Filter(_) | Step::DropUpdateBefore => next(row),
+        Step::Project(exprs) if let Some(columns) = adjacent_columns(exprs) => next(&row[columns]),
         Step::Project(exprs) => {
             let mut results = Vec::with_capacity(exprs.len());
             for expr in exprs {
@@ -196,12 +201,26 @@ pub(crate) fn apply(
             environment.has_dropped.update(|has_dropped| has_dropped || row.is_none());
             row.map_or(Ok(()), |row| next(&row))
         }
+        Step::Format(columns, _)
+            if columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text()) =>
+        {
+            next(&row[..columns.len()])
+        }
         Step::Format(columns, _) => {
             let mut row = copy(&row[..columns.len()], 0);
             format_row(&mut row, columns);
             next(&row)
         }
     }
+}
+
+/// Returns the columns of a projection that only cuts a part out of its row.
+fn adjacent_columns(exprs: &[Expression]) -> Option<std::ops::Range<usize>> {
+    let Node::Column(first) = exprs.first()?.node else { return None };
+    let mut places = exprs.iter().zip(first..);
+    let are_adjacent =
+        places.all(|(expr, place)| matches!(expr.node, Node::Column(at) if at == place));
+    are_adjacent.then_some(first..first + exprs.len())
 }
 
 /// Returns a copy of a row with room for more values.

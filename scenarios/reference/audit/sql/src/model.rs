@@ -191,6 +191,11 @@ pub(crate) struct Expectation<'a> {
 }
 
 impl<'a> Expectation<'a> {
+    /// Whether the step must have no output and no report.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.late.is_empty() && !self.chain.environment.has_dropped.get()
+    }
+
     pub(crate) fn emit(&mut self, kind: RowKind, row: impl Into<Row>) {
         self.changes.push(Change { kind, row: row.into() });
     }

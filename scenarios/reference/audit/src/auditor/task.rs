@@ -69,6 +69,8 @@ pub(super) struct TaskAudit {
     /// The slots in use, by the fingerprints of their keys.
     slots: HashTable<Slot>,
     free_slots: Vec<Slot>,
+    /// Tried first, because an operator with one key is audited for each tuple.
+    last_admitted: Option<Slot>,
     /// The keys by the time at which they are due, in event time and in processing time.
     due: [BTreeSet<(i64, Slot)>; 2],
     round: Round,
@@ -88,7 +90,15 @@ impl TaskAudit {
         by_watermark.first().map(|(time, _)| *time)
     }
 
+    #[inline]
     pub(super) fn find(&self, key: &[Value]) -> Option<Slot> {
+        match self.last_admitted {
+            Some(slot) if self.keys[slot].key.values() == key => Some(slot),
+            _ => self.search(key),
+        }
+    }
+
+    fn search(&self, key: &[Value]) -> Option<Slot> {
         self.slots.find(fingerprint(key), |slot| self.keys[*slot].key.values() == key).copied()
     }
 
@@ -108,6 +118,7 @@ impl TaskAudit {
             self.insert(key, specification)
         });
         let live = &mut self.keys[slot];
+        self.last_admitted = Some(slot);
         live.has_state = call.has_state;
         live.has_timers = call.has_timers;
         live.state_items = call.state_items;
@@ -141,6 +152,7 @@ impl TaskAudit {
         let entry = self.slots.find_entry(live.key.fingerprint(), |other| *other == slot);
         entry.expect("the key is live").remove();
         self.free_slots.push(slot);
+        self.last_admitted = None;
     }
 
     /// Whether the inputs of a key so far are known.
