@@ -103,6 +103,18 @@ enum Rule {
     Custom(Box<Custom>),
 }
 
+impl Rule {
+    /// Out of line, because more cases would give [`Router::route_common`] a slow jump table.
+    #[inline(never)]
+    fn unshuffled_target(&mut self) -> Option<u16> {
+        match self {
+            Rule::Forward(targets) => Some(targets.next().expect("a cycle has no end")),
+            Rule::Global => Some(0),
+            _ => None,
+        }
+    }
+}
+
 impl Router {
     /// Creates the emitting task's router for subscription `input` of component `to`. The order of
     /// a shuffle is a function of generation, task and stream (see [`shuffle_order`]).
@@ -217,9 +229,7 @@ impl Router {
                 *current = if *current + 1 < choices.len() { *current + 1 } else { 0 };
                 (choices[*current], 0)
             }
-            Rule::Forward(targets) => (targets.next().expect("a cycle has no end"), 0),
-            Rule::Global => (0, 0),
-            _ => return None,
+            other => (other.unshuffled_target()?, 0),
         })
     }
 

@@ -7,7 +7,7 @@ use stormglass_sim::hash::QuickMixer;
 use crate::codec::{Decode, Encode, Reader, Sink};
 use crate::ids::{Child, ComponentId, Generation, Root, StreamId, Tree};
 use crate::topology::stream::Fields;
-use crate::value::{Value, fingerprint};
+use crate::value::{Value, fingerprint, prefetch_values, push_new};
 
 /// Header of a tuple: the engine's metadata about it. 24 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -145,11 +145,11 @@ pub const HEAD_SIZE: u64 = 24;
 
 impl OpenBatch {
     pub fn with_capacity(tuples: usize, arity: usize) -> Self {
-        OpenBatch {
-            heads: Vec::with_capacity(tuples),
-            values: Vec::with_capacity(tuples * arity),
-            ..OpenBatch::default()
-        }
+        let mut heads = Vec::with_capacity(tuples);
+        let mut values = Vec::with_capacity(tuples * arity);
+        prefetch_values(heads.spare_capacity_mut());
+        prefetch_values(values.spare_capacity_mut());
+        OpenBatch { heads, values, ..OpenBatch::default() }
     }
     /// Adds a tuple at the end, and returns the size of its values.
     ///
@@ -159,21 +159,24 @@ impl OpenBatch {
     pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
         self.heads.push((head, 0));
-        // The vector grows once per tuple, and each copy is then built in its place.
-        let (start, mut size) = (self.values.len(), 0);
-        self.values.extend(values.iter().map(|_| Value::Null));
-        for (slot, value) in self.values[start..].iter_mut().zip(values) {
-            size += match value {
-                Value::Int(number) => fill(slot, value, || Value::Int(*number)),
-                Value::Str(text) if !text.is_heap_allocated() => {
-                    fill(slot, value, || Value::Str(text.clone()))
-                }
-                Value::Null => value.size(),
-                _ => fill_slow(slot, value, &mut self.has_heap_values),
-            };
+        let mut size = 0_u64;
+        for value in values {
+            let pushed = value.push_inline(&mut self.values);
+            size = size.wrapping_add(pushed.unwrap_or_else(|| self.push_slow(value)));
         }
         self.values_size += size;
         size
+    }
+    /// Appends a copy of any value, and returns its size.
+    #[inline(never)]
+    fn push_slow(&mut self, value: &Value) -> u64 {
+        self.has_heap_values |= value.owns_memory();
+        match *value {
+            Value::Float(number) => push_new(&mut self.values, || Value::Float(number)),
+            Value::Bool(is_true) => push_new(&mut self.values, || Value::Bool(is_true)),
+            _ => self.values.push(value.clone()),
+        }
+        value.size()
     }
     /// Appends a tuple: `read` appends its values and returns its header, whose arity is ignored.
     /// Returns `None` if `read` fails; the batch must then be discarded.
@@ -292,26 +295,6 @@ impl Batch {
     }
 }
 
-/// Replaces a null by the `copy` of a value, and returns its size.
-#[inline(always)]
-fn fill(null: &mut Value, value: &Value, copy: impl FnOnce() -> Value) -> u64 {
-    let size = value.size();
-    core::mem::forget(core::mem::replace(null, copy()));
-    size
-}
-
-#[inline(never)]
-fn fill_slow(null: &mut Value, value: &Value, has_heap_values: &mut bool) -> u64 {
-    match *value {
-        Value::Float(number) => fill(null, value, || Value::Float(number)),
-        Value::Bool(is_true) => fill(null, value, || Value::Bool(is_true)),
-        _ => {
-            *has_heap_values = true;
-            fill(null, value, || value.clone())
-        }
-    }
-}
-
 #[inline(always)]
 fn size_of_value(value: &Value, has_heap_values: &mut bool) -> u64 {
     value.inline_size().unwrap_or_else(|| {
@@ -335,6 +318,17 @@ mod tests {
     use proptest::collection::vec;
 
     use super::*;
+
+    #[test]
+    fn texts_of_any_length_replace_each_other() {
+        let (mut values, mut last) = (Vec::new(), Value::Null);
+        for text in [0, 23, 24, 22, 1].map(|len| "x".repeat(len)) {
+            crate::value::push_text(&mut values, &text);
+            last.clone_from(&text.as_str().into());
+            assert_eq!((last.as_str(), last.owns_memory()), (Some(&*text), text.len() > 23));
+            assert_eq!(values.last(), Some(&last));
+        }
+    }
 
     proptest::proptest! {
         #[test]

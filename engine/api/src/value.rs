@@ -21,6 +21,9 @@ const STR_TAG: u8 = 4;
 const BYTES_TAG: u8 = 5;
 const LIST_TAG: u8 = 6;
 
+/// Length in bytes up to which a string needs no allocation.
+const MAX_INLINE_TEXT: usize = 23;
+
 /// One field of a tuple, or one cell of state.
 ///
 /// Equality, order and encoding are total and by contents; floats compare by `total_cmp`.
@@ -67,15 +70,18 @@ impl Value {
     #[inline(never)]
     fn clone_from_slow(&mut self, source: &Self) {
         match source {
-            Value::Str(s) if !s.is_heap_allocated() => self.set(Value::Str(s.clone())),
-            Value::Int(n) => self.set(Value::Int(*n)),
+            // The old value needs no call, during which the copy would wait on the stack.
+            Value::Str(s) if !s.is_heap_allocated() && !self.owns_memory() => {
+                core::mem::forget(core::mem::replace(self, Value::Str(s.clone())));
+            }
+            Value::Int(n) => self.set(rebuilt_int(*n)),
             _ => self.set(source.clone_slow()),
         }
     }
 
     /// Whether the value needs its destructor.
     #[inline(always)]
-    fn owns_memory(&self) -> bool {
+    pub fn owns_memory(&self) -> bool {
         matches!(self, Value::Str(s) if s.is_heap_allocated())
             | matches!(self, Value::Bytes(_) | Value::List(_))
     }
@@ -97,12 +103,33 @@ impl Value {
     /// stall while it reads the pieces back.
     #[inline(always)]
     pub fn push_to(&self, values: &mut Vec<Value>) {
-        match self {
-            _ if values.len() == values.capacity() => self.push_slow(values),
-            Value::Int(n) => values.push(Value::Int(*n)),
-            Value::Str(s) if !s.is_heap_allocated() => values.push(Value::Str(s.clone())),
-            Value::Null => values.push(Value::Null),
-            _ => self.push_slow(values),
+        if self.push_inline(values).is_none() {
+            self.push_slow(values);
+        }
+    }
+
+    /// Appends a copy and returns its [`Value::inline_size`], if it has one and `values` has room.
+    #[inline(always)]
+    pub(crate) fn push_inline(&self, values: &mut Vec<Value>) -> Option<u64> {
+        // Unlike a `match`, this keeps the most frequent kind first.
+        let has_room = values.len() != values.capacity();
+        if has_room & matches!(self, Value::Int(_))
+            && let Value::Int(n) = self
+        {
+            values.push(rebuilt_int(*n));
+            Some(9)
+        } else if has_room & matches!(self, Value::Null) {
+            values.push(Value::Null);
+            Some(1)
+        } else if has_room
+            && let Value::Str(s) = self
+            && !s.is_heap_allocated()
+        {
+            let size = (s.len() as u64).wrapping_add(5);
+            values.push(Value::Str(s.clone()));
+            Some(size)
+        } else {
+            None
         }
     }
 
@@ -307,6 +334,28 @@ impl Value {
     }
 }
 
+/// Copies an integer as a tag and a word. Without the rotation, rustc copies all bytes of the
+/// original, and that wide load stalls if the original was just written.
+#[inline(always)]
+fn rebuilt_int(number: i64) -> Value {
+    Value::Int(number.rotate_left(0))
+}
+
+/// Appends a new value, which is built in its place. See [`Value::push_to`].
+#[inline(always)]
+pub fn push_new(values: &mut Vec<Value>, build: impl FnOnce() -> Value) {
+    values.extend(core::iter::once_with(build));
+}
+
+/// As [`push_new`], for a string.
+#[inline]
+pub fn push_text(values: &mut Vec<Value>, text: &str) {
+    match text.len() {
+        ..=MAX_INLINE_TEXT => push_new(values, || Value::Str(SmolStr::new_inline(text))),
+        _ => values.push(text.into()),
+    }
+}
+
 /// Appends a copy of each value of a row. See [`Value::push_to`].
 #[inline(always)]
 pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
@@ -379,7 +428,7 @@ fn prefetch_shared(items: &Arc<Vec<Value>>) {
 
 /// Prefetches consecutive values, up to where the CPU's own prefetching takes over.
 #[inline(always)]
-pub(crate) fn prefetch_values(values: &[Value]) {
+pub fn prefetch_values<T>(values: &[T]) {
     let (last, mut offset) = (size_of_val(values).clamp(1, 2_048) - 1, 0);
     while offset < last {
         prefetch(values.as_ptr().wrapping_byte_add(offset));
@@ -648,7 +697,11 @@ impl From<f64> for Value {
 }
 impl From<&str> for Value {
     fn from(s: &str) -> Self {
-        Value::Str(SmolStr::new(s))
+        match s.len() {
+            // `new` moves a short string several times, and stalls each time.
+            ..=MAX_INLINE_TEXT => Value::Str(SmolStr::new_inline(s)),
+            _ => Value::Str(SmolStr::new(s)),
+        }
     }
 }
 impl From<&SmolStr> for Value {

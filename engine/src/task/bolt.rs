@@ -14,7 +14,7 @@ use stormglass_api::time::{TimeDomain, Timer};
 use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, clear_row};
 use stormglass_cluster::message::Data;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::step::{StepKind, tuple_step};
@@ -421,7 +421,7 @@ fn select_key(
 
 #[inline(never)]
 fn assemble_key<'a>(fields: &[u16], values: &[Value], key: &'a mut Key) -> &'a [Value] {
-    key.clear();
-    key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
+    clear_row(key);
+    fields.iter().for_each(|at| values[usize::from(*at)].push_to(key));
     key
 }

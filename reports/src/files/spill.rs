@@ -18,6 +18,7 @@ use crate::stderr::note;
 pub(super) const MAX_RESIDENT_BYTES: u64 = 1_000_000;
 /// Number of segments that stay loaded, besides those that a reader still holds.
 const CACHED_SEGMENTS: usize = 16;
+const LOADS_PER_SWEEP: u64 = 8;
 /// Minimum size of a write. The kernel takes less time for each byte of a large one.
 const WRITE_BYTES: usize = 128 << 10;
 
@@ -35,6 +36,7 @@ struct Segments {
     places: Vec<Range<u64>>,
     /// Segments with their numbers, the one that was loaded last in front.
     loaded: VecDeque<(usize, Arc<Vec<Record>>)>,
+    loads: u64,
     buffer: Vec<u8>,
 }
 
@@ -47,6 +49,7 @@ pub(super) fn create() -> Option<Arc<dyn SegmentStore>> {
         unwritten: Vec::new(),
         places: Vec::new(),
         loaded: VecDeque::new(),
+        loads: 0,
         buffer: Vec::new(),
     };
     Some(Arc::new(SpillFile(segments.into())))
@@ -77,16 +80,20 @@ impl SegmentStore for SpillFile {
     }
 
     fn get(&self, segment: usize, arrivals: &[Instant]) -> Arc<Vec<Record>> {
-        let Segments { file, written, unwritten, places, loaded, buffer } =
+        let Segments { file, written, unwritten, places, loaded, loads, buffer } =
             &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, records)) = loaded.iter().find(|(number, _)| *number == segment) {
             return Arc::clone(records);
         }
-        let mut ages = 0..;
-        loaded.retain(|(_, records)| {
-            let is_recent = ages.next() < Some(CACHED_SEGMENTS);
-            is_recent || Arc::strong_count(records) > 1
-        });
+        // Not for each load: the reference counts are cache misses.
+        *loads += 1;
+        if loads.is_multiple_of(LOADS_PER_SWEEP) {
+            let mut age = 0;
+            loaded.retain(|(_, records)| {
+                age += 1;
+                age <= CACHED_SEGMENTS || Arc::strong_count(records) > 1
+            });
+        }
         let Range { start, end } = places[segment];
         let length = (end - start) as usize;
         let bytes = match start.checked_sub(*written) {

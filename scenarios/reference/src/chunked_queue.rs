@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use stormglass_api::value::prefetch_values;
+
 const CHUNK_SIZE: usize = 256;
 
 /// A chunked queue. Positions are absolute: they count all values ever pushed.
@@ -44,6 +46,9 @@ impl<T> ChunkedQueue<T> {
             self.make_room();
             let (fitting, rest) = items.split_at(items.len().min(CHUNK_SIZE - self.tail.len()));
             self.tail.extend(fitting.iter().map(&map));
+            // The next batch is likely as long, and a chunk is too old to be in the CPU cache.
+            let room = self.tail.spare_capacity_mut();
+            prefetch_values(&room[..room.len().min(items.len())]);
             items = rest;
         }
     }

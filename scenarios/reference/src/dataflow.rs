@@ -371,7 +371,8 @@ impl KeyGroupAssigner {
         for (shift, factor) in [(16, 0x85ebca6b), (13, 0xc2b2ae35), (16, 1)] {
             h = (h ^ h >> shift).wrapping_mul(factor);
         }
-        let positive = (h as i32).checked_abs().unwrap_or(0);
+        // No branch, because the sign is random. The lowest number becomes 0.
+        let positive = ((h as i32).unsigned_abs() % (1 << 31)) as i32;
         floor_mod(positive, self.groups)
     }
 }

@@ -14,7 +14,7 @@ use stormglass_api::time::{LateKind, TimeDomain};
 use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, ComponentKind, Grouping, Input, Topology};
 use stormglass_api::tuple::{MessageId, Tuple};
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, clear_row};
 use stormglass_sim::time::Instant;
 
 use super::keyed_state::KeyRow;
@@ -363,7 +363,9 @@ pub(crate) fn key_of<'a>(
 
 #[inline(never)]
 fn gather<'a>(values: &[Value], fields: &[u16], buffer: &'a mut Vec<Value>) -> &'a [Value] {
-    buffer.clear();
-    buffer.extend(fields.iter().filter_map(|at| values.get(usize::from(*at))).cloned());
+    clear_row(buffer);
+    for value in fields.iter().filter_map(|at| values.get(usize::from(*at))) {
+        value.push_to(buffer);
+    }
     buffer
 }

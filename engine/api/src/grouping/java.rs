@@ -100,7 +100,8 @@ pub const fn floor_mod(hash: i32, n: u16) -> u16 {
 /// Flink's `MathUtils.murmurHash` of a hash code: never negative.
 #[inline]
 pub fn murmur_hash(code: i32) -> i32 {
-    (murmur_words(0, [code as u32]) as i32).checked_abs().unwrap_or(0)
+    // The mask turns `i32::MIN` into 0. `checked_abs` would branch on a random sign.
+    (murmur_words(0, [code as u32]) as i32).wrapping_abs() & i32::MAX
 }
 
 /// The 32-bit Murmur3 hash of whole words.

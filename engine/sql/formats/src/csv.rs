@@ -6,7 +6,7 @@ use std::iter::repeat_n;
 use stormglass_api::component::Outcome;
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, push_new, push_text};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime};
 
@@ -261,7 +261,7 @@ impl RowFormat for CsvFormat {
             if let Some((number, end)) = scanned
                 && self.ends_field(bytes, end)
             {
-                Value::Int(number).push_to(values);
+                push_new(values, || Value::Int(number));
                 start = end + 1;
                 continue;
             }
@@ -272,8 +272,8 @@ impl RowFormat for CsvFormat {
             }
             let field = (is_quoted || start < end).then_some(start..end);
             match field {
-                _ if !is_read => Value::Null.push_to(values),
-                Some(field) if ty.is_text() => values.push(text[field].into()),
+                _ if !is_read => push_new(values, || Value::Null),
+                Some(field) if ty.is_text() => push_text(values, &text[field]),
                 _ => values.push(self.parse_field(field.map(|field| &text[field]), ty)?),
             }
             start = end + 1 + usize::from(is_quoted);

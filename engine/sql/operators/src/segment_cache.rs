@@ -8,7 +8,7 @@ use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, prefetch, push_new};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
@@ -25,6 +25,16 @@ pub struct ParsedSegment {
     tuples: Vec<Value>,
     /// Start of each parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
+    has_heap_values: bool,
+}
+
+/// Skips the destructors of inline values, which have left the CPU cache by now.
+impl Drop for ParsedSegment {
+    fn drop(&mut self) {
+        if !self.has_heap_values {
+            std::mem::take(&mut self.tuples).into_iter().for_each(std::mem::forget);
+        }
+    }
 }
 
 impl ParsedSegment {
@@ -37,7 +47,8 @@ impl ParsedSegment {
         let _: Outcome =
             records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
                 let start = tuples.len();
-                encode_kind(RowKind::Insert).push_to(&mut tuples);
+                prefetch_after(&tuples, start);
+                push_new(&mut tuples, || encode_kind(RowKind::Insert));
                 if !is_plain || table.scan_row(record, &mut tuples).is_none() {
                     tuples.truncate(start);
                     table.decode(record, root, &FixedEnvironment, &mut rows)?;
@@ -49,7 +60,8 @@ impl ParsedSegment {
                 starts.push(tuples.len());
                 Ok(())
             });
-        ParsedSegment { first, records, tuples, starts }
+        let has_heap_values = tuples.iter().any(Value::owns_memory);
+        ParsedSegment { first, records, tuples, starts, has_heap_values }
     }
 
     /// Whether these records are part of the segment.
@@ -63,7 +75,16 @@ impl ParsedSegment {
     pub fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
         let at = offset.checked_sub(self.first.offset())? as usize;
         let end = *self.starts.get(at + 1)?;
+        prefetch_after(&self.tuples, end);
         std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[self.starts[at]..end])
+    }
+}
+
+/// Prefetches the place of a tuple that comes a few records after this position.
+#[inline(always)]
+fn prefetch_after(tuples: &[Value], position: usize) {
+    for bytes in [512, 576, 640] {
+        prefetch(tuples.as_ptr().wrapping_add(position).wrapping_byte_add(bytes));
     }
 }
 

@@ -8,7 +8,7 @@ use stormglass_api::component::hosted::HostedEffects;
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple, WatermarkSource};
 use stormglass_api::topology::{Component, Grouping};
-use stormglass_api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint, prefetch};
 use stormglass_cluster::observation::step::{StepKind, TaskStep, copy_state};
 use stormglass_verdict::expectations::Expectations;
 use stormglass_verdict::finding::{ElementKind, StreamElement, TupleId};
@@ -359,6 +359,7 @@ impl<'a> OracleCollector<'a> {
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         self.streams_used |= 1 << (outlet.stream % 64);
         let channel = &mut self.emitter.channels[channel_index(outlet, self.emitter.index, index)];
+        prefetch(channel.sent.as_ptr_range().end.wrapping_add(8));
         channel.sent.push(SentTuple { root, child, arity, contents, kind, input: outlet.input });
     }
 

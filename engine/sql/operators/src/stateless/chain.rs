@@ -24,10 +24,10 @@ use crate::join::JoinType;
 use crate::window::WindowAssigner;
 
 /// The first value of a sink's tuples, by [`RowKind`].
-static KIND_NAMES: [SmolStr; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
+static KIND_NAMES: [Value; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
 
-const fn kind_name(at: usize) -> SmolStr {
-    SmolStr::new_inline(RowKind::ALL[at].name())
+const fn kind_name(at: usize) -> Value {
+    Value::Str(SmolStr::new_inline(RowKind::ALL[at].name()))
 }
 
 /// Steps that are prepared for execution.
@@ -91,6 +91,16 @@ impl Output {
             Node::Column(at) => Output::Column(at),
             Node::Literal(value) => Output::Literal(value),
             _ => Output::Computed(Arc::new(CompiledExpression::new(expr))),
+        }
+    }
+
+    /// Writes an output that does not read the row.
+    #[inline(never)]
+    fn write_constant(&self, window: &[i64], value: &mut Value) {
+        match self {
+            Output::Literal(literal) => value.clone_from(literal),
+            Output::Window(at) => value.set(Value::Int(window[*at])),
+            Output::Column(_) | Output::Computed(_) => unreachable!("it needs the row"),
         }
     }
 
@@ -322,15 +332,15 @@ impl ChainPass<'_> {
         let (kind, values) = tuple.split_first_mut().expect("a tuple has a kind");
         let (values, mut memos) = values.split_at_mut(calc.outputs.len());
         for (value, output) in values.iter_mut().zip(&calc.outputs) {
+            // With a fourth case this would be a jump table, which is predicted badly.
             match output {
                 Output::Column(at) => value.clone_from(&row[*at]),
-                Output::Literal(literal) => value.clone_from(literal),
                 Output::Computed(expr) => {
                     let memo =
                         memos.split_off_mut(..expr.memo_len()).expect("each output has its memo");
                     expr.eval_into(row, self.environment, memo, value)?;
                 }
-                Output::Window(at) => value.set(Value::Int(window[*at])),
+                other => other.write_constant(window, value),
             }
         }
         if let Some(constraints) = &calc.constraints
@@ -343,7 +353,7 @@ impl ChainPass<'_> {
                 if let Some(encoder) = encoder {
                     encoder.0.write(self.change, values)?;
                 }
-                kind.set(Value::Str(KIND_NAMES[self.change as usize].clone()));
+                kind.clone_from(&KIND_NAMES[self.change as usize]);
                 for &(at, ty) in formatted {
                     match (values[at].as_int(), ty) {
                         (Some(time), SqlType::Timestamp(digits)) => {
