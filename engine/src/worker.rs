@@ -227,8 +227,7 @@ impl Worker {
     }
 
     /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
-    /// memory. Scans all of that state.
-    /// The size lacks keyed rows unless `weighs_rows` is set, which visits all of them.
+    /// memory. The size lacks keyed rows unless `weighs_rows` is set, which visits all of them.
     pub fn bolt_gauges(
         &self,
         weighs_rows: bool,

@@ -7,6 +7,7 @@
 //! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
 //! an unset cell). All integers are little-endian. The fingerprint of a group is the wrapping sum
 //! of the `hash::checksum` of each encoded key with its row, so only changed rows are hashed.
+//! The bytes of the other rows and the order of keys are verified only when they are read back.
 //!
 //! A group's simulated size is that of its encoding, unless a cell declares a weight. Then it is
 //! the sum of the weights of the set cells, plus the encodings of cells without a weight; the

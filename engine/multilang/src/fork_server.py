@@ -77,7 +77,8 @@ def fork(arguments, pipes, is_pure):
         os.setpgid(pid, pid)
     except OSError:  # Both processes try, and the other one was first.
         pass
-    if pid == 0 and is_pure:
+    # The child for SQL functions answers on another descriptor. Its standard output is its log.
+    if pid == 0 and is_pure and arguments[0] != "-c":
         hold_output()
     return pid
 

@@ -135,6 +135,7 @@ mod tests {
         let Some(server) = server(folder.path()) else { return };
         std::fs::write(folder.path().join("dice.py"), "import random").unwrap();
         std::fs::write(folder.path().join("tables.py"), "import job\nT = {}").unwrap();
+        std::fs::write(folder.path().join("util.py"), "import time as clock").unwrap();
         for (purity, source) in [
             (Stateless, "import re\nR = re.compile('a')\ndef f(x, y=1): return [x]"),
             (Stateless, "@udf(result_type='INT')\ndef f(x): return x.replace('a', 'b')"),
@@ -144,13 +145,19 @@ mod tests {
             (Pure, "f = udf(counter())"),
             (Pure, "import tables"),
             (Pure, "from pystorm import Bolt\nfor k in d.items(): open('a').read()"),
+            (Pure, "from decimal import getcontext as c\ndef f(x): c().traps[x] = 1"),
+            (Pure, "max(a.items(), key=f)"),
+            (Seeded, "max(a.keys(), b.keys()) - c"),
+            (Seeded, "map(dict.keys, a)"),
             (Seeded, "a = {'x'}"),
             (Seeded, "hash('x')"),
             (Seeded, "a.keys() - b"),
             (Impure, "def f(): import dice"),
+            (Impure, "from util import clock\nclock.monotonic()"),
+            (Impure, "base.pystorm.TicklessBatchingBolt"),
             (Impure, "import os"),
             (Impure, "import redis"),
-            (Impure, "import time as t\nt.monotonic()"),
+            (Impure, "import time\ntime.monotonic()"),
             (Impure, "import time\nt = time"),
             (Impure, "from datetime import datetime\ndatetime.now()"),
             (Impure, "from pystorm import TicklessBatchingBolt"),

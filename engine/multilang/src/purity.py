@@ -33,6 +33,8 @@ PURE_BUILTINS = set("""abs all any bin bool bytearray bytes chr classmethod dict
     property range repr reversed round slice sorted staticmethod str sum super tuple zip
     __name__""".split())
 HASHING_BUILTINS = {"frozenset", "hash", "set"}
+# The context of `decimal` outlasts a call.
+CONTEXT_FUNCTIONS = {"getcontext", "setcontext"}
 # Members of the allowed modules and their objects that reach the clock, the file system, the
 # process, the protocol, or another module.
 IMPURE_MEMBERS = set("""now today utcnow
@@ -40,7 +42,8 @@ IMPURE_MEMBERS = set("""now today utcnow
     rglob rmdir stat symlink_to touch unlink walk write_bytes write_text
     addFilter addHandler handlers makeRecord pid
     _run is_heartbeat read_command read_handshake read_message read_tuple send_message serializer
-    _os _sys _thread bltns builtins codecs inspect logging operator os sys time""".split())
+    _os _sys _thread bltns builtins codecs inspect logging operator os sys time
+    pathlib pystorm streamparse""".split())
 
 
 def read_source(path):
@@ -79,6 +82,9 @@ def is_pure(node, parent, modules):
     is_called = getattr(parent, "func", None) is node
     if isinstance(node, ast.ImportFrom):
         return all(is_pure_member(alias.name, node.module) for alias in node.names)
+    if isinstance(node, ast.Import):
+        # Another file could import the new name, and use all members.
+        return not any(alias.asname and PURE_MODULES.get(alias.name) for alias in node.names)
     if isinstance(node, ast.FunctionDef):
         return node.name not in IMPURE_MEMBERS | {"__del__", "run"}
     if isinstance(node, ast.Attribute):
@@ -101,7 +107,11 @@ def may_hash(node, parent):
     """Whether a node may make a set, whose order depends on the seed. `a.keys() - b` is one."""
     if isinstance(node, ast.Call) and getattr(node.func, "attr", None) in ("keys", "items"):
         consumer = getattr(getattr(parent, "func", None), "id", None)
+        if consumer in ("max", "min", "next"):  # These can return one of several arguments.
+            return len(parent.args) != 1
         return getattr(parent, "iter", None) is not node and consumer not in PURE_BUILTINS
+    if isinstance(node, ast.Attribute):
+        return node.attr in ("keys", "items") and getattr(node.value, "id", None) == "dict"
     return isinstance(node, (ast.Set, ast.SetComp)) or getattr(node, "id", None) in HASHING_BUILTINS
 
 
@@ -120,11 +130,13 @@ def may_remember(node, parent):
         return not all(isinstance(of, ast.Call) and is_immutable(of) for of in node.decorator_list)
     if isinstance(node, ast.arguments):
         return not all(map(is_immutable, filter(None, node.defaults + node.kw_defaults)))
+    if isinstance(node, ast.alias):
+        return node.name in CONTEXT_FUNCTIONS
     if isinstance(parent, ast.Module):
         return not (imported(node) or is_immutable(getattr(node, "value", None)))
     if isinstance(node, ast.Attribute):
-        return not isinstance(node.ctx, ast.Load) or node.attr == "setcontext"
-    return isinstance(node, (ast.Global, ast.Nonlocal)) or getattr(node, "id", "") == "setcontext"
+        return not isinstance(node.ctx, ast.Load) or node.attr in CONTEXT_FUNCTIONS
+    return isinstance(node, (ast.Global, ast.Nonlocal))
 
 
 def sources(script):

@@ -72,8 +72,8 @@ impl ProjectVersion {
         if complete != settings {
             (scenario, files) = project.load(&complete, registry)?;
         }
-        let scenario = scenario.with_programs(&Programs::allowed(), 0)?;
         let registry = registry.clone().with_programs(Programs::allowed());
+        let scenario = scenario.with_programs(registry.programs(), 0)?;
         Ok(ProjectVersion { project, scenario, files, registry })
     }
 
