@@ -16,36 +16,35 @@ pub(super) struct Part {
 }
 
 /// Returns the parts. Those with exact keys are in the order of their keys.
-pub(super) fn partition(lines: Vec<Line>, key: &[usize]) -> Vec<Part> {
+pub(super) fn partition(lines: Vec<Line>, key: &[usize]) -> impl Iterator<Item = Part> + use<> {
     let (exact, open): (Vec<usize>, Vec<usize>) =
         key.iter().partition(|at| lines.iter().all(|line| line.cells[**at].exact().is_some()));
-    let mut groups = by_equal_cells(lines, &exact);
-    for column in &open {
-        groups = groups.into_iter().flat_map(|lines| by_overlap(lines, *column)).collect();
-    }
-    groups.into_iter().flat_map(|lines| by_choices(lines, &open)).collect()
+    by_equal_cells(lines, &exact).flat_map(move |lines| {
+        let mut groups = vec![lines];
+        for column in &open {
+            groups = groups.into_iter().flat_map(|lines| by_overlap(lines, *column)).collect();
+        }
+        Vec::from_iter(groups.into_iter().flat_map(|lines| by_choices(lines, &open)))
+    })
 }
 
-pub(super) fn by_equal_cells(lines: Vec<Line>, columns: &[usize]) -> Vec<Vec<Line>> {
-    if columns.is_empty() && !lines.is_empty() {
-        return vec![lines];
-    }
-    let mut numbers = BTreeMap::<Vec<Cell>, usize>::new();
-    let (mut key, mut sizes) = (Vec::new(), Vec::new());
-    let by_line = Vec::from_iter(lines.iter().map(|line| {
+/// Returns one group after the other, so that the lines are not held in two lists at once.
+pub(super) fn by_equal_cells(
+    mut lines: Vec<Line>,
+    columns: &[usize],
+) -> impl Iterator<Item = Vec<Line>> + use<> {
+    let (mut groups, mut key) = (BTreeMap::<Vec<Cell>, Vec<u32>>::new(), Vec::new());
+    for (line, number) in lines.iter().zip(0..) {
         key.clear();
         key.extend(columns.iter().map(|at| line.cells[*at].clone()));
-        let number = numbers.get(&key).copied().unwrap_or(sizes.len());
-        if number == sizes.len() {
-            numbers.insert(key.clone(), number);
-            sizes.push(0);
+        match groups.get_mut(&key) {
+            Some(group) => group.push(number),
+            None => _ = groups.insert(key.clone(), vec![number]),
         }
-        sizes[number] += 1;
-        number
-    }));
-    let mut groups = Vec::from_iter(sizes.into_iter().map(Vec::with_capacity));
-    lines.into_iter().zip(by_line).for_each(|(line, number)| groups[number].push(line));
-    numbers.into_values().map(|number| std::mem::take(&mut groups[number])).collect()
+    }
+    groups
+        .into_values()
+        .map(move |group| group.iter().map(|at| std::mem::take(&mut lines[*at as usize])).collect())
 }
 
 /// Separates the lines whose ranges in a column do not overlap.
@@ -72,7 +71,7 @@ fn by_choices(lines: Vec<Line>, key: &[usize]) -> Vec<Part> {
             members.push(member);
         }
     }
-    by_equal_cells(members, key).into_iter().map(|lines| Part { lines, mixed: None }).collect()
+    by_equal_cells(members, key).map(|lines| Part { lines, mixed: None }).collect()
 }
 
 /// Returns the different keys of lines of one [`Part`].
@@ -82,8 +81,7 @@ pub(super) fn distinct_keys(lines: &[Line], mixed: Option<&Origin>, key: &[usize
     let Some(origin) = mixed else { return Vec::from_iter(of_group(lines)) };
     let (exact, open): (Vec<_>, Vec<_>) =
         lines.iter().cloned().partition(|line| line.origin_at(key).is_none());
-    let mut keys =
-        Vec::from_iter(by_equal_cells(exact, key).iter().filter_map(|lines| of_group(lines)));
+    let mut keys = Vec::from_iter(by_equal_cells(exact, key).filter_map(|lines| of_group(&lines)));
     // Two lines can have the same key, so an open key is certain only if no other is.
     let has_certain = keys.iter().any(Line::is_certain);
     let certain = open.iter().position(Line::is_certain).filter(|_| !has_certain);

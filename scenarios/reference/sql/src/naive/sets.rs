@@ -15,7 +15,7 @@ use crate::line::Line;
 pub(super) fn distinct(grid: Grid) -> Grid {
     let key = Vec::from_iter(0..grid.width());
     let keys = |part: Part| distinct_keys(&part.lines, part.mixed.as_ref(), &key);
-    Grid { lines: partition(grid.lines, &key).into_iter().flat_map(keys).collect(), ..grid }
+    Grid { lines: partition(grid.lines, &key).flat_map(keys).collect(), ..grid }
 }
 
 fn common_type(a: SqlType, b: SqlType) -> SqlType {

@@ -149,8 +149,7 @@ impl Context<'_> {
             [Expression::predicate(EQUAL, vec![Expression::column(0, ty), selected.cast(ty)])];
         let one =
             |equal: Vec<Line>| Line::new(equal[0].cells.clone()).provided(Line::any_exists(&equal));
-        let distinct =
-            |lines| Vec::from_iter(by_equal_cells(lines, &[0]).into_iter().filter_map(one));
+        let distinct = |lines| Vec::from_iter(by_equal_cells(lines, &[0]).filter_map(one));
         let results = Vec::from_iter(results.into_iter().map(distinct));
         let tests = Vec::from_iter(results.iter().map(|lines| {
             let index = self.join_index(lines, &equal, 1, &query.location);
