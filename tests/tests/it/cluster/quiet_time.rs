@@ -87,12 +87,17 @@ fn each_mechanism_and_poller_skips() {
 #[test]
 #[ignore = "slow: hours without skipping"]
 fn a_long_run_simulates_only_the_checkpoints_that_cover_records() {
-    let words = |count: &str| WORDS.replace("17/h", "293/h").replace("= 8", count);
+    let words = |count: &str| WORDS.replace("17/h", "173/h").replace("= 8", count);
     let simulated = |run: &RunOutcome| run.checkpoints.completed - run.quiet.checkpoints;
-    for settings in ["", "checkpoint.alignment = 'unaligned'", "checkpoint.timer = 'flink'"] {
+    // A barrier that overtakes a record does not cover it.
+    for (settings, limit) in [
+        ("", 210),
+        ("checkpoint.timer = 'flink'", 210),
+        ("checkpoint.alignment = 'unaligned'", 235),
+    ] {
         let [short, long] =
             ["= 300", "= 500"].map(|count| setup_of(&(words(count) + settings), 1, true).run());
-        assert!((200..225).contains(&(simulated(&long) - simulated(&short))), "{settings}");
+        assert!((200..limit).contains(&(simulated(&long) - simulated(&short))), "{settings}");
         assert_holds(&assert_skips_nothing_else(&(words("= 500") + settings)));
     }
 }
