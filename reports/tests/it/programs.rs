@@ -273,11 +273,11 @@ fn shared_answers_equal_those_of_separate_children() {
             let path = "words/resources/split.py";
             let split = folder.read(path).replace("tup.values.text.split()", words);
             folder.write(path, &format!("{import}{split}"));
-            let line = "stormglass campaign words/in-memory.yaml --seeds 4 -j2 --no-shrink";
+            let line = "cd words && stormglass campaign in-memory.yaml --seeds 4 -j2 --no-shrink";
             let output = folder.shell(line);
-            assert_says(&output, 1, "keeps state in the memory of its child");
+            assert_says(&output, 1, "same-rows of count");
             // A case has the digest and all answers.
-            let cases = folder.shell("cat stormglass-runs/*.case.json").out;
+            let cases = folder.shell("cat words/stormglass-runs/*.case.json").out;
             assert!(cases.contains("digest"));
             (output.out, cases)
         });
