@@ -6,8 +6,7 @@
 //! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
 //! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
 //! an unset cell). All integers are little-endian. The fingerprint of a group is the wrapping sum
-//! of the `hash::checksum` of each encoded key with its row, so only changed rows are hashed.
-//! The bytes of the other rows and the order of keys are verified only when they are read back.
+//! of the `hash::checksum` of each encoded key with its row, so an oracle hashes only changes.
 //!
 //! A group's simulated size is that of its encoding, unless a cell declares a weight. Then it is
 //! the sum of the weights of the set cells, plus the encodings of cells without a weight; the

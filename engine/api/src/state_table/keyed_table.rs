@@ -3,7 +3,7 @@
 //! The entries of all groups share one vector, so that a lookup touches little memory. An
 //! open-addressing index, which is never iterated, maps hashes to entries. Each group lists its
 //! members in the order of its last encoding, and then the new ones. The next encoding sorts only
-//! those, and copies the bytes and checksums of unchanged rows.
+//! those, and copies the bytes of unchanged rows.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -61,10 +61,9 @@ struct Member {
     subrank: u64,
     /// Position of the entry, or [`REMOVED`].
     position: u32,
-    /// Place and checksum in the last encoding. Valid unless the row has changed.
+    /// Place in the last encoding. Valid unless the row has changed.
     offset: u32,
     len: u32,
-    checksum: u64,
 }
 
 /// Metadata of a key and its row.
@@ -162,9 +161,8 @@ impl Table {
             }
             let hash = java::deep_hash_code(current_key.iter());
             let entry = Entry { hash, group, key_len: key_len as u16, member: 0 };
-            let (offset, checksum) = (from as u32, checksum(&data[from..from + len]));
-            entries
-                .push((entry, Member { offset, len: len as u32, checksum, ..Member::default() }));
+            let (offset, len) = (from as u32, len as u32);
+            entries.push((entry, Member { offset, len, ..Member::default() }));
         }
         bytes.is_empty().then_some(())
     }
@@ -498,6 +496,7 @@ impl Table {
             members[place + new.len()] = member;
             sorted = place;
         }
+        assert!(members.is_sorted_by(|a, b| compare(a, b).is_lt()), "an encoding is canonical");
         self.spare = new;
     }
 
@@ -526,7 +525,7 @@ impl Table {
         let mut out = Vec::with_capacity(previous.len() + previous.len() / 4 + 64);
         out.extend_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
-        let (mut run, mut sum) = (0..0, 0_u64);
+        let mut run = 0..0;
         for member in &mut members {
             let (position, last_start) = (member.position as usize, member.offset as usize);
             let is_changed = core::mem::take(&mut self.changed[position]);
@@ -541,16 +540,20 @@ impl Table {
                 self.advance_prefetcher();
                 encode_values(self.key(position), &mut out);
                 encode_values(self.row(position), &mut out);
-                (member.len, member.checksum) =
-                    ((out.len() - start) as u32, checksum(&out[start..]));
+                member.len = (out.len() - start) as u32;
             } else {
                 run.end += member.len as usize;
             }
-            (member.offset, sum) = (start as u32, sum.wrapping_add(member.checksum));
+            member.offset = start as u32;
         }
         if !run.is_empty() {
             out.extend_from_slice(&previous[run]);
         }
+        // The oracle sees only the fingerprint, so it must also cover the copied bytes.
+        let mut rest = &out[size_of_val(&keys)..];
+        let rows = members.iter().map(|member| rest.split_off(..member.len as usize));
+        let sum = rows.map(|row| checksum(row.expect("it was written"))).fold(0, u64::wrapping_add);
+        assert!(rest.is_empty(), "an encoding has nothing but its rows");
         out.shrink_to(out.len() + out.len() / 2 + 256);
         self.groups[usize::from(group)] = GroupEntries { keys, sorted: members.len(), members };
         Payload::with_fingerprint(out, sum)
