@@ -28,7 +28,7 @@ use crate::grouping::java;
 use crate::ids::KeyGroup;
 use crate::state::cell::Cell;
 use crate::state::key_groups::KeyGroups;
-use crate::value::{Value, clear_row, push_row};
+use crate::value::{Value, clear_row, push_row, rows_equal};
 
 pub mod delta;
 mod keyed_table;
@@ -169,9 +169,10 @@ impl KeyedState {
     }
 
     /// Returns the row of any key of this task, if it has one.
+    #[inline]
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
         if let Some(at) = self.position.filter(|at| *at < self.rows.len())
-            && self.rows.key(at) == key
+            && rows_equal(self.rows.key(at), key)
         {
             return Some(self.rows.row(at));
         }

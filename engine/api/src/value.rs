@@ -365,6 +365,20 @@ pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
     }
 }
 
+/// As `==`, but without a call, which costs more than the comparison of a short row.
+#[inline(always)]
+pub fn rows_equal(a: &[Value], b: &[Value]) -> bool {
+    if a.len() != b.len() {
+        return false;
+    }
+    for (a, b) in a.iter().zip(b) {
+        if a != b {
+            return false;
+        }
+    }
+    true
+}
+
 /// Removes all values; faster than `clear`, which calls the destructor of each.
 #[inline]
 pub fn clear_row(values: &mut Vec<Value>) {

@@ -4,7 +4,7 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, rows_equal};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
@@ -51,6 +51,17 @@ impl GroupAggregate {
             }
         }
         Ok(false)
+    }
+
+    /// Appends the result of the group of a row, unless it waits for the end of its window.
+    #[inline(always)]
+    fn push_output(&self, row: &[Value], states: &[Value], results: &mut Vec<Value>) {
+        if self.window_end.is_none() {
+            for at in &self.keys {
+                row[*at].push_to(results);
+            }
+            self.calls.push_results(states, results);
+        }
     }
 
     /// Forgets the expired values that a row would meet, and renews those that it writes. A
@@ -131,27 +142,24 @@ impl StreamOperator for GroupAggregate {
             cx.drop_late(row, end);
             return Ok(());
         }
-        let is_new = cx.list(&GROUP).is_empty();
         match end {
-            Some(end) if is_new => cx.set_timer(end),
+            Some(end) if cx.list(&GROUP).is_empty() => cx.set_timer(end),
             // Ignore a retraction for a group that does not exist.
-            None if is_new && !change.adds() && !self.is_two_phase => return Ok(()),
+            None if !change.adds() && !self.is_two_phase && cx.list(&GROUP).is_empty() => {
+                return Ok(());
+            }
             _ => {}
         }
         if let Some(ttl) = self.ttl {
             self.expire_values(ttl, change.adds(), row, cx)?;
         }
         cx.with_buffer(|cx, results| {
-            let mut push_output = |states: &[Value]| {
-                if end.is_none() {
-                    self.keys.iter().for_each(|at| row[*at].push_to(results));
-                    self.calls.push_results(states, results);
-                }
-            };
+            let mut is_new = false;
             let rows = cx.update_list(&GROUP, |state| {
+                is_new = state.is_empty();
                 match is_new {
                     true => state.resize(1 + self.calls.calls.len(), Value::Null),
-                    false => push_output(&state[1..]),
+                    false => self.push_output(row, &state[1..], results),
                 }
                 let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
                 state[0].set(rows.into());
@@ -161,7 +169,7 @@ impl StreamOperator for GroupAggregate {
                     row,
                     change.adds(),
                 )?;
-                push_output(&state[1..]);
+                self.push_output(row, &state[1..], results);
                 if end.is_none() && rows == 0 {
                     state.clear();
                 }
@@ -175,7 +183,9 @@ impl StreamOperator for GroupAggregate {
                     cx.emit(RowKind::Delete, before)
                 }
                 (before, after)
-                    if before == after && self.ttl.is_none() && !self.feeds_variance(row)? =>
+                    if rows_equal(before, after)
+                        && self.ttl.is_none()
+                        && !self.feeds_variance(row)? =>
                 {
                     Ok(())
                 }

@@ -5,7 +5,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_new, push_row};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
 use crate::bolt::{
@@ -212,10 +212,13 @@ impl TopN {
     ) {
         let rank = index as i64 + 1;
         let Some(row) = row.filter(|_| (self.from..=self.to).contains(&rank)) else { return };
-        tuples.push(encode_kind(change));
+        push_new(tuples, || encode_kind(change));
         push_row(tuples, &row[..self.width]);
         // The row number of a top-1 is always known.
-        tuples.push(if self.needs_row_number || self.to == 1 { rank.into() } else { Value::Null });
+        match self.needs_row_number || self.to == 1 {
+            true => push_new(tuples, || Value::Int(rank)),
+            false => push_new(tuples, || Value::Null),
+        }
     }
 
     /// Emits the tuples of [`TopN::push_change`].
@@ -354,6 +357,36 @@ impl TopN {
         }
     }
 
+    /// Whether a row is known to belong between the neighbors of a position.
+    fn fits_at(&self, rows: &PagedRows<'_>, at: RowCursor, row: &[Value]) -> bool {
+        rows.neighbors(at).is_some_and(|[previous, next]| {
+            previous.is_none_or(|previous| self.is_before(previous, row))
+                && next.is_none_or(|next| !self.is_before(next, row))
+        })
+    }
+
+    /// Whether exactly N rows are stored in one page, and an added row changes none of them.
+    #[inline]
+    fn misses_top(&self, pages: &[Value], row: &[Value]) -> bool {
+        let ([page], width) = (pages, self.width) else { return false };
+        let values = page.items();
+        if values.len() != self.limit().saturating_mul(width)
+            || compare_rows(&self.order, &values[values.len() - width..], row).is_ge()
+        {
+            return false;
+        }
+        let RankStrategy::UpdateFast(key) = &self.strategy else { return true };
+        let Some(&first) = key.first() else { return false };
+        let (wanted, mut start) = (&row[first], 0);
+        while let Some(value) = values.get(start + first) {
+            if value == wanted && key.iter().all(|at| values[start + at] == row[*at]) {
+                return false;
+            }
+            start += width;
+        }
+        true
+    }
+
     /// Removes the row at `old`, inserts `new`, and appends the changes of the result to `tuples`.
     fn replace(
         &self,
@@ -365,22 +398,22 @@ impl TopN {
         let (to, mut removed) = (self.limit(), Vec::new());
         let old_index = old.map(|at| rows.index_of(at, to));
         let old_row = old.and_then(|at| rows.get(at));
-        let stays = old_row.zip(new).is_some_and(|(a, b)| compare_rows(&self.order, a, b).is_eq());
-        let new_index = match (old, new) {
-            (Some(at), Some(new)) if stays => {
-                removed = rows.replace(at, new);
-                old_index
+        if let (Some(at), Some(index), Some(old_row), Some(new)) = (old, old_index, old_row, new)
+            && (self.fits_at(rows, at, new) || compare_rows(&self.order, old_row, new).is_eq())
+        {
+            if self.window_end.is_none() {
+                self.push_change(RowKind::UpdateBefore, Some(old_row), index, tuples);
+                self.push_change(RowKind::UpdateAfter, Some(new), index, tuples);
             }
-            _ => {
-                old.into_iter().for_each(|at| rows.remove(at, &mut removed));
-                new.map(|new| {
-                    let at = self.place(rows, new);
-                    let index = rows.index_of(at, to);
-                    rows.insert(at, new);
-                    index
-                })
-            }
-        };
+            return rows.replace(at, new);
+        }
+        old.into_iter().for_each(|at| rows.remove(at, &mut removed));
+        let new_index = new.map(|new| {
+            let at = self.place(rows, new);
+            let index = rows.index_of(at, to);
+            rows.insert(at, new);
+            index
+        });
         // The rows at an index after and before the change.
         let after = |index: usize| rows.get(rows.nth(index));
         let before = |index: usize| {
@@ -511,6 +544,11 @@ impl StreamOperator for TopN {
         if !change.adds() && !matches!(self.strategy, RankStrategy::Retract) {
             return Ok(());
         }
+        if self.ttl.is_none() && !self.stores_all() && self.misses_top(cx.list(&ROWS), row) {
+            // Each row counts as a write to the state backend.
+            cx.bolt.update(&ROWS, &mut |_| {});
+            return Ok(());
+        }
         cx.with_buffer(|cx, tuples| {
             let width = self.width;
             if self.stores_all() && !cx.list(&INDEX).is_empty() {
@@ -543,5 +581,50 @@ impl StreamOperator for TopN {
             self.push_change(RowKind::Insert, Some(row), index, &mut tuples);
         }
         self.emit(&tuples, cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stormglass_sql_functions::dice::Dice;
+    use stormglass_sql_functions::types::SqlType;
+
+    #[test]
+    fn short_paths_equal_a_stable_sort() {
+        for seed in 0..40 {
+            let top = TopN {
+                order: vec![Order {
+                    column: 1,
+                    descending: false,
+                    nulls_first: true,
+                    ty: SqlType::Int,
+                }],
+                newest_first: false,
+                width: 2,
+                from: 1,
+                to: 1 + seed as i64 % 5,
+                needs_row_number: seed < 20,
+                strategy: RankStrategy::UpdateFast(vec![0]),
+                window_end: None,
+                zone: None,
+                ttl: None,
+            };
+            let (mut dice, mut model) = (Dice::new(seed, &[]), Vec::<[Value; 2]>::new());
+            let mut rows = PagedRows { pages: &mut Vec::new(), width: 2 };
+            for _ in 0..100 {
+                let row = [8, 6].map(|end| Value::Int(dice.below(end) as i64));
+                if !model.contains(&row) {
+                    model.retain(|old| old[0] != row[0]);
+                    model.push(row.clone());
+                    model.sort_by_key(|row| row[1].as_int());
+                    model.truncate(top.limit());
+                }
+                let (misses, mut tuples) = (top.misses_top(rows.pages, &row), Vec::new());
+                top.update(&mut rows, RowKind::UpdateAfter, &row, &mut tuples);
+                assert!(!misses || tuples.is_empty());
+                assert!(rows_in(rows.pages, 2).eq(&model));
+            }
+        }
     }
 }

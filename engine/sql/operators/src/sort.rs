@@ -24,7 +24,7 @@ pub struct Order {
 pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
-        let ordering = match (a == &Value::Null, b == &Value::Null) {
+        let ordering = match (matches!(a, Value::Null), matches!(b, Value::Null)) {
             (false, false) => {
                 let ascending = cast::compare(a, b, by.ty);
                 if by.descending { ascending.reverse() } else { ascending }

@@ -147,10 +147,17 @@ impl PagedRows<'_> {
         }
     }
 
-    /// Replaces the row at a position, and returns the old one.
-    pub fn replace(&mut self, at: RowCursor, row: &[Value]) -> Vec<Value> {
-        let page = list_mut(&mut self.pages[at.page]);
-        page.splice(at.start..at.start + self.width, row.iter().cloned()).collect()
+    /// Overwrites the row at a position.
+    pub fn replace(&mut self, at: RowCursor, row: &[Value]) {
+        list_mut(&mut self.pages[at.page])[at.start..][..self.width].clone_from_slice(row);
+    }
+
+    /// Returns the rows before and after a row, if there is only one page.
+    #[inline]
+    pub(crate) fn neighbors(&self, at: RowCursor) -> Option<[Option<&[Value]>; 2]> {
+        let previous = at.start.checked_sub(self.width);
+        let row = |start| self.get(RowCursor { page: 0, start });
+        (self.pages.len() == 1).then(|| [previous.and_then(row), row(at.start + self.width)])
     }
 
     /// Keeps only the first rows.

@@ -83,9 +83,9 @@ impl BoltSpecification {
 impl Specification for BoltSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let BoltDefinition { operator, sides, types, steps } = &*self.definition;
-        let Step { key, watermark, clock, effects, probe, .. } = *step;
+        let Step { watermark, clock, effects, probe, .. } = *step;
         let mut cx = Expectation {
-            key,
+            step,
             watermark,
             clock,
             changes: Vec::new(),
@@ -157,7 +157,7 @@ fn check_chain(
     rules: &mut Vec<AppliedRule>,
 ) -> Result<(), Mismatch> {
     let outcome = chain.advance_to(usize::MAX);
-    if chain.environment.has_dropped.get() {
+    if chain.environment.dropped.get() > 0 {
         rules.push(AppliedRule { rule: Rule::DroppedChange, side: 0 });
     }
     if outcome.is_ok() && chain.agrees() {

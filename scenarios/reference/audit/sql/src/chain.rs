@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row, rows_equal};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
@@ -27,8 +27,8 @@ type Consumer<'a> = &'a mut dyn FnMut(&[Value]) -> Outcome;
 pub(crate) struct RecordedEnvironment<'a> {
     millis: i64,
     readings: RefCell<std::slice::Iter<'a, Reading>>,
-    /// Whether the `NOT NULL` enforcer has dropped a row.
-    pub(crate) has_dropped: Cell<bool>,
+    /// Number of rows that the `NOT NULL` enforcer has dropped.
+    pub(crate) dropped: Cell<usize>,
     pub(crate) probe: Option<&'a HardInputProbe>,
 }
 
@@ -69,7 +69,7 @@ impl<'a> ChainReplay<'a> {
         let environment = RecordedEnvironment {
             millis: clock.div_euclid(1_000_000),
             readings: effects.readings.iter().into(),
-            has_dropped: Cell::default(),
+            dropped: Cell::default(),
             probe,
         };
         ChainReplay { steps, environment, effects, processed: 0, matched: 0, differing: Vec::new() }
@@ -105,7 +105,8 @@ impl<'a> ChainReplay<'a> {
             apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
                 let emitted = self.effects.emitted_at(self.matched).and_then(<[_]>::split_first);
                 if self.differing.is_empty()
-                    && emitted.is_some_and(|(head, values)| is_kind(head) && values == row)
+                    && emitted
+                        .is_some_and(|(head, values)| is_kind(head) && rows_equal(values, row))
                 {
                     self.matched += 1;
                 } else {
@@ -198,7 +199,7 @@ pub(crate) fn apply(
         }
         Step::Enforce(constraints) => {
             let row = enforce(constraints, row)?;
-            environment.has_dropped.update(|has_dropped| has_dropped || row.is_none());
+            environment.dropped.update(|dropped| dropped + usize::from(row.is_none()));
             row.map_or(Ok(()), |row| next(&row))
         }
         Step::Format(columns, _)

@@ -45,9 +45,15 @@ pub(crate) fn identity(row: &[Value], upsert_key: Option<&[usize]>) -> Row {
     upsert_key.map_or_else(|| row.into(), |key| project(row, key))
 }
 
+#[inline]
 pub(crate) fn compare(order: &[Order], a: &[Value], b: &[Value]) -> Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
+        if let (Value::Int(a), Value::Int(b)) = (a, b)
+            && a != b
+        {
+            return if by.descending { b.cmp(a) } else { a.cmp(b) };
+        }
         let is_last = |value: &Value| matches!(value, Value::Null) != by.nulls_first;
         let (low, high) = if by.descending { (b, a) } else { (a, b) };
         let ordering = is_last(a).cmp(&is_last(b)).then_with(|| cast::compare(low, high, by.ty));

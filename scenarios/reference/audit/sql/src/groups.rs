@@ -104,7 +104,7 @@ impl Model for UpdatingGroup {
         {
             cx.report(Rule::Expiry, 0);
             // Flink computes the row that it retracts from the state that is left.
-            self.output = Some(self.group.row_after(cx.key, calls));
+            self.output = Some(self.group.row_after(cx.step.key, calls));
         }
         if self.group.add_expiring(
             calls,
@@ -118,7 +118,7 @@ impl Model for UpdatingGroup {
         let before = self.output.take();
         match self.group.rows {
             0 => *self = Self::default(),
-            _ => self.output = Some(self.group.row_after(cx.key, calls)),
+            _ => self.output = Some(self.group.row_after(cx.step.key, calls)),
         }
         // An equal row renews the state of the next operator.
         if before != self.output || ttl.is_some() || aggregate.feeds_variance(input.row)? {
@@ -175,7 +175,10 @@ impl Model for WindowGroup {
         if self.closes.is_some_and(|closes| closes <= cx.watermark) {
             let group = std::mem::take(self).rows.group;
             if group.rows != 0 {
-                cx.emit(RowKind::Insert, group.row_after(cx.key, Calls::from(&aggregate.calls)));
+                cx.emit(
+                    RowKind::Insert,
+                    group.row_after(cx.step.key, Calls::from(&aggregate.calls)),
+                );
             }
         }
         Ok(())

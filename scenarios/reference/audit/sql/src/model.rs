@@ -9,7 +9,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule};
+use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule, Step};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_operators::bolt::InputChange;
@@ -127,7 +127,7 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
             let new = Incoming::<M> {
                 settings: &self.settings,
                 kept: &self.model,
-                key: cx.key,
+                key: cx.step.key,
                 side: input.side,
                 kind: input.change,
                 row: input.row,
@@ -178,7 +178,7 @@ pub(crate) enum OutputOrder {
 
 /// The facts of one step, and the changes that a model expects from it.
 pub(crate) struct Expectation<'a> {
-    pub(crate) key: &'a [Value],
+    pub(crate) step: &'a Step<'a>,
     /// Rows up to this time are late.
     pub(crate) watermark: i64,
     /// The wall clock in nanoseconds.
@@ -193,7 +193,7 @@ pub(crate) struct Expectation<'a> {
 impl<'a> Expectation<'a> {
     /// Whether the step must have no output and no report.
     pub(crate) fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.late.is_empty() && !self.chain.environment.has_dropped.get()
+        self.changes.is_empty() && self.late.is_empty() && self.chain.environment.dropped.get() == 0
     }
 
     pub(crate) fn emit(&mut self, kind: RowKind, row: impl Into<Row>) {

@@ -23,6 +23,9 @@ mod stored;
 
 use stored::{Edit, Ranked, StoredRows};
 
+/// The largest N for which reading all rows is cheaper than an index of their identities.
+const MAX_SCANNED: i64 = 32;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ranking {
     /// The first N rows, in order.
@@ -58,6 +61,12 @@ fn keeps_others(top: &TopN) -> bool {
     matches!(top.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_))
 }
 
+/// Returns the upsert key of a ranking that has only a few first rows, and so needs no index.
+fn scanned_key(top: &TopN) -> Option<&[usize]> {
+    let RankStrategy::UpdateFast(key) = &top.strategy else { return None };
+    (top.to <= MAX_SCANNED && top.ttl.is_none()).then_some(&key[..])
+}
+
 fn with_number(top: &TopN, row: &[Value], index: usize) -> Row {
     let is_known = top.needs_row_number || top.to == 1;
     concat(row, &[if is_known { Value::Int(index as i64 + 1) } else { Value::Null }])
@@ -81,8 +90,46 @@ fn identity_hash(top: &TopN, row: &[Value]) -> u64 {
 }
 
 impl Ranking {
+    /// Returns the index of the first row with the [`scanned_key`] of `row`.
+    #[inline]
+    fn scan(&self, top: &TopN, key: &[usize], row: &[Value]) -> Option<usize> {
+        let identity = identity_hash(top, row);
+        self.first.iter().position(|first| {
+            first.identity == identity && key.iter().all(|at| first.row[*at] == row[*at])
+        })
+    }
+
+    /// Applies an update that overtakes none of the first rows. If false, nothing has changed.
+    fn update_in_place(&mut self, top: &TopN, row: &[Value], cx: &mut Expectation<'_>) -> bool {
+        let Some(key) = scanned_key(top) else { return false };
+        let Some(index) = self.scan(top, key, row) else { return self.is_out_of_reach(top, row) };
+        let against = |other: &Arc<Ranked>| compare(&top.order, row, &other.row);
+        if self.first[..index].last().is_some_and(|better| against(better).is_le())
+            || against(&self.first[index]).is_ge()
+        {
+            return false;
+        }
+        let arrival = self.next_arrival(top);
+        let entry = Arc::make_mut(&mut self.first[index]);
+        if index >= offset(top) {
+            cx.emit(RowKind::UpdateBefore, with_number(top, &entry.row, index));
+            cx.emit(RowKind::UpdateAfter, with_number(top, row, index));
+        }
+        entry.row.clone_from_slice(row);
+        entry.arrival = arrival;
+        true
+    }
+
+    fn next_arrival(&mut self, top: &TopN) -> i64 {
+        self.arrivals += if top.newest_first { -1 } else { 1 };
+        self.arrivals
+    }
+
     /// Returns the best row with the identity of `row`.
     fn best_copy(&self, top: &TopN, row: &[Value]) -> Option<&Arc<Ranked>> {
+        if let Some(key) = scanned_key(top) {
+            return self.first.get(self.scan(top, key, row)?);
+        }
         self.stored.best_copy(identity_hash(top, row), |copy| match upsert_key(top) {
             Some(key) => key.iter().all(|at| copy[*at] == row[*at]),
             None => copy == row,
@@ -92,20 +139,21 @@ impl Ranking {
     /// Returns that row, and forgets its identity.
     fn take_copy(&mut self, top: &TopN, row: &[Value]) -> Option<Arc<Ranked>> {
         let best = self.best_copy(top, row)?.clone();
-        self.stored.edit(Edit::RemoveCopy, &best);
+        if scanned_key(top).is_none() {
+            self.stored.edit(Edit::RemoveCopy, &best);
+        }
         Some(best)
     }
 
     /// Adds a row to the others. A new version with the old sort values keeps its place.
     fn add(&mut self, top: &TopN, row: &[Value], old: Option<&Arc<Ranked>>) -> Arc<Ranked> {
-        self.arrivals += if top.newest_first { -1 } else { 1 };
         let tied = old.filter(|old| compare(&top.order, &old.row, row).is_eq());
-        let arrival = tied.map_or(self.arrivals, |old| old.arrival);
+        let arrival = tied.map_or(self.next_arrival(top), |old| old.arrival);
         let order =
             self.first.first().map_or_else(|| top.order[..].into(), |best| best.order.clone());
         let identity = identity_hash(top, row);
         let entry = Arc::new(Ranked { order, row: row.into(), arrival, identity });
-        if top.strategy != RankStrategy::AppendOnly {
+        if top.strategy != RankStrategy::AppendOnly && scanned_key(top).is_none() {
             self.stored.edit(Edit::AddCopy, &entry);
         }
         self.stored.edit(Edit::AddOther, &entry);
@@ -317,6 +365,8 @@ impl Model for Ranking {
                 return Ok(());
             }
             self.closes = Some(closes);
+        } else if input.change == RowKind::UpdateAfter && self.update_in_place(top, input.row, cx) {
+            return Ok(());
         }
         self.stored.load();
         let new = input.change.adds().then_some(input.row);

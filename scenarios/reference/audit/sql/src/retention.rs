@@ -143,15 +143,17 @@ impl RetainedKey {
         status
     }
 
+    #[inline(always)]
     fn process(
         &mut self,
         ttl: Option<KeyTtl>,
         input: InputChange<'_>,
         cx: &mut Expectation<'_>,
     ) -> Outcome {
+        let Some(ttl) = ttl else { return self.model.on_change(input, cx) };
         self.expire(cx);
         self.model.on_change(input, cx)?;
-        ttl.into_iter().for_each(|ttl| self.renew(ttl, cx));
+        self.renew(ttl, cx);
         Ok(())
     }
 

@@ -103,7 +103,7 @@ impl Model for Tumbling {
             let (end, window) = first.remove_entry();
             if window.group.rows != 0 {
                 let results = window.group.results(Calls::from(&aggregate.calls));
-                cx.emit(RowKind::Insert, output_row(aggregate, cx.key, end, results));
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
             }
         }
         Ok(())
@@ -283,7 +283,7 @@ impl Model for Overlapping {
                 // Flink adds partial sums, in an order that it does not define.
                 let observed = cx.next_observed().get(aggregate.slicing.key_bounds.len()..);
                 let results = group.results_near(calls, observed.unwrap_or_default());
-                cx.emit(RowKind::Insert, output_row(aggregate, cx.key, end, results));
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
             }
             if shape.is_cumulative {
                 self.merge_until(end);

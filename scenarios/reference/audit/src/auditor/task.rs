@@ -6,7 +6,7 @@ use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::operators::audit::{AuditedKey, Call, Effects, SavedKey};
 use stormglass_api::time::TimeDomain;
-use stormglass_api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint, rows_equal};
 
 use super::versions::{StateId, VersionId, Versions};
 use crate::specification::{AppliedRule, Due, KeyStatus, Mismatch, Rule, Specification, Step};
@@ -90,33 +90,28 @@ impl TaskAudit {
         by_watermark.first().map(|(time, _)| *time)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn find(&self, key: &[Value]) -> Option<Slot> {
         match self.last_admitted {
-            Some(slot) if self.keys[slot].key.values() == key => Some(slot),
+            Some(slot) if rows_equal(self.keys[slot].key.values(), key) => Some(slot),
             _ => self.search(key),
         }
     }
 
+    #[inline(never)]
     fn search(&self, key: &[Value]) -> Option<Slot> {
         self.slots.find(fingerprint(key), |slot| self.keys[*slot].key.values() == key).copied()
     }
 
     /// Makes the key of a call live.
+    #[inline(always)]
     pub(super) fn admit(
         &mut self,
         call: &Call,
         initial: &dyn Specification,
         versions: &Versions,
     ) -> Slot {
-        let slot = self.find(&call.key).unwrap_or_else(|| {
-            let key = AuditedKey::new(&call.key);
-            let specification = match call.restored {
-                Some(state) => versions.restore(StateId { key: key.fingerprint(), state }),
-                None => Some(initial.clone_box()),
-            };
-            self.insert(key, specification)
-        });
+        let slot = self.find(&call.key).unwrap_or_else(|| self.insert(call, initial, versions));
         let live = &mut self.keys[slot];
         self.last_admitted = Some(slot);
         live.has_state = call.has_state;
@@ -125,7 +120,13 @@ impl TaskAudit {
         slot
     }
 
-    fn insert(&mut self, key: AuditedKey, specification: Option<Box<dyn Specification>>) -> Slot {
+    #[inline(never)]
+    fn insert(&mut self, call: &Call, initial: &dyn Specification, versions: &Versions) -> Slot {
+        let key = AuditedKey::new(&call.key);
+        let specification = match call.restored {
+            Some(state) => versions.restore(StateId { key: key.fingerprint(), state }),
+            None => Some(initial.clone_box()),
+        };
         let (hash, slot) = (key.fingerprint(), self.free_slots.pop().unwrap_or(self.keys.len()));
         let live = LiveKey {
             key,
@@ -204,6 +205,7 @@ impl TaskAudit {
     }
 
     /// Checks a step of a live key, and forgets the key if nothing is left of it.
+    #[inline(always)]
     pub(super) fn check(
         &mut self,
         slot: Slot,

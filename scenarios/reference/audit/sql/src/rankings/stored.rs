@@ -19,7 +19,7 @@ const PAGE_LEN: usize = 256;
 const MAX_EDITS_PER_ROW: usize = 8;
 
 /// A row in the order of a ranking.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Ranked {
     pub(super) order: Arc<[Order]>,
     pub(super) row: Box<[Value]>,
@@ -69,7 +69,7 @@ struct Copies {
 struct Index {
     /// The rows beyond the first N, if one of them can move up without a change of its own.
     others: BTreeSet<Arc<Ranked>>,
-    /// These and the first N. Empty if there are only inserts.
+    /// These and the first N. Empty if there are only inserts, or if the rows are scanned.
     copies: HashTable<Copies>,
 }
 
