@@ -226,21 +226,27 @@ impl Worker {
         self.regions.iter().flat_map(|region| &region.tasks).any(|task| task.needs_memory(site))
     }
 
-    /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
-    /// memory. The size lacks keyed rows unless `weighs_rows` is set, which visits all of them.
-    pub fn bolt_gauges(
-        &self,
-        weighs_rows: bool,
-    ) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
-        self.bolt_states().map(move |(id, states)| {
+    /// Lets [`Worker::bolt_gauges`] skip the rows of state that do not change from now on.
+    pub fn cache_state_weights(&mut self) {
+        for task in self.regions.iter_mut().flat_map(|region| &mut region.tasks) {
+            if let Role::Bolt(bolt) = &mut task.runtime.role
+                && let Some(state) = bolt.states.keyed.as_mut().and_then(Arc::get_mut)
+            {
+                state.cache_weights();
+            }
+        }
+    }
+
+    /// Returns the watermark of each bolt task, and the simulated bytes of its state in memory.
+    pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
+        self.bolt_states().map(|(id, states)| {
             let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
             let cells = (0..).zip(states.operator.iter().flat_map(|state| state.values()));
             let operator: u64 = cells
                 .filter(|(slot, _)| Some(*slot) != clock_slot)
                 .map(|(_, value)| value.size())
                 .sum();
-            let rows = states.keyed.as_ref().filter(|_| weighs_rows);
-            let keyed = rows.map_or(0, |state| state.weight_of_rows());
+            let keyed = states.keyed.as_ref().map_or(0, |state| state.weight_of_rows());
             (id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator)
         })
     }

@@ -85,7 +85,7 @@ listen("time layout", () => {
     const { box, kind, fields } = cards[at], value = name => component[name][sample];
     const shares = { busy: value("busy") / 10, "back-pressure": value("blocked") / 10 };
     const texts = { "records in": count(value("received")), "records out": count(value("emitted")),
-      watermark: value("watermark") == null ? "none" : eventTime(value("watermark")), state: bytes(component.state.findLast((size, at) => at <= sample && size !== null) ?? 0) };
+      watermark: value("watermark") == null ? "none" : eventTime(value("watermark")), state: bytes(value("state") ?? 0) };
     for (const [label, field] of Object.entries(fields)) {
       field.textContent = texts[label] ?? shares[label] + " %";
       field.parentElement.style.setProperty("--share", (shares[label] ?? 0) + "%");
@@ -202,7 +202,7 @@ if (D.checkpoints.length) tracks.push({ name: "checkpoints", height: ROW + 6, dr
   chart("Lag", times, [{ label: "records that are not read yet", colour: "series-0", values: peak("lag") }], count, { steps: WHOLE });
   chart("Watermarks", J.times, byComponent("watermark", time => isEnd(time) ? null : time), eventTime,
     { tick: dateTick, steps: hasDates ? TIME_STEPS.map(us => us / 1e3).filter(ms => ms >= 1) : WHOLE, fromZero: false, size: 86 });
-  chart("State in memory", J.times, byComponent("state").map(one => ({ ...one, sparse: one.values.includes(null, 1) })), bytes, { steps: WHOLE });
+  chart("State in memory", J.times, byComponent("state"), bytes, { steps: WHOLE });
   let total = 0;
   chart("Outputs", times, [{ label: "visible so far", colour: "series-0", values: merged("visible", all => total += all.reduce((a, b) => a + b)) }], count, { steps: WHOLE });
 }

@@ -559,7 +559,7 @@ impl<P: Process, W> World<P, W> {
         let slot = self.kernel.slot(node)?;
         self.kernel.nodes[slot as usize].process.as_deref()
     }
-    /// As [`World::process`], for an experiment on a copy of the world. No replay has the change.
+    /// As [`World::process`], for a cache or an experiment on a copy. No replay has the change.
     pub fn process_mut(&mut self, node: NodeId) -> Option<&mut P> {
         let slot = self.kernel.slot(node)?;
         self.kernel.nodes[slot as usize].process.as_deref_mut()

@@ -434,6 +434,10 @@ enum RowSizes {
 }
 
 impl RowSizes {
+    fn weight(&self, row: &[Value]) -> u64 {
+        self.row_size(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
+    }
+
     /// Returns the simulated size of a row; `None` means the size of its encoding.
     fn row_size(&self, row: &[Value]) -> Option<u64> {
         match self {

@@ -113,7 +113,7 @@ function chart(title, times, series, show, { tick = show, steps, fromZero = true
     element("span", {}, element("i", { class: one.dash ? "dashed" : "", style: `background:var(--${one.colour})` }), one.label + " ", values[at])));
   $("charts").append(box);
   const read = index => series.forEach((one, at) => {
-    const value = one.sparse ? one.values.findLast((value, before) => before <= index && value !== null) : one.values[index];
+    const value = one.sparse ? one.values.findLast((value, before) => before <= index && value) : one.values[index];
     values[at].textContent = value == null ? "" : show(value);
   });
   const line = { stroke: () => colour("line"), width: 1 }, axis = { stroke: () => colour("soft"), grid: line, ticks: { ...line, size: 4 }, font: "11px system-ui, sans-serif" };

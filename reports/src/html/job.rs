@@ -60,7 +60,7 @@ struct ComponentJson {
     /// Thousandths of that time under back-pressure.
     blocked: Vec<u64>,
     watermark: Vec<Option<i64>>,
-    state: Vec<Option<u64>>,
+    state: Vec<u64>,
 }
 
 #[derive(Debug, Serialize)]

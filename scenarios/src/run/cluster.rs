@@ -176,6 +176,13 @@ impl SimulatedCluster {
     /// Samples the components of a traced run, and ends a brief trace that has its rows.
     pub(super) fn sample_gauges(&mut self, is_last: bool) {
         let Some(mut trace) = self.world.watcher_mut().trace.take() else { return };
+        if trace.gauges.due_after(self.world.now(), is_last).is_some() {
+            for node in self.layout.iter_nodes(Role::Worker) {
+                if let Some(Node::Worker(worker)) = self.world.process_mut(node) {
+                    worker.cache_state_weights();
+                }
+            }
+        }
         let observer = self.world.watcher();
         let workers = Vec::from_iter(self.current_workers().map(|(_, worker)| worker));
         let busy = |task| observer.metrics.useful.busy_time(task);

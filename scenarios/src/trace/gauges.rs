@@ -9,10 +9,6 @@ use stormglass_sim::time::{Instant, Span};
 
 /// Maximum number of samples. A longer run drops every second one.
 const MAX_SAMPLES: usize = 400;
-/// Bytes of state that are weighed per sample, on average. Larger state is weighed less often.
-const WEIGHED_BYTES: u64 = 16 << 10;
-/// Maximum number of consecutive samples without the size of state.
-const MAX_UNWEIGHED: u64 = 8;
 
 /// The measurements of all components at one time.
 #[derive(Clone, Debug)]
@@ -33,8 +29,8 @@ pub struct ComponentGauges {
     pub back_pressured: Span,
     /// The lowest watermark of the tasks that have one.
     pub watermark: Option<i64>,
-    /// Simulated bytes of state in memory, if this sample has weighed it.
-    pub state_bytes: Option<u64>,
+    /// Simulated bytes of state in memory.
+    pub state_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -45,8 +41,6 @@ pub(crate) struct GaugeSampler {
     /// Minimum time between samples.
     interval: Span,
     called_at: Instant,
-    /// Number of further samples without the size of state.
-    unweighed: u64,
     pub(super) samples: Vec<GaugeSample>,
 }
 
@@ -55,14 +49,7 @@ impl GaugeSampler {
         let totals = vec![ComponentGauges::default(); topology.components().len()];
         let samples = vec![GaugeSample { at: Instant::ZERO, components: totals.clone() }];
         let sent = vec![None; usize::from(topology.tasks()) + 1];
-        GaugeSampler {
-            totals,
-            sent,
-            interval: Span::nanos(1),
-            called_at: Instant::ZERO,
-            unweighed: 0,
-            samples,
-        }
+        GaugeSampler { totals, sent, interval: Span::nanos(1), called_at: Instant::ZERO, samples }
     }
 
     pub(super) fn count(&mut self, component: ComponentId, has_input: bool, emitted: u64) {
@@ -80,6 +67,12 @@ impl GaugeSampler {
         }
     }
 
+    /// Returns the time since the last sample, if the next one is due.
+    pub(crate) fn due_after(&self, now: Instant, is_last: bool) -> Option<Span> {
+        let waited = now.since(self.samples.last()?.at);
+        (waited > Span::ZERO && (waited >= self.interval || is_last)).then_some(waited)
+    }
+
     /// Samples the workers of the newest generation. `is_last` is set at the end of the run.
     pub(crate) fn sample(
         &mut self,
@@ -95,13 +88,8 @@ impl GaugeSampler {
             let on_blocked = |task| self.totals[index(task)].back_pressured += elapsed;
             worker.visit_backpressure(on_blocked, |_, _| {});
         }
-        let waited = self.samples.last().map_or(Span::ZERO, |last| now.since(last.at));
-        if waited == Span::ZERO || waited < self.interval && !is_last {
-            return;
-        }
+        let Some(waited) = self.due_after(now, is_last) else { return };
         let mut components = self.totals.clone();
-        let weighs = self.unweighed == 0 || is_last;
-        components.iter_mut().for_each(|gauge| gauge.state_bytes = weighs.then_some(0));
         for task in (1..=topology.tasks()).map(TaskId) {
             components[index(task)].busy += busy(task);
         }
@@ -109,17 +97,13 @@ impl GaugeSampler {
             |task: TaskId| self.sent[usize::from(task.0)].map(|(_, watermark)| watermark);
         for worker in workers {
             let sources = worker.source_times().map(|(task, _)| (task, last_sent(task), 0));
-            for (task, watermark, bytes) in worker.bolt_gauges(weighs).chain(sources) {
+            for (task, watermark, bytes) in worker.bolt_gauges().chain(sources) {
                 let gauge = &mut components[index(task)];
-                gauge.state_bytes = gauge.state_bytes.map(|sum| sum + bytes);
+                gauge.state_bytes += bytes;
                 let times = gauge.watermark.into_iter().chain(watermark);
                 gauge.watermark = times.filter(|time| *time > BEGINNING).min();
             }
         }
-        let bytes: u64 = components.iter().filter_map(|gauge| gauge.state_bytes).sum();
-        // With an even gap, dropping every second sample keeps every second size.
-        let gap = (bytes / WEIGHED_BYTES).min(MAX_UNWEIGHED) / 2 * 2;
-        self.unweighed = if weighs { gap } else { self.unweighed - 1 };
         self.samples.push(GaugeSample { at: now, components });
         if self.samples.len() > MAX_SAMPLES {
             self.samples = self.samples.drain(..).step_by(2).collect();

@@ -145,7 +145,7 @@ fn entry_row(row: &[Value]) -> Vec<u8> {
 impl KeyedState {
     /// Returns the logical size of a row in bytes.
     pub fn weight(&self, row: &[Value]) -> u64 {
-        self.sizes.row_size(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
+        self.sizes.weight(row)
     }
 
     /// Returns all rows with their groups and keys, in no particular order.

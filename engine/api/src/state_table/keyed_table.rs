@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
+use super::RowSizes;
 use super::prefetch::{FlatRows, ListPart, RowPrefetcher, has_many_lists};
 use super::schema::Mapping;
 use crate::grouping::java;
@@ -21,6 +22,10 @@ use crate::value::{Value, compare_keys, prefetch, push_row, rank, subrank, trunc
 const EMPTY: u32 = 0;
 /// Position of a member that is only in the last encoding.
 const REMOVED: u32 = u32::MAX;
+/// Marks a row that has changed since the last encoding.
+const UNENCODED: u8 = 1;
+/// Marks a row that has changed or moved since weights were cached.
+const UNWEIGHED: u8 = 2;
 
 /// Keys and their rows.
 ///
@@ -29,8 +34,10 @@ const REMOVED: u32 = u32::MAX;
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     entries: Vec<Entry>,
-    /// By entry: whether its row has changed since the last encoding.
-    changed: Vec<bool>,
+    /// By entry: [`UNENCODED`] and [`UNWEIGHED`].
+    changed: Vec<u8>,
+    /// By entry, unless it is [`UNWEIGHED`]. Empty until weights are cached.
+    weights: Vec<u64>,
     /// The key of each entry followed by its row, padded with nulls to `width`.
     values: Vec<Value>,
     width: usize,
@@ -82,7 +89,7 @@ impl Table {
     pub(super) fn new(groups: usize, cells: u16) -> Self {
         Table {
             entries: Vec::new(),
-            changed: Vec::new(),
+            changed: Vec::new(), weights: Vec::new(),
             values: Vec::new(),
             width: 0,
             index: Vec::new(),
@@ -271,7 +278,7 @@ impl Table {
             groups.clone().for_each(|group| self.sort_group(group));
             let members = groups.flat_map(|group| &self.groups[usize::from(group)].members);
             let positions = members.map(|member| member.position as usize);
-            let changed = positions.filter(|at| self.changed[*at]);
+            let changed = positions.filter(|at| self.changed[*at] & UNENCODED != 0);
             self.prefetcher.start((&self.values, self.width), ListPart::All, changed);
         }
     }
@@ -328,13 +335,32 @@ impl Table {
     #[inline(always)]
     pub(super) fn cell_mut(&mut self, position: usize, slot: u16) -> &mut Value {
         let at = self.row_start(position) + usize::from(slot);
-        self.changed[position] = true;
+        self.changed[position] = UNENCODED | UNWEIGHED;
         &mut self.values[at]
     }
 
     /// All keys and rows with their groups, in no particular order.
     pub(super) fn entries(&self) -> impl Iterator<Item = (u16, &[Value], &[Value])> {
         (0..self.len()).map(|at| (self.group(at), self.key(at), self.row(at)))
+    }
+
+    /// Returns the sum of the weights of all rows. Visits only those without a cached weight.
+    pub(super) fn weight(&self, sizes: &RowSizes) -> u64 {
+        let weight = |(at, marks): (usize, &u8)| match marks & UNWEIGHED {
+            0 => self.weights[at],
+            _ => sizes.weight(self.row(at)),
+        };
+        self.changed.iter().enumerate().map(weight).sum()
+    }
+
+    pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
+        self.weights.resize(self.entries.len(), 0);
+        for at in 0..self.len() {
+            if self.changed[at] & UNWEIGHED != 0 {
+                self.changed[at] &= !UNWEIGHED;
+                self.weights[at] = sizes.weight(self.row(at));
+            }
+        }
     }
 
     /// The rows of a group, in no particular order.
@@ -377,7 +403,7 @@ impl Table {
             position: position as u32,
             ..encoded
         });
-        self.changed.push(encoded.len == 0);
+        self.changed.push(if encoded.len == 0 { UNENCODED | UNWEIGHED } else { UNWEIGHED });
     }
 
     /// Increases the number of values per entry to `width`.
@@ -428,6 +454,7 @@ impl Table {
         }
         truncate_row(&mut self.values, last * width);
         self.entries.swap_remove(position);
+        self.changed[last] |= UNWEIGHED;
         self.changed.swap_remove(position);
         if 8 * last + 64 < self.entries.capacity() {
             // Release the memory of removed entries.
@@ -528,7 +555,8 @@ impl Table {
         let mut run = 0..0;
         for member in &mut members {
             let (position, last_start) = (member.position as usize, member.offset as usize);
-            let is_changed = core::mem::take(&mut self.changed[position]);
+            let is_changed = self.changed[position] & UNENCODED != 0;
+self.changed[position] &= !UNENCODED;
             if is_changed || last_start != run.end {
                 if !run.is_empty() {
                     out.extend_from_slice(&previous[run]);

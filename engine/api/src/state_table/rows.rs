@@ -48,7 +48,12 @@ impl KeyedState {
 
     /// Returns the logical size of all rows in bytes.
     pub fn weight_of_rows(&self) -> u64 {
-        self.all_rows().map(|(.., row)| self.weight(row)).sum()
+        self.rows.weight(&self.sizes)
+    }
+
+    /// Lets [`KeyedState::weight_of_rows`] skip the rows that do not change from now on.
+    pub fn cache_weights(&mut self) {
+        self.rows.cache_weights(&self.sizes);
     }
 }
 

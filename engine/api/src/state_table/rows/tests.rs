@@ -13,3 +13,24 @@ fn rows_come_and_go_without_a_change() {
     assert_eq!(state.row(&[Value::Int(1)]), None);
     assert!(state.take_changes().is_empty());
 }
+
+proptest::proptest! {
+    #[test]
+    fn cached_weights_equal_a_scan(
+        steps in proptest::collection::vec((0..7_u8, 0..6_i64, 0..9_usize), 0..60),
+    ) {
+        let mut state = KeyedState::new(0..2, KeyGroups::plain(2), 1);
+        let mut saved = state.snapshot();
+        for (action, key, len) in steps {
+            match action {
+                0 => assert!(state.unload(&[Value::Int(key)])),
+                1 => saved = state.snapshot(),
+                2 => assert!(saved.iter().all(|group| state.restore(group))),
+                3 => state.cache_weights(),
+                _ => state.load(&[Value::Int(key)], vec!["x".repeat(len).into()]),
+            }
+            let scanned: u64 = state.all_rows().map(|(.., row)| state.weight(row)).sum();
+            assert_eq!(state.weight_of_rows(), scanned);
+        }
+    }
+}
