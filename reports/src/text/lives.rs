@@ -1,5 +1,6 @@
 //! Sentences for the lives of records. `difference` has those for what is wrong.
 
+use std::fmt::Write;
 use std::ops::RangeInclusive;
 
 use stormglass_api::ids::{CheckpointId, Root, StreamId, TaskId};
@@ -102,24 +103,29 @@ impl<'a> LifeWriter<'a> {
         values: &[Value],
         has_names: bool,
     ) -> String {
-        let (mut kind, mut parts) = (String::new(), Vec::new());
+        let (mut kind, mut text, mut separator) = (None, String::with_capacity(MAX_TEXT), "");
         let fields = &from.streams[usize::from(stream.0)].fields.0;
         let oracle = self.trace.topology.whole_input();
         for (at, (field, raw)) in fields.iter().zip(values).enumerate() {
-            let (name, text, value) = match oracle.and_then(|job| job.label(&from.name, at, raw)) {
-                Some((name, value)) => (name, value.to_string(), value),
-                None => (field.as_str(), self.value(raw), raw.clone()),
-            };
-            match value.as_str().and_then(RowKind::named) {
-                Some(change) if (at, name) == (0, RowKind::FIELD) => {
-                    kind = format!("{} ", change.name())
+            let label = oracle.and_then(|job| job.label(&from.name, at, raw));
+            let (name, value) = label.as_ref().map_or((field.as_str(), raw), |it| (it.0, &it.1));
+            if (at, name) == (0, RowKind::FIELD)
+                && let Some(change) = value.as_str().and_then(RowKind::named)
+            {
+                kind = Some(change.name());
+            } else if name != HIDDEN_FIELD {
+                text += std::mem::replace(&mut separator, ", ");
+                if has_names && !name.is_empty() {
+                    text.extend([name, "="]);
                 }
-                _ if name == HIDDEN_FIELD => {}
-                _ if has_names && !name.is_empty() => parts.push(format!("{name}={text}")),
-                _ => parts.push(text),
+                match label {
+                    Some(_) => _ = write!(text, "{value}"),
+                    None => text += &self.value(raw),
+                }
             }
         }
-        format!("{kind}({})", shortened(&parts.join(", ")))
+        let opening = if kind.is_some() { " (" } else { "(" };
+        [kind.unwrap_or_default(), opening, &shortened(&text), ")"].concat()
     }
 
     fn key(&self, step: &TaskStep, key: &[Value]) -> String {

@@ -192,8 +192,14 @@ impl TraceRecorder {
             }
             return;
         }
-        let kept = within_budget(step.clone(), self.bytes);
+        let mut kept = within_budget(step.clone(), self.bytes);
         self.bytes += step_bytes(&kept);
+        // An unchanged cell needs only one copy of its lists.
+        for (after, before) in kept.after.iter_mut().zip(&kept.before) {
+            if after == before {
+                after.clone_from(before);
+            }
+        }
         self.roots.extend(step.held_roots().chain([step.root()]));
         for (_, values) in &step.emitted {
             let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();

@@ -89,7 +89,8 @@ impl Table {
     pub(super) fn new(groups: usize, cells: u16) -> Self {
         Table {
             entries: Vec::new(),
-            changed: Vec::new(), weights: Vec::new(),
+            changed: Vec::new(),
+            weights: Vec::new(),
             values: Vec::new(),
             width: 0,
             index: Vec::new(),
@@ -556,7 +557,7 @@ impl Table {
         for member in &mut members {
             let (position, last_start) = (member.position as usize, member.offset as usize);
             let is_changed = self.changed[position] & UNENCODED != 0;
-self.changed[position] &= !UNENCODED;
+            self.changed[position] &= !UNENCODED;
             if is_changed || last_start != run.end {
                 if !run.is_empty() {
                     out.extend_from_slice(&previous[run]);

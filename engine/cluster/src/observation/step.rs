@@ -215,9 +215,8 @@ pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> V
 fn abridged(value: &Value, budget: &mut usize) -> Value {
     *budget = budget.saturating_sub(1);
     let Value::List(items) = value else { return value.clone() };
-    let mut copy = Vec::from_iter(
-        items.iter().map_while(|item| (*budget > 0).then(|| abridged(item, budget))),
-    );
+    let mut copy = Vec::with_capacity(items.len().min(*budget + 1));
+    copy.extend(items.iter().map_while(|item| (*budget > 0).then(|| abridged(item, budget))));
     if copy.len() < items.len() {
         copy.push(format!("{} more", items.len() - copy.len()).into());
     }

@@ -139,6 +139,11 @@ pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
 type DirectWrites = (Vec<(u64, SinkOutput)>, Vec<(u64, i64)>);
 
 impl Oracle {
+    /// Frees the buffers of epochs, so that the final checks can use their memory.
+    pub fn release_buffers(&mut self) {
+        self.scratch = Scratch::default();
+    }
+
     pub(crate) fn evaluate(
         &mut self,
         checkpoint: CheckpointId,

@@ -546,6 +546,7 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
+        self.oracle.release_buffers();
         if !self.defers_commits {
             let topology = &self.dataflow.topology;
             self.earlier.iter_mut().for_each(|earlier| earlier.finish(topology, findings));

@@ -160,7 +160,7 @@ impl Group {
 pub(crate) struct Summary {
     rows: i64,
     /// By call: the number of values, and the best one for `MIN` or `MAX`.
-    by_call: Vec<(i64, Value)>,
+    by_call: smallvec::SmallVec<[(i64, Value); 2]>,
 }
 
 /// Returns the argument of a call, unless its filter rejects the row.
@@ -200,7 +200,7 @@ impl Summary {
 
     fn count(&mut self, calls: Calls<'_>, rows: i64) {
         if self.rows == 0 {
-            self.by_call = vec![(0, Value::Null); calls.list.len()];
+            self.by_call = calls.list.iter().map(|_| (0, Value::Null)).collect();
         }
         self.rows += rows;
     }

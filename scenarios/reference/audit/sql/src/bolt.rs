@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
@@ -96,6 +97,14 @@ impl Specification for BoltSpecification {
         let outcome = match step.cause {
             Cause::Tuple(tuple) => {
                 let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
+                // A change that must pass as it is, and did, needs no copy.
+                if matches!(operator.kind, SqlOperator::PassThrough(_))
+                    && (operator.batch.is_none() && operator.ttl.is_none() && probe.is_none())
+                    && intermediate_changes(effects).eq([(change, row)])
+                {
+                    check_chain(&mut cx.chain, types, cx.rules)?;
+                    return step.check_late_reports(&[]);
+                }
                 let input = InputChange { side: sides[tuple.input], change, row };
                 self.key.on_change(operator, input, &mut cx)
             }
@@ -168,10 +177,14 @@ fn check_chain(
     Err(mismatch(outcome.map(|()| chain.outputs()), &Vec::from_iter(emitted), &types))
 }
 
+fn intermediate_changes(effects: &Effects) -> impl Iterator<Item = (RowKind, &[Value])> + Clone {
+    effects.intermediate().map(|tuple| (decode_kind(&tuple[0]), &tuple[1..]))
+}
+
 /// Whether the intermediate tuples are the expected changes, in an order that Flink allows.
 fn agree(expected: &[Change], effects: &Effects, model: &dyn AnyModel) -> bool {
     let expected = expected.iter().map(|change| (change.kind, &change.row[..]));
-    let actual = effects.intermediate().map(|tuple| (decode_kind(&tuple[0]), &tuple[1..]));
+    let actual = intermediate_changes(effects);
     if expected.clone().eq(actual.clone()) {
         return true;
     }

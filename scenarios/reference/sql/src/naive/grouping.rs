@@ -305,10 +305,10 @@ impl Grouping<'_> {
             for same_lines in windows.ranges(&mut lines).chunk_by(|(_, a), (_, b)| a == b) {
                 let (_, range) = &same_lines[0];
                 for group in of_lines(&lines[range.clone()]) {
-                    let in_window = |(cells, _): &([Cell; 3], _)| {
-                        self.in_window(group.clone(), set, windows, cells)
-                    };
-                    groups.extend(same_lines.iter().map(in_window));
+                    let copies = std::iter::repeat_n(group, same_lines.len()).zip(same_lines);
+                    groups.extend(
+                        copies.map(|(copy, (cells, _))| self.in_window(copy, set, windows, cells)),
+                    );
                 }
             }
         }

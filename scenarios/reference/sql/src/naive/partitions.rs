@@ -1,7 +1,7 @@
 //! Groups lines by keys that can be open.
 
-use std::collections::BTreeMap;
-
+use hashbrown::HashTable;
+use stormglass_api::value::fingerprint;
 use stormglass_sql_functions::types::SqlType;
 
 use super::order::SortColumn;
@@ -33,17 +33,32 @@ pub(super) fn by_equal_cells(
     mut lines: Vec<Line>,
     columns: &[usize],
 ) -> impl Iterator<Item = Vec<Line>> + use<> {
-    let (mut groups, mut key) = (BTreeMap::<Vec<Cell>, Vec<u32>>::new(), Vec::new());
-    for (line, number) in lines.iter().zip(0..) {
-        key.clear();
-        key.extend(columns.iter().map(|at| line.cells[*at].clone()));
-        match groups.get_mut(&key) {
-            Some(group) => group.push(number),
-            None => _ = groups.insert(key.clone(), vec![number]),
+    let key = |number: u32| {
+        let cells = &lines[number as usize].cells;
+        columns.iter().map(move |at| &cells[*at])
+    };
+    let hash = |number: u32| {
+        let parts = key(number).filter_map(Cell::exact).map(std::slice::from_ref).map(fingerprint);
+        parts.fold(0, |hash: u64, part| hash.rotate_left(5) ^ part)
+    };
+    let (mut exact, mut groups) = (HashTable::<Vec<u32>>::new(), Vec::new());
+    for number in 0..lines.len() as u32 {
+        if key(number).any(|cell| cell.exact().is_none()) {
+            groups.push(vec![number]);
+            continue;
         }
+        let has_key = |group: &Vec<u32>| key(group[0]).eq(key(number));
+        let entry = exact.entry(hash(number), has_key, |group| hash(group[0]));
+        entry.or_insert_with(Vec::new).get_mut().push(number);
     }
+    groups.extend(exact);
+    groups.sort_by(|a, b| key(a[0]).cmp(key(b[0])));
+    // Open cells have no hash, so their lines meet only here.
+    groups.dedup_by(|later, first| {
+        key(later[0]).eq(key(first[0])).then(|| first.append(later)).is_some()
+    });
     groups
-        .into_values()
+        .into_iter()
         .map(move |group| group.iter().map(|at| std::mem::take(&mut lines[*at as usize])).collect())
 }
 
