@@ -7,7 +7,7 @@ use stormglass_format::scenario::UnknownRecovery;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 
-use super::timeliness::{Overdue, OverdueKind, Timeliness};
+use super::timeliness::{LongGap, Overdue, OverdueKind, Timeliness};
 use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason};
 
 #[cfg(test)]
@@ -74,7 +74,7 @@ impl FaultHistory<'_> {
     fn recoveries_from(
         &self,
         delays: impl Iterator<Item = Overdue>,
-        output_gaps: &[(Instant, Span)],
+        output_gaps: &[LongGap],
         late_work: Option<&[Overdue]>,
     ) -> Vec<RecoveryFacts> {
         let restarts = self.restarts.iter().map(Evidence::Restart);
@@ -89,8 +89,8 @@ impl FaultHistory<'_> {
             periods.extend(period);
             merge(&mut periods);
         }
-        for &(at, length) in output_gaps {
-            self.add_output_gap(&mut periods, at, length);
+        for &gap in output_gaps {
+            self.add_output_gap(&mut periods, gap);
         }
         if self.unfinished.is_some() {
             // The last recovery lasts until the run ends.
@@ -102,9 +102,15 @@ impl FaultHistory<'_> {
     }
 
     /// A gap in the output that is too short to count as late has still delayed outputs. The
-    /// recovery from the last fault before the gap lasts at least as long as the gap.
-    fn add_output_gap(&self, periods: &mut Vec<Period>, at: Instant, length: Span) {
+    /// recovery from the last fault before the gap lasts at least as long as its excess, unless
+    /// the job had long been undisturbed and on time.
+    fn add_output_gap(&self, periods: &mut Vec<Period>, gap: LongGap) {
+        let LongGap { ended: at, excess, earliest_cause } = gap;
         let previous = periods.iter().rfind(|period| period.began <= at);
+        let healed = self.faults.iter().filter(|fault| fault.at <= at).map(|fault| fault.until);
+        if healed.chain(previous.map(|period| period.end)).all(|end| end < earliest_cause) {
+            return;
+        }
         if let Some(fault) = self.last_fault(at)
             && previous.is_none_or(|period| fault.at > period.end)
         {
@@ -112,7 +118,7 @@ impl FaultHistory<'_> {
             merge(periods);
         }
         if let Some(period) = periods.iter_mut().rfind(|period| period.began <= at) {
-            period.end = period.end.max(period.began + length).min(self.ended);
+            period.end = period.end.max(period.began + excess).min(self.ended);
             merge(periods);
         }
     }

@@ -27,6 +27,8 @@ pub(super) const RESOLUTION: Span = Span::millis(100);
 const NEIGHBOURHOOD: Span = Span::secs(10);
 /// Number of buckets of an [`Envelope`] per neighbourhood.
 const BUCKETS: u64 = 4;
+/// Number of neighbourhoods on time that show that a job has caught up for good.
+const NEIGHBOURHOODS_TO_SETTLE: u64 = 4;
 /// Number of events from which a deferred comparison takes too much memory.
 const MAX_DEFERRED: usize = 1 << 20;
 
@@ -149,6 +151,15 @@ pub(super) enum OverdueKind {
     VeryLateOutput,
 }
 
+/// A time between two outputs that exceeded the baseline's longest.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LongGap {
+    pub(super) ended: Instant,
+    pub(super) excess: Span,
+    /// Faults and recoveries that were over before this time have no part in the gap.
+    pub(super) earliest_cause: Instant,
+}
+
 /// Records a baseline, or compares a run with one.
 #[derive(Clone, Debug)]
 pub(crate) struct Timeliness {
@@ -168,8 +179,7 @@ pub(crate) struct Timeliness {
     /// Delays that no commit causes: all late executions, and late outputs outside of transactions.
     late_work: Vec<Overdue>,
     has_transactions: bool,
-    /// Each output gap that exceeded the baseline's longest: its end time and the excess.
-    pub(super) long_gaps: Vec<(Instant, Span)>,
+    pub(super) long_gaps: Vec<LongGap>,
 }
 
 impl Timeliness {
@@ -382,7 +392,14 @@ impl Timeliness {
             _ => baseline.max_gap.unwrap_or_default(),
         };
         if now.since(previous_output) > max_gap + RESOLUTION {
-            self.long_gaps.push((now, now.since(previous_output) - max_gap));
+            let excess = now.since(previous_output) - max_gap;
+            // At any time, an output can just reach its checkpoint and the next just miss its own.
+            let settling = self.bucket_width * (NEIGHBOURHOODS_TO_SETTLE * BUCKETS);
+            let earliest_cause = match excess <= wait + RESOLUTION {
+                true => Instant(previous_output.nanos().saturating_sub(settling.as_nanos())),
+                false => Instant::ZERO,
+            };
+            self.long_gaps.push(LongGap { ended: now, excess, earliest_cause });
         }
         let overdue = Overdue::detect(previous_output, now, max_gap + wait, wait);
         overdue.into_iter().for_each(|late| late.add_to(&mut self.late_outputs));

@@ -1,5 +1,7 @@
+use stormglass_api::ids::ComponentId;
 use stormglass_cluster::observation::Suspicion;
 use stormglass_format::budget::Name;
+use stormglass_format::scenario::Scenario;
 
 use super::*;
 
@@ -88,10 +90,37 @@ fn a_machine_that_stays_away_or_returns_after_all_work_prolongs_nothing() {
 #[test]
 fn a_slightly_longer_silence_belongs_to_the_last_fault_before_it() {
     let (faults, restarts) = ([fault(1, 10, 10), fault(2, 60, 61)], [restart(1, 10)]);
-    let silences = [(at(70), Span::secs(6))];
+    let silences = [LongGap { ended: at(70), excess: Span::secs(6), earliest_cause: at(20) }];
     let all = history(&faults, &restarts).recoveries_from([].into_iter(), &silences, None);
     let lengths: Vec<_> = all.iter().map(|recovery| (recovery.fault, recovery.length())).collect();
     assert_eq!(lengths, [(Some(1), Span::secs(4)), (Some(2), Span::secs(6))]);
+}
+
+#[test]
+fn a_missed_checkpoint_long_after_a_recovery_does_not_prolong_it() {
+    let text = "name = 'job'
+        topology.name = 'word-count'
+        input = { rate = '20/s', words = { count = 3_000, vocabulary = 20 } }
+        checkpoint.interval = '5s'";
+    let settings: &[&str] = &[];
+    let scenario = Scenario::parse_with(text, "", settings).unwrap();
+    let publish = |timeliness: &mut Timeliness, seconds: [u64; 2]| {
+        for second in seconds {
+            timeliness.on_visible(at(second), ComponentId(0), true, None, None);
+        }
+    };
+    let recovery_seconds = |healed: u64, outputs: [u64; 2]| {
+        let [mut baseline, mut run] = [(); 2].map(|()| Timeliness::new(&scenario, 1));
+        publish(&mut baseline, [0, 10]);
+        run.compare_with(baseline.into_baseline());
+        publish(&mut run, outputs);
+        let all = history(&[fault(1, 10, healed)], &[restart(1, 10)]).recoveries(&run);
+        all[0].length().as_millis() / 1_000
+    };
+    assert_eq!(recovery_seconds(10, [75, 90]), 4);
+    assert_eq!(recovery_seconds(10, [74, 89]), 5, "the recovery is too recent");
+    assert_eq!(recovery_seconds(15, [75, 90]), 5, "the fault is too recent");
+    assert_eq!(recovery_seconds(10, [75, 91]), 6, "one interval does not explain the gap");
 }
 
 #[test]
