@@ -136,7 +136,7 @@ impl BarrierChecker {
             staging: Staging::default(),
             expiry: ExpiryChecker::new(&run.scenario),
             direct: DirectSinkChecker::new(run),
-            committed: CommittedRows::default(),
+            committed: CommittedRows::new(run.may_destroy),
             destroyed_log: None,
             is_stopped: false,
             start_points: run.has_upgrades().then(Box::default),

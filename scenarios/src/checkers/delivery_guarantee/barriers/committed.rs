@@ -12,6 +12,7 @@ use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::Finding;
 use stormglass_verdict::report::Findings;
@@ -23,11 +24,26 @@ use crate::checkers::succession::Renumbering;
 struct Commit {
     sink: ComponentId,
     at: Instant,
+    rows: u64,
+    checksum: u128,
+    /// Empty unless a fault may destroy data: only then is a part of the rows compared.
     fingerprints: Arc<[u64]>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommittedRows(Vec<Commit>);
+pub(super) struct CommittedRows {
+    commits: Vec<Commit>,
+    may_destroy: bool,
+}
+
+/// Returns an additive checksum: copies count, and the order does not.
+fn checksum(fingerprints: impl Iterator<Item = u64>) -> u128 {
+    fingerprints.fold(0, |sum: u128, fingerprint| {
+        let mut mixer = Mixer::new();
+        mixer.word(fingerprint);
+        sum.wrapping_add(mixer.finish())
+    })
+}
 
 fn sorted(fingerprints: impl Iterator<Item = u64>) -> Vec<u64> {
     let mut all = Vec::from_iter(fingerprints);
@@ -46,6 +62,10 @@ fn is_transactional_sink(component: &&Component) -> bool {
 }
 
 impl CommittedRows {
+    pub(super) const fn new(may_destroy: bool) -> Self {
+        CommittedRows { commits: Vec::new(), may_destroy }
+    }
+
     pub(super) fn on_published(
         &mut self,
         dataflow: &Dataflow,
@@ -54,18 +74,20 @@ impl CommittedRows {
         at: Instant,
     ) {
         if let Some(sink) = dataflow.component(task).filter(|_| !outputs.is_empty()) {
-            let fingerprints = outputs.iter().map(|(.., print)| *print).collect();
-            self.0.push(Commit { sink: sink.id, at, fingerprints });
+            let all = outputs.iter().map(|(.., print)| *print);
+            let (rows, checksum) = (outputs.len() as u64, checksum(all.clone()));
+            let fingerprints = if self.may_destroy { all.collect() } else { Arc::default() };
+            self.commits.push(Commit { sink: sink.id, at, rows, checksum, fingerprints });
         }
     }
 
     pub(super) fn renumbered(self, numbers: Renumbering<'_>) -> Self {
         let convert = |old: Commit| Some(Commit { sink: numbers.component(old.sink)?, ..old });
-        CommittedRows(self.0.into_iter().filter_map(convert).collect())
+        CommittedRows { commits: self.commits.into_iter().filter_map(convert).collect(), ..self }
     }
 
     fn committed_after(&self, sink: &Component, time: Option<Instant>) -> Vec<u64> {
-        let commits = self.0.iter().filter(|it| it.sink == sink.id && Some(it.at) > time);
+        let commits = self.commits.iter().filter(|it| it.sink == sink.id && Some(it.at) > time);
         sorted(commits.flat_map(|commit| commit.fingerprints.iter().copied()))
     }
 
@@ -83,13 +105,33 @@ impl CommittedRows {
                 Observation::RowKept { task, print, .. } if is_own(task) => Some(print),
                 _ => None,
             }));
-            let all = self.committed_after(sink, None);
-            let required = self.committed_after(sink, stored.damaged_until);
-            if !is_subset(&required, &found) || !is_subset(&found, &all) {
-                let (rows, committed) = (found.len() as u64, all.len() as u64);
+            let commits = self.commits.iter().filter(|commit| commit.sink == sink.id);
+            let rows = found.len() as u64;
+            let committed: u64 = commits.clone().map(|commit| commit.rows).sum();
+            let is_right = if self.may_destroy {
+                is_subset(&self.committed_after(sink, stored.damaged_until), &found)
+                    && is_subset(&found, &self.committed_after(sink, None))
+            } else {
+                let expected = commits.map(|commit| commit.checksum).fold(0, u128::wrapping_add);
+                rows == committed && checksum(found.into_iter()) == expected
+            };
+            if !is_right {
                 let finding = Finding::CommittedRowsDiffer { component: sink.id, rows, committed };
                 findings.report(dataflow.subject_of(sink.id), finding, []);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_add_up_in_any_order_and_tell_other_rows_apart() {
+        let of = |rows: &[u64]| checksum(rows.iter().copied());
+        assert_eq!(of(&[3, 1]).wrapping_add(of(&[2])), of(&[1, 2, 3]));
+        assert_ne!(of(&[1, 4]), of(&[2, 3]));
+        assert_ne!(of(&[1, 1]), of(&[2, 2]));
     }
 }
