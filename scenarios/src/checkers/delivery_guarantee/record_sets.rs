@@ -42,13 +42,17 @@ const MAX_INLINE: usize = 3;
 pub(crate) enum OffsetSet {
     /// Sorted offsets, as long as a bitmap would be larger. Timer outputs have many child numbers
     /// with few records each.
-    Sparse(SmallVec<[u64; MAX_INLINE]>),
+    Sparse {
+        sorted: SmallVec<[u64; MAX_INLINE]>,
+        /// The last offset plus one. Reading it from the list would miss the CPU cache.
+        end: u64,
+    },
     Bitmap(Vec<Chunk>),
 }
 
 impl Default for OffsetSet {
     fn default() -> Self {
-        OffsetSet::Sparse(SmallVec::new())
+        OffsetSet::Sparse { sorted: SmallVec::new(), end: 0 }
     }
 }
 
@@ -86,17 +90,24 @@ impl OffsetSet {
                 chunks[at] = Chunk::Partial(Box::new([0; CHUNK_WORDS]));
                 self.insert(offset)
             }
-            OffsetSet::Sparse(sorted)
-                if sorted.last() >= Some(&offset) && sorted.binary_search(&offset).is_ok() =>
+            OffsetSet::Sparse { sorted, end }
+                if offset < *end && sorted.binary_search(&offset).is_ok() =>
             {
                 false
             }
-            OffsetSet::Sparse(sorted) if sorted.len() < MAX_INLINE.max(offset as usize / 64) => {
-                let at = sorted.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1);
-                sorted.insert(at, offset);
+            OffsetSet::Sparse { sorted, end }
+                if sorted.len() < MAX_INLINE.max(offset as usize / 64) =>
+            {
+                if offset < *end {
+                    let at = sorted.partition_point(|other| *other < offset);
+                    sorted.insert(at, offset);
+                } else {
+                    sorted.push(offset);
+                    *end = offset + 1;
+                }
                 true
             }
-            OffsetSet::Sparse(sorted) => {
+            OffsetSet::Sparse { sorted, .. } => {
                 let sorted = std::mem::take(sorted);
                 *self = OffsetSet::Bitmap(Vec::new());
                 sorted.into_iter().chain([offset]).for_each(|offset| _ = self.insert(offset));
@@ -106,7 +117,7 @@ impl OffsetSet {
     }
     pub(crate) fn contains(&self, offset: u64) -> bool {
         let chunks = match self {
-            OffsetSet::Sparse(sorted) => return sorted.binary_search(&offset).is_ok(),
+            OffsetSet::Sparse { sorted, .. } => return sorted.binary_search(&offset).is_ok(),
             OffsetSet::Bitmap(chunks) => chunks,
         };
         match chunks.get((offset / CHUNK_OFFSETS) as usize) {
@@ -120,7 +131,7 @@ impl OffsetSet {
     /// Adds the offsets to a flat bitmap, ignoring those beyond its end.
     pub(crate) fn add_to(&self, bitmap: &mut [u64]) {
         let chunks = match self {
-            OffsetSet::Sparse(sorted) => {
+            OffsetSet::Sparse { sorted, .. } => {
                 let in_range = sorted.iter().filter(|offset| **offset / 64 < bitmap.len() as u64);
                 let in_range: SmallVec<[u64; MAX_INLINE]> = in_range.copied().collect();
                 in_range.iter().for_each(|at| bitmap[(at / 64) as usize] |= 1 << (at % 64));
