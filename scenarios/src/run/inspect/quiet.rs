@@ -39,8 +39,7 @@ const MIN_GAP: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
 /// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
 const GAPS_PER_EMPTY_CHECKPOINT: u64 = 32;
-/// Number of gaps that also simulate the empty checkpoints next to a record. From then on, it
-/// replaces [`GAPS_PER_EMPTY_CHECKPOINT`].
+/// Number of gaps that also simulate the empty checkpoints next to a record.
 const FIRST_GAPS: u64 = 256;
 /// Checkpoints after the needed ones up to an empty one. The first can still remove files.
 const UNTIL_EMPTY: u64 = 2;
@@ -303,9 +302,8 @@ impl QuietTime {
         cluster: &SimulatedCluster,
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
-        let every = if self.is_long(cluster) { FIRST_GAPS } else { GAPS_PER_EMPTY_CHECKPOINT };
-        let needed =
-            self.needed_checkpoints + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(every));
+        let needed = self.needed_checkpoints
+            + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
         let mut unpublished = observer.protocols.transactions.unpublished();
         let are_checkpoints_empty = observer.activity.idle_checkpoints >= needed
             && !unpublished.any(|(task, generation, _)| {

@@ -86,9 +86,11 @@ fn each_mechanism_and_poller_skips() {
 
 #[test]
 #[ignore = "slow: hours without skipping"]
-fn a_long_run_simulates_only_the_checkpoints_that_cover_records() {
+fn a_long_run_simulates_no_empty_checkpoints_next_to_records() {
     let words = |count: &str| WORDS.replace("17/h", "173/h").replace("= 8", count);
     let simulated = |run: &RunOutcome| run.checkpoints.completed - run.quiet.checkpoints;
+    // Six or seven of 200 gaps simulate two more checkpoints, which stand for the skipped ones.
+    let expected = |limit: u64| 200 + 6 * 2..limit + 7 * 2;
     // A barrier that overtakes a record does not cover it.
     for (settings, limit) in [
         ("", 210),
@@ -97,7 +99,7 @@ fn a_long_run_simulates_only_the_checkpoints_that_cover_records() {
     ] {
         let [short, long] =
             ["= 300", "= 500"].map(|count| setup_of(&(words(count) + settings), 1, true).run());
-        assert!((200..limit).contains(&(simulated(&long) - simulated(&short))), "{settings}");
+        assert!(expected(limit).contains(&(simulated(&long) - simulated(&short))), "{settings}");
         assert_holds(&assert_skips_nothing_else(&(words("= 500") + settings)));
     }
 }
