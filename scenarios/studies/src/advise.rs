@@ -358,6 +358,11 @@ impl<'a> Adviser<'a> {
         Ok(self.remember(settings))
     }
 
+    /// Like [`Adviser::complete`], with the worst failure in a whole run.
+    fn confirm(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
+        Ok(self.remember(self.study.confirm(self.complete(scenario)?)?))
+    }
+
     fn at_interval(
         &self,
         known: &TriedSettings,
@@ -507,8 +512,9 @@ impl<'a> Adviser<'a> {
         Ok(Advice {
             false_suspicions: self.false_suspicions(&advised.scenario)?,
             hot_task: self.hot_task(&today)?,
-            advised: self.complete(advised.scenario)?,
-            today,
+            advised: self.confirm(advised.scenario)?,
+            // Today's settings can be the advised ones.
+            today: self.known(scenario).unwrap_or(today),
             reference,
             tried,
             with_transactions,
@@ -536,7 +542,13 @@ impl<'a> Adviser<'a> {
             let mut found = self.search(&self.estimate(scenario.clone())?)?;
             if goals.are_met(&found.advised) {
                 match found.advised {
-                    TriedSettings { outages: Some(_), .. } => return Ok(found),
+                    advised @ TriedSettings { outages: Some(_), .. } => {
+                        let advised = self.confirm(advised.scenario)?;
+                        if goals.are_met(&advised) {
+                            return Ok(SearchResult { advised, ..found });
+                        }
+                        advised
+                    }
                     advised if advised.is_estimate => self.simulate(advised.scenario)?,
                     advised => self.complete(advised.scenario)?,
                 };

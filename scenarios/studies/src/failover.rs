@@ -105,6 +105,9 @@ pub struct Outage {
     pub recovery: f64,
     /// The last part of `recovery`, in which the tasks have caught up and outputs await a commit.
     pub commit_wait: f64,
+    /// Whether its run ended before the input, and so without the checks that need the end.
+    #[serde(skip)]
+    is_branch: bool,
 }
 
 impl Outage {
@@ -127,6 +130,7 @@ impl Outage {
             resumed: scheduled + restart.restore.as_secs_f64(),
             recovery: recovery.length().as_secs_f64(),
             commit_wait: commit_wait.as_secs_f64(),
+            is_branch: false,
         })
     }
 
@@ -330,6 +334,26 @@ impl SteadyState {
         self.settled_at + window * (index as f64 + 0.5) / MOMENTS as f64
     }
 
+    /// Simulates a failure. Adds the longest wait for a commit, and a scheduling of `slowest`.
+    fn worst_case(
+        &self,
+        at: f64,
+        slowest: f64,
+        simulate: impl FnOnce(f64) -> Result<Measurement<Outage>, Diagnostic>,
+    ) -> Result<Measurement<Outage>, Diagnostic> {
+        // A simulated task keeps only its newest snapshot on disk, while Flink also keeps that of
+        // the last completed checkpoint. So the failure comes before the trigger, and is moved.
+        let outage = match at == self.latest_at && recovers_locally(&self.scenario) {
+            true => simulate((at - self.checkpoint).max(self.settled_at))?
+                .map(|earlier| earlier.moved(at, earlier.scheduled, self)),
+            false => simulate(at)?,
+        };
+        Ok(outage.map(|outage| {
+            let worst = outage.with_longest_commit_wait(self);
+            worst.scheduled_after(slowest.max(worst.scheduled), peak_load(&self.scenario))
+        }))
+    }
+
     /// Returns a generous estimate of the recovery time.
     fn estimate_recovery(&self) -> f64 {
         let Scenario { cluster, topology, .. } = &self.scenario;
@@ -420,22 +444,29 @@ impl<'a> FailoverStudy<'a> {
     /// Simulates the failure with the oldest checkpoint. Adds the slowest scheduling and commit.
     fn worst_outage(&self, steady: &mut SteadyState) -> Result<Measurement<Outage>, Diagnostic> {
         let mut shared = steady.shared.take();
-        let SteadyState { scenario, latest_at, settled_at, checkpoint, .. } = &*steady;
-        // A simulated task keeps only its newest snapshot on disk, while Flink also keeps that of
-        // the last completed checkpoint. So the failure comes before the trigger, and is moved.
-        let latest = match recovers_locally(scenario) {
-            true => {
-                (self.outage(steady, (latest_at - checkpoint).max(*settled_at), &mut shared)?)
-                    .map(|earlier| earlier.moved(*latest_at, earlier.scheduled, steady))
-            }
-            false => self.outage(steady, *latest_at, &mut shared)?,
-        };
-        let slowest = self.scheduling_times(scenario).map_or(0.0, |times| times.longest());
+        let slowest = self.scheduling_times(&steady.scenario).map_or(0.0, |times| times.longest());
+        let worst =
+            steady.worst_case(steady.latest_at, slowest, |at| self.outage(steady, at, &mut shared));
         steady.shared = shared;
-        Ok(latest.map(|latest| {
-            let worst = latest.with_longest_commit_wait(steady);
-            worst.scheduled_after(slowest.max(worst.scheduled), peak_load(&steady.scenario))
-        }))
+        worst
+    }
+
+    /// Repeats the worst failure in a whole run, with all checks and a simulated baseline, unless
+    /// it had one. The worse result counts.
+    pub(crate) fn confirm(&self, tried: TriedSettings) -> Result<TriedSettings, Diagnostic> {
+        let (Ok(steady), Ok(branch @ Outage { is_branch: true, .. })) =
+            (&tried.steady, tried.worst)
+        else {
+            return Ok(tried);
+        };
+        let whole =
+            steady.worst_case(branch.at, branch.scheduled, |at| self.whole_outage(steady, at))?;
+        let worst = whole.map(|whole| match whole.recovery > branch.recovery {
+            true => whole,
+            false => Outage { is_branch: false, ..branch },
+        });
+        let outages = tried.outages.zip(worst.ok()).map(|(all, worst)| Outages { worst, ..all });
+        Ok(TriedSettings { worst, outages, ..tried })
     }
 
     /// Adds the failures at all other moments.

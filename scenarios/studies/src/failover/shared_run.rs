@@ -72,7 +72,8 @@ impl FailoverStudy<'_> {
         }
         Ok(shared.as_mut().and_then(|run| {
             let (recovery, restarts) = run.branches.recover(instant(at), instant(input))?;
-            Outage::new(at, input, scale, &recovery, &restarts)
+            let outage = Outage::new(at, input, scale, &recovery, &restarts)?;
+            Some(Outage { is_branch: true, ..outage })
         }))
     }
 }
@@ -117,6 +118,18 @@ mod tests {
                 assert!(branch.resumed == whole.resumed && error < 0.01, "{branch:?} {whole:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_whole_run_corrects_a_branch() {
+        let registry = Registry::default();
+        let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
+        let mut tried = study.probe(job("checkpoint.interval=15s")).unwrap();
+        let branch = tried.worst.unwrap();
+        tried.worst = Ok(Outage { recovery: 1.0, ..branch });
+        let whole = study.confirm(tried).unwrap().worst.unwrap();
+        assert!(branch.is_branch && !whole.is_branch);
+        assert!((whole.recovery / branch.recovery - 1.0).abs() < 0.05, "{branch:?} {whole:?}");
     }
 
     #[test]
