@@ -50,6 +50,7 @@ impl Node {
 impl Node {
     /// Returns the time on its clock from which the process has work that no timer announces. The
     /// time is in the past if it has such work now.
+    #[inline]
     pub fn next_work(&self) -> Option<Instant> {
         match self {
             Node::Coordinator(coordinator) => (!coordinator.is_idle()).then_some(Instant::ZERO),

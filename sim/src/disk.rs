@@ -5,6 +5,7 @@
 //! cannot wait. It works on a *speculative* copy of the files (shared pages, copied on write),
 //! which replaces the real files when the log is empty.
 
+use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -606,13 +607,13 @@ impl Disk {
     }
 
     /// Returns the files as of `now`, for drivers and tests.
-    pub(crate) fn files_at(&self, now: Instant) -> Arc<Files> {
+    pub(crate) fn files_at(&self, now: Instant) -> Cow<'_, Arc<Files>> {
         if self.log.front().is_none_or(|e| e.completes > now) {
-            return self.files.clone();
+            return Cow::Borrowed(&self.files);
         }
         let mut settled = self.clone();
         settled.advance_to(now);
-        settled.files
+        Cow::Owned(settled.files)
     }
 }
 

@@ -123,6 +123,7 @@ impl Machine {
 
     /// Whether a device has pending work. The CPU counts only if all cores are busy, and the disk
     /// and the network card only if no fault slows them down.
+    #[inline]
     pub(crate) fn is_busy(&self, now: Instant, device: Device) -> bool {
         match device {
             Device::Cpu => self.cores.iter().all(|free| *free > now),
@@ -132,6 +133,7 @@ impl Machine {
     }
 
     /// Whether any core is busy.
+    #[inline]
     pub(crate) fn is_working(&self, now: Instant) -> bool {
         self.cores.iter().any(|free| *free > now)
     }

@@ -256,7 +256,9 @@ impl PartitionLog {
     /// Returns the log end offset at time `at`: the number of records that have arrived.
     pub fn end_at(&self, at: Instant) -> u64 {
         let begun = self.segments.partition_point(|segment| segment.arrivals[0] <= at);
-        self.end_after((begun.saturating_sub(1) * SEGMENT_RECORDS) as u64, at)
+        let Some(last) = begun.checked_sub(1) else { return 0 };
+        let arrived = self.segments[last].arrivals.partition_point(|arrival| *arrival <= at);
+        (last * SEGMENT_RECORDS + arrived) as u64
     }
     /// Like [`PartitionLog::end_at`], but at most `from + limit`.
     pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {

@@ -346,6 +346,11 @@ impl KeyedState {
         }
         let changed = (0..=u16::MAX).zip(&self.groups).filter(|(_, group)| group.changed);
         self.rows.prefetch_changes(changed.map(|(at, _)| at));
+        if let Some(mut last) = self.last_snapshot.take()
+            && Arc::get_mut(&mut last).is_some_and(|last| self.update_snapshot(last))
+        {
+            return Arc::clone(self.last_snapshot.insert(last));
+        }
         let mut snapshots = Vec::with_capacity(self.groups.len().min(self.rows.len()));
         for local_group in 0..self.groups.len() as u16 {
             match self.rows.key_count(local_group) {
@@ -358,6 +363,22 @@ impl KeyedState {
             }
         }
         Arc::clone(self.last_snapshot.insert(snapshots.into()))
+    }
+
+    /// Replaces the changed groups of a snapshot. Returns false if one is new or empty.
+    fn update_snapshot(&mut self, snapshots: &mut [GroupSnapshot]) -> bool {
+        (0..self.groups.len() as u16).all(|local_group| {
+            if !self.groups[usize::from(local_group)].changed {
+                return true;
+            }
+            let group = KeyGroup(self.first_group + local_group);
+            let found = snapshots.binary_search_by_key(&group, |snapshot| snapshot.group);
+            let (Ok(at), keys @ 1..) = (found, self.rows.key_count(local_group)) else {
+                return false;
+            };
+            snapshots[at] = GroupSnapshot { group, keys, data: self.encode(local_group) };
+            true
+        })
     }
 
     fn encode(&mut self, local_group: u16) -> Payload {

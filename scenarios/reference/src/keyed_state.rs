@@ -407,8 +407,13 @@ impl OracleTable {
 
     #[inline(never)]
     fn update_checksums(&mut self) {
-        let flags = self.changed.iter().enumerate();
-        let changed = Vec::from_iter(flags.filter_map(|(at, changed)| changed.then_some(at)));
+        let mut changed = Vec::new();
+        for (first, flags) in (0usize..).step_by(64).zip(self.changed.chunks(64)) {
+            // Unlike a search, this tests many flags at once.
+            if flags.iter().fold(false, |any, flag| any | *flag) {
+                changed.extend((first..).zip(flags).filter_map(|(at, flag)| flag.then_some(at)));
+            }
+        }
         self.changed.fill(false);
         if self.has_many_lists() {
             self.prefetcher.start(self.rows.flat(), ListPart::All, changed.iter().copied());

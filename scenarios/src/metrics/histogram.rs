@@ -14,6 +14,8 @@ const SUB_BUCKETS: u64 = 32;
 /// Histogram of durations in nanoseconds, with buckets that widen with the value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Histogram {
+    /// The lowest bucket in use, at which `counts` starts.
+    first: usize,
     counts: Vec<u64>,
     total: u64,
     max: u64,
@@ -62,24 +64,30 @@ impl Histogram {
     #[inline]
     pub(crate) fn add_times(&mut self, value: u64, times: u64) {
         let bucket = bucket_of(value);
-        if bucket >= self.counts.len() {
-            self.grow(bucket + 1);
+        if bucket.wrapping_sub(self.first) >= self.counts.len() {
+            self.cover(bucket);
         }
-        self.counts[bucket] += times;
+        self.counts[bucket - self.first] += times;
         self.total += times;
         self.max = self.max.max(value);
     }
 
     #[cold]
-    fn grow(&mut self, buckets: usize) {
-        self.counts.resize(buckets, 0);
+    fn cover(&mut self, bucket: usize) {
+        if self.counts.is_empty() {
+            self.first = bucket;
+        } else if bucket < self.first {
+            self.counts.splice(..0, std::iter::repeat_n(0, self.first - bucket));
+            self.first = bucket;
+        }
+        self.counts.resize(self.counts.len().max(bucket + 1 - self.first), 0);
     }
 
     pub(crate) fn merge(&mut self, other: &Histogram) {
-        if other.counts.len() > self.counts.len() {
-            self.grow(other.counts.len());
-        }
-        for (count, more) in self.counts.iter_mut().zip(&other.counts) {
+        let Some(last) = other.counts.len().checked_sub(1) else { return };
+        self.cover(other.first);
+        self.cover(other.first + last);
+        for (count, more) in self.counts[other.first - self.first..].iter_mut().zip(&other.counts) {
             *count += more;
         }
         self.total += other.total;
@@ -96,12 +104,28 @@ impl Histogram {
     fn percentile(&self, percent: u64) -> u64 {
         let rank = (self.total * percent).div_ceil(100);
         let mut seen = 0;
-        for (bucket, count) in self.counts.iter().enumerate() {
+        for (bucket, count) in (self.first..).zip(&self.counts) {
             seen += count;
             if seen >= rank && seen > 0 {
                 return upper_bound(bucket).min(self.max);
             }
         }
         self.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buckets_grow_in_both_directions() {
+        let mut all = Histogram::default();
+        for values in [&[20, 10][..], &[], &[5, 30]] {
+            let mut part = Histogram::default();
+            values.iter().for_each(|value| part.add(*value));
+            all.merge(&part);
+        }
+        assert_eq!([25, 50, 75, 100].map(|percent| all.percentile(percent)), [5, 10, 20, 30]);
     }
 }

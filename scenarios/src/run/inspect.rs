@@ -10,6 +10,7 @@ use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_connectors::cassandra::node::TableNode;
 use stormglass_connectors::kafka::broker::Broker;
 use stormglass_engine::node::Node;
+use stormglass_engine::worker::Worker;
 use stormglass_format::budget::{Name, quorum};
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
@@ -156,6 +157,7 @@ impl Inspector {
             let voters = membership.voters.len() as u16;
             (node, MembershipSize { voters, joint: membership.is_joint() })
         };
+        let workers = Vec::from_iter(cluster.current_workers());
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
@@ -164,10 +166,10 @@ impl Inspector {
             all_healthy_since: all_calm_since,
             idle_stores: idle_stores(cluster, &stores),
             uploads: uploads(cluster, &stores),
-            ackers: ackers(cluster),
+            ackers: ackers(cluster, &workers),
             executed,
-            stalled_tasks: stalled_tasks(cluster),
-            runnable: runnable_tasks(cluster, &calm_since),
+            stalled_tasks: stalled_tasks(cluster, &workers),
+            runnable: runnable_tasks(cluster, &workers, &calm_since),
             tables: cluster.by_component(table_nodes(cluster)),
             non_member: non_member_worker(cluster),
             memberships: memberships(cluster).map(summarize).collect(),
@@ -279,10 +281,10 @@ fn uploads(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<UploadStatus> {
     uploads
 }
 
-fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
+fn ackers(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<AckerStatus> {
     let mut all = Vec::new();
     // The reads of older generations are not counted, so their trees are not either.
-    for (node, worker) in cluster.current_workers() {
+    for &(node, worker) in workers {
         for pending in worker.pending_trees().filter(|pending| pending.trees > 0) {
             all.push(AckerStatus {
                 task: pending.task,
@@ -299,20 +301,19 @@ fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
 
 /// Returns the number of tasks of the newest generation that wait for credit. Returns 0 while any
 /// worker machine is working, because some tasks need seconds of CPU time.
-fn stalled_tasks(cluster: &SimulatedCluster) -> u64 {
-    if cluster.layout.iter_nodes(Role::Worker).any(|node| cluster.world.is_working(node.machine)) {
-        return 0;
-    }
+fn stalled_tasks(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> u64 {
     let mut count = 0;
-    for (_, worker) in cluster.current_workers() {
+    for (_, worker) in workers {
         worker.visit_backpressure(|_| count += 1, |_, _| {});
     }
-    count
+    let is_working = |node: NodeId| cluster.world.is_working(node.machine);
+    if count > 0 && cluster.layout.iter_nodes(Role::Worker).any(is_working) { 0 } else { count }
 }
 
 /// Returns the tasks of the newest generation that could work now.
 fn runnable_tasks(
     cluster: &SimulatedCluster,
+    workers: &[(NodeId, &Worker)],
     calm_since_of: &dyn Fn(&NodeId) -> Instant,
 ) -> Vec<RunnableTask> {
     let (world, now) = (&cluster.world, cluster.world.now());
@@ -334,7 +335,7 @@ fn runnable_tasks(
         Instant::ZERO + now.since(Instant::ZERO).scale(rate_ppm, 1_000_000)
     };
     let mut runnable = Vec::new();
-    for (node, worker) in cluster.current_workers() {
+    for &(node, worker) in workers {
         let idle = worker.runnable_tasks().filter(|(_, lane)| !world.is_lane_busy(node, *lane));
         for (task, _) in idle {
             let component = cluster.setup.topology.component_of(task);

@@ -24,18 +24,22 @@ pub struct MachineClock<'w>(&'w Clock);
 
 impl MachineClock<'_> {
     /// Returns [`Context::now`](crate::node::Context::now) at a true time.
+    #[inline]
     pub fn uptime(self, at: Instant) -> Instant {
         Instant::ZERO + self.elapsed(at).since(self.0.booted)
     }
     /// Returns [`Context::elapsed`](crate::node::Context::elapsed) at a true time.
+    #[inline]
     pub fn elapsed(self, at: Instant) -> Instant {
         self.0.monotonic(at)
     }
     /// Returns the span that the clock measures between two true times.
+    #[inline]
     pub fn measure(self, from: Instant, until: Instant) -> Span {
         self.elapsed(until).since(self.elapsed(from))
     }
     /// Returns the first true time at which the clock has advanced by `span`.
+    #[inline]
     pub fn after(self, from: Instant, span: Span) -> Instant {
         self.0.deadline(from, span)
     }

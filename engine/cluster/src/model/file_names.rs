@@ -1,7 +1,6 @@
 //! Paths of the durable store's files on a disk.
 
 use alloc::format;
-use alloc::string::String;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_sim::node::FileName;
@@ -27,23 +26,24 @@ pub fn path_of(id: FileId) -> FileName {
 /// by hand because `format!` is several times slower, and each checkpoint needs many names.
 pub fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
     let (checkpoint, generation, attempt, task, number) = id.numbers();
-    let mut name = String::with_capacity(64);
-    let mut add = |separator: &str, number: u32, min_digits: usize| {
-        let (mut digits, mut first, mut rest) = ([b'0'; 10], 10, number);
-        while rest > 0 {
-            first -= 1;
-            digits[first] = b'0' + (rest % 10) as u8;
-            rest /= 10;
+    let (mut name, mut end) = ([b'0'; 128], 0);
+    let mut add = |separator: &str, mut number: u32, min_digits: usize| {
+        for byte in separator.bytes() {
+            name[end] = byte;
+            end += 1;
         }
-        name.push_str(separator);
-        let padded = &digits[first.min(digits.len() - min_digits)..];
-        // The mask shows the compiler that each character is ASCII.
-        name.extend(padded.iter().map(|digit| char::from(digit & 0x7f)));
+        end += min_digits.max(number.max(1).ilog10() as usize + 1);
+        let mut at = end;
+        while number > 0 {
+            at -= 1;
+            name[at] = b'0' + (number % 10) as u8;
+            number /= 10;
+        }
     };
     add(folder, checkpoint, 10);
     let fields = [("/g", generation), ("-a", attempt), ("-t", task.into()), ("-", number)];
     fields.iter().chain(suffixes).for_each(|(mark, number)| add(mark, *number, 1));
-    FileName::from(name)
+    FileName::from(str::from_utf8(&name[..end]).expect("it consists of texts and digits"))
 }
 
 /// Parses the path of a complete checkpoint file.
