@@ -149,6 +149,8 @@ mod tests {
             (Pure, "max(a.items(), key=f)"),
             (Seeded, "max(a.keys(), b.keys()) - c"),
             (Seeded, "map(dict.keys, a)"),
+            (Seeded, "keys = a.keys"),
+            (Seeded, "from collections.abc import KeysView as K"),
             (Seeded, "a = {'x'}"),
             (Seeded, "hash('x')"),
             (Seeded, "a.keys() - b"),

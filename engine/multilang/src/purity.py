@@ -110,8 +110,10 @@ def may_hash(node, parent):
         if consumer in ("max", "min", "next"):  # These can return one of several arguments.
             return len(parent.args) != 1
         return getattr(parent, "iter", None) is not node and consumer not in PURE_BUILTINS
-    if isinstance(node, ast.Attribute):
-        return node.attr in ("keys", "items") and getattr(node.value, "id", None) == "dict"
+    if getattr(node, "attr", None) in ("keys", "items"):  # The method may be called elsewhere.
+        return getattr(parent, "func", None) is not node
+    if isinstance(node, (ast.Attribute, ast.alias)):  # `collections.abc` and `typing` have sets.
+        return (node.name if isinstance(node, ast.alias) else node.attr).endswith(("Set", "View"))
     return isinstance(node, (ast.Set, ast.SetComp)) or getattr(node, "id", None) in HASHING_BUILTINS
 
 
