@@ -5,31 +5,41 @@
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
 //!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.
+//!   If tasks have lost a connection, the leader has until its next monitor tick to end their
+//!   generation.
 //!
 //! Does not verify: throughput, which only thresholds demand, or that a source resumes after
 //! waiting for slower sources (see `progress`).
 
-use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
+use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
+};
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
 /// time for one batch.
 const MAX_JOB_IDLE: Span = Span::secs(2);
 /// Maximum idle time of a runnable task, not counting the time for one batch.
 const MAX_TASK_IDLE: Span = Span::secs(1);
+/// Maximum time for a worker's report to reach the leader in a healthy cluster.
+const MAX_REPORT_DELAY: Span = Span::secs(1);
 
 /// Tracks the last progress of the job and of each runnable task.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct StallChecker {
     max_task_idle: Span,
     max_job_idle: Span,
+    monitor_interval: Span,
+    clocks: ClockRates,
     abort_drops_rows: bool,
     /// Tasks that were runnable at the last snapshot: the execution count of each, and the time
     /// since which it is unchanged.
@@ -39,6 +49,12 @@ pub(crate) struct StallChecker {
     running: Option<Witness>,
     /// Total execution count, and the last time at which it rose or no task waited for credit.
     last_progress: (u64, Instant),
+    /// Generations under which current tasks report, each with the newest one that has kept them.
+    deployed: SortedMap<Generation, Generation>,
+    /// Whether current tasks have lost a connection since the last grant.
+    is_disconnected: bool,
+    /// Time of the first snapshot after that loss.
+    disconnected_at: Option<Instant>,
 }
 
 impl Checker for StallChecker {
@@ -58,7 +74,24 @@ impl Checker for StallChecker {
             abort_drops_rows: run.scenario.recovery == RecoveryMechanism::StatefulBolts
                 && run.scenario.state.backend == StateBackend::Remote,
             last_progress: (0, Instant::ZERO),
-            ..Default::default()
+            monitor_interval: run.scenario.cluster.monitor_interval,
+            clocks: ClockRates::new(run),
+            runnable: SortedMap::new(),
+            aligning: SortedMap::new(),
+            running: None,
+            deployed: SortedMap::new(),
+            is_disconnected: false,
+            disconnected_at: None,
+        }
+    }
+
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clocks.on_fault(effects);
+    }
+
+    fn on_detail(&mut self, _: NodeId, detail: &Detail) {
+        if let Detail::TasksDisconnected { generation } = detail {
+            self.is_disconnected |= self.deployed.contains_key(generation);
         }
     }
 
@@ -68,8 +101,16 @@ impl Checker for StallChecker {
                 self.running = Some(**event);
                 self.aligning.clear();
             }
+            Observation::Granted { generation, .. } => {
+                self.running = None;
+                self.deployed.retain(|_, kept_by| *kept_by >= generation);
+                self.deployed.insert(generation, generation);
+                (self.is_disconnected, self.disconnected_at) = (false, None);
+            }
+            Observation::Spared { generation, since, .. } => {
+                self.deployed.insert(since, generation);
+            }
             Observation::Suspected { .. }
-            | Observation::Granted { .. }
             | Observation::JobFailed { .. }
             | Observation::FailureCounted { .. }
             | Observation::Stopped { .. }
@@ -95,12 +136,15 @@ impl Checker for StallChecker {
         if snapshot.executed != self.last_progress.0 || snapshot.stalled_tasks == 0 {
             self.last_progress = (snapshot.executed, snapshot.now);
         }
+        if self.is_disconnected {
+            self.disconnected_at.get_or_insert(snapshot.now);
+        }
         let Some(running) = self.running else { return };
         self.check_tasks(running, snapshot, findings);
         let (_, progressed_at) = self.last_progress;
         let since = progressed_at.max(running.at).max(snapshot.all_healthy_since);
         let waited = snapshot.now.since(since);
-        if waited > self.max_job_idle {
+        if waited > self.max_job_idle && !self.awaits_monitor_tick(snapshot) {
             let finding = ClusterFinding::NothingExecuted { tasks: snapshot.stalled_tasks, waited };
             findings.report(Subject::Cluster, finding.for_process(running.node), [running]);
         }
@@ -108,6 +152,15 @@ impl Checker for StallChecker {
 }
 
 impl StallChecker {
+    /// Whether the tick at which the leader acts on a lost connection may still be ahead. A fault
+    /// can delay the worker's report.
+    fn awaits_monitor_tick(&self, snapshot: &ClusterSnapshot<'_>) -> bool {
+        self.disconnected_at.is_some_and(|at| {
+            let waited = snapshot.now.since(at.max(snapshot.all_healthy_since));
+            waited <= self.clocks.longest(self.monitor_interval) + MAX_REPORT_DELAY
+        })
+    }
+
     /// Reports runnable tasks that have executed nothing for too long.
     fn check_tasks(
         &mut self,

@@ -183,6 +183,24 @@ fn a_new_leader_adopts_tasks_that_run() {
     assert!(!is_needless(&[&started, &Detail::TasksDisconnected { generation: GENERATION }], 0));
 }
 
+#[test]
+fn disconnected_tasks_wait_for_one_monitor_tick() {
+    let stalls = |reported_in, seconds| {
+        let mut history = start_with(|run| {
+            with_scenario(run, |scenario| scenario.cluster.monitor_interval = Span::secs(30))
+        });
+        history.grant(1, 1).grant(2, 1).observe(LEADER, O::Running { generation: Generation(2) });
+        for _ in 0..seconds {
+            history.detail(Detail::TasksDisconnected { generation: Generation(reported_in) });
+            history.inspect_for(1, |snapshot| snapshot.stalled_tasks = 1);
+        }
+        history.breaks(Invariant::NoStall)
+    };
+    assert!(!stalls(2, 31));
+    assert!(stalls(2, 32), "further losses do not move the tick");
+    assert!(stalls(1, 20), "replaced tasks explain nothing");
+}
+
 /// Returns an assignment to two workers with one executor per task.
 fn placement(history: &History) -> Placement {
     let tasks = history.checkers.dataflow.topology.tasks();
