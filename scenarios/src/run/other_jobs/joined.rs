@@ -19,6 +19,7 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Span;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::outcome::{RunOutcome, TopicFacts, Verdict};
@@ -94,8 +95,10 @@ impl Run {
     fn read(mut self, index: usize, upstream: &Upstream) -> TopicInput {
         // Job 0 is `first`. The others are in `submitted`, at their index minus one.
         let is_over = |run: &Run| index > 0 && run.submitted.has_ended(index - 1);
+        // A trigger can stop the world at the very time of a sample, which is then still due.
+        let next_stop = |run: &Run| run.next_sample.max(run.now() + Span::nanos(1));
         let panicked = catch_unwind(AssertUnwindSafe(|| {
-            while !is_over(&self) && self.advance(self.next_sample) {}
+            while !is_over(&self) && self.advance(next_stop(&self)) {}
         }));
         let (sealed, queue) = match index {
             0 => (self.first.sealer.sealed.clone(), self.observer_mut().queue.take()),
