@@ -122,6 +122,11 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
+    run_saved("trigger-at-a-sample", 9_823_381, None);
+}
+
+#[test]
 fn a_new_leader_may_list_a_write_that_the_old_one_never_reported() {
     run_saved("unreported-write", 9_731_957, None);
 }
