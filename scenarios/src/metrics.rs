@@ -11,7 +11,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_cluster::quiet::QuietSkip;
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_inputs::records;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
@@ -680,8 +680,12 @@ impl Metrics {
             return Some(Obstacle::Restarted { times, reason, timeout });
         }
         if let Some((times, reason)) = aborted {
-            let (key, timeout) = scenario.checkpoint_timeout();
-            return Some(Obstacle::Aborted { times, reason, key, timeout });
+            let is_message_timeout = scenario.recovery == RecoveryMechanism::StatefulBolts;
+            let timeout = match is_message_timeout {
+                true => scenario.acking.message_timeout,
+                false => scenario.checkpoint.timeout,
+            };
+            return Some(Obstacle::Aborted { times, reason, is_message_timeout, timeout });
         }
         let barriers = scenario.recovery.takes_checkpoints();
         let checkpoints =

@@ -53,7 +53,6 @@ mod cluster;
 mod conclusion;
 mod fault_steps;
 mod faults;
-mod hand_over;
 mod hosted;
 mod inspect;
 mod life;

@@ -34,6 +34,7 @@ pub mod delta;
 mod keyed_table;
 pub mod operator;
 pub mod prefetch;
+mod row_sizes;
 pub mod rows;
 pub mod schema;
 #[cfg(test)]
@@ -45,6 +46,7 @@ pub mod values;
 
 use delta::Keys;
 use keyed_table::Table;
+use row_sizes::RowSizes;
 use schema::Mapping;
 use timers::Timers;
 
@@ -442,31 +444,4 @@ impl KeyedState {
 #[inline(never)]
 fn panic_undeclared(slot: u16) -> ! {
     panic!("state cell {slot} is not declared")
-}
-
-/// Rule for the simulated size of rows in snapshots.
-#[derive(Clone, Debug)]
-enum RowSizes {
-    Encoded,
-    /// The sizes given by the declared cells, at least one of which has a weight.
-    Cells(Arc<[Cell]>),
-    /// A fixed number of bytes per key.
-    Key(u64),
-}
-
-impl RowSizes {
-    fn weight(&self, row: &[Value]) -> u64 {
-        self.row_size(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
-    }
-
-    /// Returns the simulated size of a row; `None` means the size of its encoding.
-    fn row_size(&self, row: &[Value]) -> Option<u64> {
-        match self {
-            RowSizes::Encoded => None,
-            RowSizes::Cells(cells) => {
-                Some(cells.iter().zip(row).map(|(cell, value)| cell.size(value)).sum())
-            }
-            RowSizes::Key(bytes) => Some(*bytes),
-        }
-    }
 }

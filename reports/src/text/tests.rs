@@ -574,7 +574,7 @@ fn every_reason_has_its_sentence() {
         },
     };
     let aborted = |reason| {
-        blocked_by(Obstacle::Aborted { times: 12, reason, key: "checkpoint.timeout", timeout })
+        blocked_by(Obstacle::Aborted { times: 12, reason, is_message_timeout: false, timeout })
     };
     let still = |what| {
         blocked_by(Obstacle::Stalled { activity: what, since: Instant::ZERO + Span::secs(7) })

@@ -186,7 +186,14 @@ impl Names<'_> {
 fn describe_obstacle(obstacle: &Obstacle) -> String {
     let in_a_row = |n: u64| format!("{} in a row", plural(n, "checkpoint"));
     match *obstacle {
-        Obstacle::Aborted { times: n, reason: AbortReason::Expired, key, timeout } => {
+        Obstacle::Aborted {
+            times: n,
+            reason: AbortReason::Expired,
+            is_message_timeout,
+            timeout,
+        } => {
+            let key =
+                if is_message_timeout { "acking.message-timeout" } else { "checkpoint.timeout" };
             format!("{} took longer than `{key}` ({timeout})", in_a_row(n))
         }
         Obstacle::Aborted { times: n, reason, .. } => {

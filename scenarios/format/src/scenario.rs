@@ -435,16 +435,6 @@ impl Scenario {
         1 + u64::from(batches && self.micro_batches.spout == SpoutKind::Transactional)
     }
 
-    /// Returns the key and value of the time after which a checkpoint expires.
-    pub fn checkpoint_timeout(&self) -> (&'static str, Span) {
-        match self.recovery {
-            RecoveryMechanism::StatefulBolts => {
-                ("acking.message-timeout", self.acking.message_timeout)
-            }
-            _ => ("checkpoint.timeout", self.checkpoint.timeout),
-        }
-    }
-
     /// Returns the worst-case duration of a failover and a checkpoint with these settings.
     fn max_recovery_time(&self) -> Span {
         let Scenario { cluster, checkpoint, acking, replay, .. } = self;

@@ -217,7 +217,7 @@ impl Timeliness {
         self.recorded
     }
 
-    /// Returns the baseline of a job that continues as in its last neighbourhood, if it has outputs.
+    /// Returns the baseline of a job that goes on as in its last neighbourhood, if it has outputs.
     pub(crate) fn continued(&self) -> Option<Baseline> {
         let mut baseline = self.recorded.clone();
         for envelope in baseline.executions.iter_mut().chain(&mut baseline.outputs) {

@@ -13,9 +13,10 @@ use stormglass_verdict::pending::UnfinishedRun;
 
 use super::cluster::SimulatedCluster;
 use super::inspect::{self, load, loss_proofs};
+use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
-use super::{baseline, hand_over, hosted, programs, sink_rows, warnings};
+use super::{baseline, hosted, programs, sink_rows, warnings};
 use crate::outcome::overload::Overload;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;

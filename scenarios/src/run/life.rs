@@ -13,7 +13,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::cluster::SimulatedCluster;
-use super::hand_over;
+use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::observer::targets::TriggerContext;

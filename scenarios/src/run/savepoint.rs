@@ -29,6 +29,7 @@ use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 
 pub(super) mod flink_warnings;
+pub(super) mod hand_over;
 pub(super) mod old_run;
 pub(super) mod start_effects;
 pub(super) mod state_match;

@@ -76,8 +76,8 @@ pub enum Obstacle {
     Aborted {
         times: u64,
         reason: AbortReason,
-        /// The key that sets `timeout`.
-        key: &'static str,
+        /// Whether `timeout` is `acking.message-timeout` instead of `checkpoint.timeout`.
+        is_message_timeout: bool,
         timeout: Span,
     },
     Stalled {

@@ -11,8 +11,8 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
-use super::RowSizes;
 use super::prefetch::{FlatRows, ListPart, RowPrefetcher, has_many_lists};
+use super::row_sizes::RowSizes;
 use super::schema::Mapping;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};

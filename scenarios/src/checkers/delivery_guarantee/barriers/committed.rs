@@ -129,9 +129,9 @@ mod tests {
 
     #[test]
     fn checksums_add_up_in_any_order_and_tell_other_rows_apart() {
-        let of = |rows: &[u64]| checksum(rows.iter().copied());
-        assert_eq!(of(&[3, 1]).wrapping_add(of(&[2])), of(&[1, 2, 3]));
-        assert_ne!(of(&[1, 4]), of(&[2, 3]));
-        assert_ne!(of(&[1, 1]), of(&[2, 2]));
+        let sum = |rows: &[u64]| checksum(rows.iter().copied());
+        assert_eq!(sum(&[3, 1]).wrapping_add(sum(&[2])), sum(&[1, 2, 3]));
+        assert_ne!(sum(&[1, 4]), sum(&[2, 3]));
+        assert_ne!(sum(&[1, 1]), sum(&[2, 2]));
     }
 }
