@@ -218,6 +218,13 @@ impl RunObserver {
         observer
     }
 
+    /// Drops the faults that still wait for their triggers, also those of submitted jobs.
+    pub(crate) fn cancel_triggers(&mut self) {
+        self.triggers.clear();
+        self.arm_triggers();
+        self.submitted.iter_mut().for_each(|job| job.observer.cancel_triggers());
+    }
+
     /// Computes the counts at which the next triggers fire. A conditional trigger must see every
     /// observation of its kind.
     fn arm_triggers(&mut self) {

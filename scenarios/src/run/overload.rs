@@ -316,8 +316,10 @@ impl TopologyRun {
     }
 }
 
-/// Gives the copy of a stuck run another lull to finish its current deployment.
+/// Gives the copy of a stuck run another lull to finish its current deployment. It gets no further
+/// fault, which could stall a sound job or heal a defect.
 fn resume_for_trial(mut copy: TopologyRun) -> Run {
+    copy.cluster.world.watcher_mut().cancel_triggers();
     let setup = &mut copy.cluster.setup;
     *setup = Arc::new(setup.until_deployment(setup.deployment()));
     copy.progress.advanced_at = copy.cluster.world.now();

@@ -59,7 +59,13 @@ fn a_backlog_that_needs_a_longer_checkpoint_timeout_is_named() {
         topology = { name = 'word-count', parallelism.count = 1, cpu.count = '40ms' }
         input = { rate = '10/s', words.count = 150 }
         checkpoint = { interval = '300ms', timeout = '2s', tolerated-failures = 0 }
-        fault = [{ at = '3s', crash-machine = { who = 'broker', down = '15s' } }]";
+        [[fault]]
+        at = '3s'
+        crash-machine = { who = 'broker', down = '15s' }
+        # Only the trial with a longer timeout reaches this phase.
+        [[fault]]
+        on = { phase = 'all-acknowledged', since = '30s' }
+        pause = { who = 'leader', for = '12s' }";
     for recovery in ["recovery=checkpoints", "recovery=micro-batches"] {
         let outcome = run(text, &[recovery]);
         let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
