@@ -244,7 +244,13 @@ impl Raft {
                 self.on_append_reject(from, prev, hint, hint_term, out);
             }
             MessageKind::Heartbeat { round, commit } => {
-                self.commit_to(commit.min(self.log.last()), now, out);
+                let last = self.log.last();
+                // `commit` was acknowledged. The repair must not hide a planted bug.
+                if commit > last && !self.has_planted_bug() {
+                    self.reply(from, MessageKind::EntriesLost { last }, out);
+                } else {
+                    self.commit_to(commit.min(last), now, out);
+                }
                 self.reply(from, MessageKind::HeartbeatReply { round }, out);
             }
             MessageKind::HeartbeatReply { round } => self.on_heartbeat_reply(from, round, now, out),
@@ -255,6 +261,7 @@ impl Raft {
             MessageKind::ChunkReply { index, received } => {
                 self.on_chunk_reply(from, index, received, out)
             }
+            MessageKind::EntriesLost { last } => self.on_entries_lost(from, last, out),
             MessageKind::TimeoutNow => self.on_timeout_now(now, out),
             MessageKind::VoteReply { .. }
             | MessageKind::PreVote { .. }

@@ -108,6 +108,12 @@ pub enum MessageKind {
     TimeoutNow,
     /// Reports that the receiver's term is out of date.
     Stale,
+    /// Reports that the sender lacks entries that it has acknowledged. A rejected append cannot
+    /// say so, because it may be older than the acknowledgement.
+    EntriesLost {
+        /// Index of the sender's last entry.
+        last: Index,
+    },
 }
 
 impl RaftMessage {
@@ -120,7 +126,9 @@ impl RaftMessage {
                 MessageKind::Stale | MessageKind::TimeoutNow => 0,
                 MessageKind::VoteReply { .. } => 1,
                 MessageKind::PreVoteReply { .. } => 5,
-                MessageKind::AppendReply { .. } | MessageKind::HeartbeatReply { .. } => 8,
+                MessageKind::AppendReply { .. }
+                | MessageKind::HeartbeatReply { .. }
+                | MessageKind::EntriesLost { .. } => 8,
                 MessageKind::Vote { .. } => 13,
                 MessageKind::PreVote { .. }
                 | MessageKind::Heartbeat { .. }

@@ -336,6 +336,24 @@ impl Raft {
         self.replicate(from, out);
     }
 
+    /// Probes a follower anew whose recovery took a corrupt last frame for a torn write. That frame
+    /// may have replaced entries, so even those up to `last` no longer count as matched.
+    pub(super) fn on_entries_lost(
+        &mut self,
+        from: ReplicaId,
+        last: Index,
+        out: &mut Vec<RaftOutput>,
+    ) {
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
+        if last >= progress.matched {
+            return;
+        }
+        (progress.matched, progress.next) = (Index(0), last.next());
+        reset_progress(&self.switches, progress, ProgressState::Probe { waiting: false }, out);
+        self.replicate(from, out);
+    }
+
     /// Retries after a heartbeat reply, at most once per heartbeat interval. Unacknowledged
     /// messages sent before that heartbeat may be lost, or the follower's disk may be slow.
     pub(super) fn retry_unacked(

@@ -12,6 +12,7 @@
 //!
 //! Corruption of the last of several frames looks like a torn write. So after a period without
 //! writes the driver appends an empty frame, the *seal*. Nothing waits for the seal to be durable.
+//! A follower that loses committed entries before the seal gets them again from the leader.
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -390,6 +390,7 @@ fn format_message(RaftMessage { term, kind }: &RaftMessage) -> String {
         }
         MessageKind::TimeoutNow => "stand now".into(),
         MessageKind::Stale => "your term is over".into(),
+        MessageKind::EntriesLost { last } => format!("lost the entries after {}", last.0),
     };
     format!("t{} {words}", term.0)
 }

@@ -30,6 +30,7 @@ fn kinds(n: u64) -> Vec<MessageKind> {
         MessageKind::ChunkReply { index, received: n },
         MessageKind::TimeoutNow,
         MessageKind::Stale,
+        MessageKind::EntriesLost { last: index },
     ]
 }
 
