@@ -311,7 +311,7 @@ impl Replica {
             return Err(RaftLogError);
         }
         let bytes = log.bytes();
-        let Ok((durable, valid_len)) = storage::recover(bytes) else {
+        let Ok((mut durable, valid_len)) = storage::recover(bytes) else {
             cx.probe(Probe::LogRotten);
             return Err(RaftLogError);
         };
@@ -328,9 +328,11 @@ impl Replica {
         }
         self.frames = FrameEncoder::after(valid_len);
         if valid_len < bytes.len() {
-            // Drop the torn frame: recovery would not find anything appended after it.
+            // Repair or drop the bad frame: recovery would not find anything appended after it.
             cx.probe(Probe::LogTorn);
-            self.rewrite_log(bytes[..valid_len].to_vec(), PersistId(0), cx);
+            let kept = storage::salvage(bytes, valid_len);
+            (durable, _) = storage::recover(&kept).map_err(|_| RaftLogError)?;
+            self.rewrite_log(kept, PersistId(0), cx);
         }
         self.unsealed_since = (valid_len > 0).then_some(self.now(cx));
         self.snapshot_index = durable.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index);

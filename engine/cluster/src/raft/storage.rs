@@ -12,6 +12,7 @@
 //!
 //! Corruption of the last of several frames looks like a torn write. So after a period without
 //! writes the driver appends an empty frame, the *seal*. Nothing waits for the seal to be durable.
+//! Until then [`salvage`] repairs one flipped bit. More damage to that frame still looks torn.
 //! A follower that loses committed entries before the seal gets them again from the leader.
 
 use alloc::vec::Vec;
@@ -20,7 +21,7 @@ use core::fmt;
 use stormglass_api::codec::{Decode, Encode, Reader};
 use stormglass_api::planted::{BugSwitches, PlantedBug};
 
-use crate::model::frame::{FrameEncoder, read_frame};
+use crate::model::frame::{FrameEncoder, read_frame, repair_frame};
 use crate::raft::bugs;
 use crate::raft::entry::{Entry, RaftDurableState};
 use crate::raft::output::RaftWrite;
@@ -74,7 +75,7 @@ pub fn rewrite(
 }
 
 /// Decodes a file. Returns the state and the number of bytes in complete frames. The remaining
-/// bytes are a torn write and must be truncated.
+/// bytes look like a torn write: see [`salvage`].
 ///
 /// # Errors
 /// If an unreadable frame is the first or precedes a readable one, if a frame is not at the offset
@@ -100,6 +101,16 @@ pub fn recover(bytes: &[u8]) -> Result<(RaftDurableState, usize), CorruptRaftLog
         at = end;
     }
     Ok((durable, at))
+}
+
+/// Returns what to keep of a file in which [`recover`] accepts only `valid_len` bytes. The next
+/// frame is kept if it can be repaired, because it may have been confirmed before it rotted. If it
+/// was torn instead, the repair completes the write, which is as safe as dropping it.
+#[must_use]
+pub fn salvage(bytes: &[u8], valid_len: usize) -> Vec<u8> {
+    let mut kept = bytes[..valid_len].to_vec();
+    kept.extend(repair_frame(0, bytes, valid_len).unwrap_or_default());
+    kept
 }
 
 /// Replays a write onto the state. Returns `None` if the write contradicts the state.

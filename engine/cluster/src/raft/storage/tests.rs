@@ -137,6 +137,24 @@ fn corruption_before_a_seal_is_not_a_torn_write() {
 }
 
 #[test]
+fn a_flipped_bit_in_the_last_whole_frame_is_repaired() {
+    let (bytes, ends) = file(&frames());
+    let (start, end) = (ends[2], ends[3]);
+    let kept = |bytes: &[u8]| salvage(bytes, recover(bytes).expect("it looks torn").1);
+    // Without and with a torn frame after it.
+    for len in [end, ends[4] - 1] {
+        for bit in 8 * start..8 * end {
+            let mut rotten = bytes[..len].to_vec();
+            rotten[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(kept(&rotten), bytes[..end], "bit {bit} of {len} bytes");
+        }
+    }
+    for len in start..end {
+        assert_eq!(kept(&bytes[..len]), bytes[..start], "cut at {len}");
+    }
+}
+
+#[test]
 fn a_frame_counts_only_where_it_was_written() {
     let (bytes, ends) = file(&frames());
     let mut twice = bytes[..ends[1]].to_vec();
