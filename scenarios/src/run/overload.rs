@@ -154,14 +154,26 @@ impl TopologyRun {
                 (self.expires_in_backlog() && self.has_slow_checkpoint_without_faults())
                     .then_some(stuck)
             }
-            Some(Overload::Stuck(bottleneck)) => severe
+            Some(stuck @ Overload::Stuck(bottleneck)) => severe
                 .or_else(|| self.overload_of_recovery(bottleneck, &control))
-                .or_else(|| self.overload_of_replays(&control)),
+                .or_else(|| self.overload_of_replays(&control))
+                .or_else(|| self.hides_slow_checkpoints(&control).then_some(stuck)),
             _ => severe,
         }
     }
 
-    /// Replaces a control run that ends at an upgrade by one with longer timeouts. This deployment
+    /// Whether checkpoints are too slow although the `control` run has not shown it. That run may
+    /// never get the savepoint of an upgrade. Or a throttled store removes the uploads of writers
+    /// that back off, so that most checkpoints fail before they can expire.
+    fn hides_slow_checkpoints(&self, control: &Self) -> bool {
+        let may_lose_uploads = self.cluster.world.watcher().metrics.has_aborted(AbortReason::Io)
+            && self.resources.while_stuck.bottleneck() == Some(Bottleneck::StoreRequests);
+        (may_lose_uploads || control.cluster.setup.next_hand_over().is_some())
+            && self.expires_in_backlog()
+            && self.has_slow_checkpoint_without_faults()
+    }
+
+    /// Replaces a control run that proves nothing by one with longer timeouts. This deployment
     /// must finish in it, with a checkpoint that outlasts the old timeout and all earlier ones.
     fn has_slow_checkpoint_without_faults(&self) -> bool {
         let (setup, deployment) = (&self.cluster.setup, self.cluster.setup.deployment());

@@ -117,6 +117,10 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
     run_saved("held-without-checkpoints", 9_761_766, Some("held-by-alignment"));
     run_saved("slow-object-store", 843, Some("overloaded"));
     run_saved("slow-uploads", 103_512, None);
+    let outcome = run_saved("uploads-removed-in-back-off", 9_831_898, Some("old-job-unjudged"));
+    assert!(
+        outcome.upgrades.iter().any(|facts| facts.verdict == "not judged (timeouts-too-short)")
+    );
     run_saved("timeouts-too-short", 9_100_056, Some("timeouts-too-short"));
     run_saved("merge-over-thin-links", 9_810_139, Some("timeouts-too-short"));
 }
