@@ -29,7 +29,7 @@ use crate::run::cluster::SimulatedCluster;
 use crate::run::setup::Setup;
 
 /// Prepares the deployment `next`, unless the `outcome` of the old one or its state forbids that.
-pub(in crate::run) fn judge(
+pub(crate) fn judge(
     old: &SimulatedCluster,
     faults: &[FaultInterval],
     next: &mut Setup,
@@ -325,7 +325,7 @@ fn is_same_sql_job(old: &Topology, new: &Topology) -> bool {
 }
 
 /// Adds the earlier deployments to the outcome of the current one.
-pub(in crate::run) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
+pub(crate) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
     let Some(life) = &cluster.setup.upgrade else { return };
     new.plan.operations.clone_from(&life.operations);
     let Some(OldRun { outcome: old, facts, start, .. }) = cluster.setup.old_run() else { return };
@@ -354,7 +354,7 @@ pub(in crate::run) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
 }
 
 /// Adds the warnings and skipped checks of earlier deployments that a later one cannot make up for.
-pub(in crate::run) fn carry_caveats(setup: &Setup, new: &mut RunOutcome) {
+pub(crate) fn carry_caveats(setup: &Setup, new: &mut RunOutcome) {
     let Some(OldRun { outcome: old, start, .. }) = setup.old_run() else { return };
     let own = new.warnings.len();
     for warning in &old.warnings {
@@ -403,7 +403,7 @@ fn lasting_subject(warning: &Warning) -> Option<&str> {
 
 /// Reports each state that is wrong after an upgrade without any error: as a hazard, or as a
 /// warning if that is allowed or the run has another failure. An unknown effect is not judged.
-pub(in crate::run) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
+pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let (setup, scenario) = (&cluster.setup, &cluster.setup.scenario);
     let checker = &cluster.world.watcher().checkers.recovery;
     let is_unfinished = setup.log.is_unbounded || !checker.has_finished();
