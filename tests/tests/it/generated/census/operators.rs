@@ -34,8 +34,9 @@ use super::declared::Declared;
 const PLACES: [&str; 5] = ["operators/", "state/", "time.rs", "topology.rs", "topology/stream.rs"];
 
 /// The public types in these places that are data, or that only the engine builds.
-const OTHER_TYPES: [&str; 12] = [
+const OTHER_TYPES: [&str; 13] = [
     "AuditEventKind",
+    "AuditedKey",
     "Candidate",
     "ComponentKind",
     "Delivery",
