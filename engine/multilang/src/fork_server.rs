@@ -22,9 +22,9 @@ const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 1 };
 pub(crate) enum Purity {
     /// Anything.
     Impure,
-    /// Its requests, and the order of sets, which the seed decides.
+    /// The program's requests, and the order of sets, which the seed decides.
     Seeded,
-    /// Its requests.
+    /// The program's requests.
     Pure,
     /// The arguments of one call.
     Stateless,

@@ -53,7 +53,7 @@ pub struct OracleTable {
     pub(crate) has_late_timer_input: bool,
 }
 
-/// What a table needs for changes of its timer cells.
+/// The context for changes of a table's timer cells.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimerChanges {
     /// Timers that the current change has set.

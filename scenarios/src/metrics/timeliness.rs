@@ -35,9 +35,9 @@ const MAX_DEFERRED: usize = 1 << 20;
 /// An assumption about the part of a baseline that has not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bound {
-    /// It takes no time.
+    /// The rest takes no time.
     Strict,
-    /// It is so slow that nothing is late.
+    /// The rest is so slow that nothing is late.
     Lenient,
 }
 
@@ -217,7 +217,7 @@ impl Timeliness {
         self.recorded
     }
 
-    /// Returns the baseline of a job that goes on as in its last neighbourhood, if it has outputs.
+    /// Extrapolates the baseline from the last neighbourhood, if the job has outputs.
     pub(crate) fn continued(&self) -> Option<Baseline> {
         let mut baseline = self.recorded.clone();
         for envelope in baseline.executions.iter_mut().chain(&mut baseline.outputs) {

@@ -16,7 +16,7 @@ const MAX_UPCOMING: usize = 512;
 pub(super) struct TimerQueue {
     /// The latest period that was due.
     period: i64,
-    /// Its packed timers, the earliest last.
+    /// Packed timers of that period, the earliest last.
     current: Vec<u64>,
     /// Number of leading timers in `current` that were not upcoming yet.
     distant: usize,

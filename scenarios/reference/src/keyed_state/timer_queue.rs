@@ -14,7 +14,7 @@ pub(super) type QueuedTimer = (i64, i32);
 pub(super) struct TimerQueue {
     /// The period that was opened last.
     period: Option<i64>,
-    /// Its remaining timers, packed and sorted.
+    /// Remaining timers of that period, packed and sorted.
     open: Vec<u64>,
     /// The timers up to the end of `period` that were added after it was opened.
     added: BinaryHeap<Reverse<QueuedTimer>>,

@@ -312,7 +312,7 @@ struct Arguments {
     sorted: BTreeMap<Typed, Copies>,
     /// Under a time to live, the result of `MIN` or `MAX` is stored, and holds while `count` > 0.
     stores_extreme: bool,
-    /// That result, or the one of a call without retractions.
+    /// The same result, or that of a call without retractions.
     extreme: Option<Typed>,
     by_arrival: VecDeque<Value>,
     /// The deadlines of these values, if they expire.
