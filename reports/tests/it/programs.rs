@@ -92,6 +92,31 @@ fn correct_jobs_hold_under_random_faults() {
 }
 
 #[test]
+#[ignore = "slow: many child processes"]
+fn skipping_quiet_time_leaves_out_no_call_of_a_program() {
+    let counts_calls = "kind == '__tick' or emit(values[1], n); ack()";
+    let ticks = r#"--set 'topology.storm.conf={"topology.tick.tuple.freq.secs"=5}' --set fault=[]"#;
+    let crash = |worker| CRASH.replace("8s", "700s").replace("worker-2", worker);
+    for (bolt, more) in
+        [(counts_calls, ticks.to_string()), (PASS, crash("worker-1")), (PASS, crash("worker-2"))]
+    {
+        let Some(folder) = job("quiet", RELIABLE, bolt) else { return };
+        let [(skipped, rows), full] = [true, false].map(|skips| {
+            let output = folder.shell(&format!(
+                "stormglass run job.yaml --set input.rate=47/h --set input.for=20min {more} \
+                 --set phases.skip-quiet={skips} --rows rows.jsonl --final --json"
+            ));
+            assert_says(&output, 0, "holds");
+            let report: Value = serde_json::from_str(&output.out).unwrap();
+            let skipped = report["quiet"]["skipped_ns"].as_u64().unwrap_or(0);
+            (Duration::from_nanos(skipped), folder.read("rows.jsonl"))
+        });
+        assert!(skipped.as_secs() > 600 && rows.lines().count() >= 15, "{more}: {skipped:?}");
+        assert_eq!((Duration::ZERO, rows), full, "{more}");
+    }
+}
+
+#[test]
 fn the_cause_of_wrong_rows_is_named() {
     for (spout, bolt, cause) in [
         (RELIABLE, COUNT, "`work` keeps state in the memory of its child, and lost it"),

@@ -34,7 +34,7 @@ use crate::run::termination::Progress;
 const WARM_UP: Span = Span::mins(5);
 /// Minimum time that is simulated after a fault, a failure or an operation.
 const MIN_CALM: Span = Span::mins(1);
-/// Minimum time until the next record or fault.
+/// Minimum length of the whole wait for the next record or fault. Deadlines divide it into skips.
 const MIN_GAP: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
 /// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
@@ -51,6 +51,8 @@ const SLOW_FETCH_TIME: Span = Span::secs(5);
 /// The time for which the driver has nothing to do for one or all jobs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuietPeriod {
+    /// Start of the wait.
+    since: Instant,
     /// The next record, fault or deployment. Without one the run is ending, and skips nothing.
     awaited: Instant,
     /// Latest end of a skip.
@@ -62,11 +64,12 @@ pub(crate) struct QuietPeriod {
 impl QuietPeriod {
     pub(crate) fn before(awaited: Option<Instant>) -> Self {
         let awaited = awaited.unwrap_or(Instant::FAR);
-        QuietPeriod { awaited, limit: awaited, empty_until: awaited }
+        QuietPeriod { since: Instant::ZERO, awaited, limit: awaited, empty_until: awaited }
     }
 
     pub(crate) fn shared_with(self, other: Self) -> Self {
         QuietPeriod {
+            since: self.since.max(other.since),
             awaited: self.awaited.min(other.awaited),
             limit: self.limit.min(other.limit),
             empty_until: self.empty_until.min(other.empty_until),
@@ -79,8 +82,14 @@ impl QuietPeriod {
     }
 
     pub(crate) fn end(self, now: Instant) -> Option<Instant> {
-        (now + MIN_GAP..Instant::FAR).contains(&self.awaited).then_some(self.limit)
+        (self.awaited < Instant::FAR && is_long_wait(self.since, now, self.awaited))
+            .then_some(self.limit)
     }
+}
+
+/// Whether a wait is long enough to be skipped, and has room for another skip.
+fn is_long_wait(since: Instant, now: Instant, awaited: Instant) -> bool {
+    awaited >= (since + MIN_GAP).max(now + MIN_SKIP)
 }
 
 /// Returns the time until the last sample before `limit`, if that is worth a skip.
@@ -131,6 +140,8 @@ pub(crate) struct QuietTime {
     turnover: u64,
     /// True time of the next arrival, as last computed.
     next_arrival: Instant,
+    /// Time of the first sample without work after the last arrival or disturbance.
+    waiting_since: Instant,
 }
 
 impl QuietTime {
@@ -143,9 +154,8 @@ impl QuietTime {
             || cluster.heartbeat_interval + latency >= cluster.heartbeat_timeout
             || cluster.coordinators.min > 1
                 && raft.heartbeat + latency * 2 >= raft.election_timeout.min;
-        // A scaled record stands for many, and a spout's program can emit at any poll.
-        let is_never_idle =
-            scenario.effective_scale() > 1 || topology.spouts().any(|spout| spout.is_external);
+        // A scaled record stands for many, which arrive all the time.
+        let is_never_idle = scenario.effective_scale() > 1;
         let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
             || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
         let file_timeouts = file_timeouts(scenario);
@@ -180,6 +190,7 @@ impl QuietTime {
             file_deadlines: BinaryHeap::new(),
             turnover: 0,
             next_arrival: Instant::ZERO,
+            waiting_since: Instant::ZERO,
         }
     }
 
@@ -222,11 +233,12 @@ impl QuietTime {
                 active_at = now;
             }
             self.next_arrival = next_arrival(cluster);
+            self.waiting_since = now;
         }
         // The last record can be done before it arrives by a slower clock.
         let arrival = progress.complete_at.is_none().then_some(self.next_arrival);
         let settled_at = active_at + self.balancing_time;
-        if arrival.is_some_and(|at| at < now + MIN_GAP)
+        if arrival.is_some_and(|at| !is_long_wait(self.waiting_since, now, at))
             || now < settled_at
             || now < settled_at + self.reading_time && may_lag(cluster)
         {
@@ -250,6 +262,7 @@ impl QuietTime {
         let empty_until =
             if is_record_next && self.is_long(cluster) { limit - self.fetch_time } else { now };
         Some(QuietPeriod {
+            since: self.waiting_since,
             awaited,
             limit: limit.max(now + self.poll_time) - self.poll_time,
             empty_until,

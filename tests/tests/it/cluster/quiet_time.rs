@@ -67,6 +67,7 @@ fn each_mechanism_and_poller_skips() {
         "checkpoint.interval = '3min'",
         "recovery = 'micro-batches'",
         "recovery = 'changelog'",
+        "recovery = 'active-replication'",
         acking,
         "guarantee = 'at-least-once'\nrecovery = 'stateful-bolts'",
         "checkpoint.adaptive = { min = '2s', max = '20s' }",
@@ -102,6 +103,13 @@ fn a_long_run_simulates_no_empty_checkpoints_next_to_records() {
         assert!(expected(limit).contains(&(simulated(&long) - simulated(&short))), "{settings}");
         assert_holds(&assert_skips_nothing_else(&(words("= 500") + settings)));
     }
+}
+
+#[test]
+fn a_wait_of_ten_seconds_is_skipped_to_its_end() {
+    let words = |rate| WORDS.replace("17/h", rate).replace("= 8", "= 80");
+    assert_holds(&assert_skips_nothing_else(&words("293/h")));
+    assert!(setup_of(&words("361/h"), 1, true).run().quiet.is_empty());
 }
 
 #[test]
