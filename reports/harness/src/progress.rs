@@ -1,9 +1,9 @@
 //! Progress on standard error: a line that is rewritten on a terminal, otherwise a line every ten
 //! seconds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,9 @@ use crate::text::words;
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Wall-clock time after which a single run starts to show its virtual time on a terminal.
 const SHOW_AFTER: Duration = Duration::from_secs(2);
+const TICK: Duration = Duration::from_millis(500);
+/// Multiple of the mean time of a run from which a seed is slow.
+const SLOW_FACTOR: u32 = 10;
 
 static QUIET: AtomicBool = AtomicBool::new(false);
 
@@ -73,24 +76,53 @@ impl StatusLine {
     }
 }
 
+/// A thread that calls a function at intervals, until it is dropped.
+struct Ticker(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Ticker {
+    /// Starts no thread if progress is disabled.
+    fn start(mut on_tick: impl FnMut() + Send + 'static) -> Ticker {
+        Ticker((!is_quiet()).then(|| {
+            let (stop_sender, stop_receiver) = mpsc::channel();
+            let thread = std::thread::spawn(move || {
+                while stop_receiver.recv_timeout(TICK) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    on_tick();
+                }
+            });
+            (stop_sender, thread)
+        }))
+    }
+}
+
+impl Drop for Ticker {
+    fn drop(&mut self) {
+        if let Some((stop_sender, thread)) = self.0.take() {
+            drop(stop_sender);
+            let _ = thread.join();
+        }
+    }
+}
+
 /// Shows the virtual time of a single slow run. Uses its own thread, because even one event of a
 /// large cluster may take long.
 pub struct VirtualTimeDisplay {
     now_nanos: Arc<AtomicU64>,
-    /// Dropped when the run ends, which stops the thread.
-    stop_sender: Option<mpsc::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _ticker: Ticker,
 }
 
 impl VirtualTimeDisplay {
     pub fn start() -> VirtualTimeDisplay {
-        let now = Arc::new(AtomicU64::new(0));
-        let (stop_sender, stop_receiver) = mpsc::channel();
-        let thread = (!is_quiet()).then(|| {
-            let now = Arc::clone(&now);
-            std::thread::spawn(move || show_virtual_time(&now, &stop_receiver))
+        let now_nanos = Arc::new(AtomicU64::new(0));
+        let (started_at, status) = (Instant::now(), StatusLine::start());
+        let shared = Arc::clone(&now_nanos);
+        let ticker = Ticker::start(move || {
+            if started_at.elapsed() >= SHOW_AFTER {
+                let now = time::Instant::ZERO + time::Span::nanos(shared.load(Ordering::Relaxed));
+                let (now, seconds) = (words::instant(now), started_at.elapsed().as_secs());
+                status.show_or_log(&format!("virtual time {now}, after {seconds} s"));
+            }
         });
-        VirtualTimeDisplay { now_nanos: now, stop_sender: Some(stop_sender), thread }
+        VirtualTimeDisplay { now_nanos, _ticker: ticker }
     }
 
     pub fn set(&self, now: time::Instant) {
@@ -98,27 +130,64 @@ impl VirtualTimeDisplay {
     }
 }
 
-impl Drop for VirtualTimeDisplay {
-    fn drop(&mut self) {
-        self.stop_sender = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+/// Names the seeds that run far longer than the others. Runs are counted in the order of their
+/// seeds, so one that hangs stops all other progress.
+pub struct SlowSeedWatch {
+    times: Arc<Mutex<SeedTimes>>,
+    _ticker: Ticker,
+}
+
+impl SlowSeedWatch {
+    /// Executes the run of a seed, and measures its wall-clock time.
+    pub fn time<T>(&self, seed: u64, run: impl FnOnce() -> T) -> T {
+        lock(&self.times).on_start(seed, Instant::now());
+        let result = run();
+        lock(&self.times).on_end(seed, Instant::now());
+        result
     }
 }
 
-fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
-    let (started_at, status) = (Instant::now(), StatusLine::start());
-    let mut wait = if status.is_visible() { SHOW_AFTER } else { LOG_INTERVAL };
-    while stop_receiver.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
-        let now = time::Instant::ZERO + time::Span::nanos(now.load(Ordering::Relaxed));
-        let seconds = started_at.elapsed().as_secs();
-        let text = format!("virtual time {}, after {seconds} s", words::instant(now));
-        status.show(&text);
-        if !status.is_visible() {
-            note!("{text}");
+fn lock(times: &Mutex<SeedTimes>) -> MutexGuard<'_, SeedTimes> {
+    times.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Default)]
+struct SeedTimes {
+    /// Start of each running seed, and the least age at which it is named next.
+    running: BTreeMap<u64, (Instant, Duration)>,
+    finished: u32,
+    /// Sum of the times of the finished seeds.
+    total: Duration,
+}
+
+impl SeedTimes {
+    fn on_start(&mut self, seed: u64, now: Instant) {
+        self.running.insert(seed, (now, LOG_INTERVAL));
+    }
+
+    fn on_end(&mut self, seed: u64, now: Instant) {
+        if let Some((started_at, _)) = self.running.remove(&seed) {
+            self.finished = self.finished.saturating_add(1);
+            self.total += now - started_at;
         }
-        wait = if status.is_visible() { SHOW_AFTER / 4 } else { LOG_INTERVAL };
+    }
+
+    /// Returns a line for each slow seed. A seed is named again when its age has doubled.
+    fn name_slow_seeds(&mut self, now: Instant) -> Vec<String> {
+        let mean = self.total.checked_div(self.finished);
+        let mut lines = Vec::new();
+        for (seed, (started_at, due)) in &mut self.running {
+            let age = now - *started_at;
+            if age >= *due && mean.is_none_or(|mean| age >= mean * SLOW_FACTOR) {
+                *due = age * 2;
+                let others = mean.map_or(String::new(), |mean| {
+                    format!("; the others took {:.3} s on average", mean.as_secs_f64())
+                });
+                let seconds = age.as_secs();
+                lines.push(format!("seed {seed} is still running after {seconds} s{others}"));
+            }
+        }
+        lines
     }
 }
 
@@ -156,8 +225,18 @@ impl Progress {
         }
     }
 
-    pub fn set_part(&mut self, name: &str) {
+    /// Starts a part of the batch, and returns the watch for its seeds.
+    pub fn start_part(&mut self, name: &str) -> SlowSeedWatch {
         self.current_part = name.to_string();
+        let times = Arc::new(Mutex::new(SeedTimes::default()));
+        let (name, bar, shared) = (name.to_string(), self.bar.clone(), Arc::clone(&times));
+        let ticker = Ticker::start(move || {
+            let lines = lock(&shared).name_slow_seeds(Instant::now());
+            for line in lines {
+                bar.suspend(|| note!("{name}: {line}"));
+            }
+        });
+        SlowSeedWatch { times, _ticker: ticker }
     }
 
     /// Counts a finished run. `broken` names the kind of failure, if the run failed.
@@ -207,5 +286,35 @@ impl Progress {
             vacuous => format!(" ({vacuous} vacuous runs not counted)"),
         };
         format!("{name}: {runs} of {total} runs, {broken}, {rate:.1} seeds/s{vacuous_note}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seed_is_named_while_it_runs_far_longer_than_the_others() {
+        let (start, mut times) = (Instant::now(), SeedTimes::default());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        times.on_start(7, at(0));
+        times.on_start(8, at(0));
+        times.on_end(8, at(3));
+        assert!(times.name_slow_seeds(at(29)).is_empty());
+        let line = "seed 7 is still running after 30 s; the others took 3.000 s on average";
+        assert_eq!(times.name_slow_seeds(at(30)), [line]);
+        assert!(times.name_slow_seeds(at(59)).is_empty());
+        assert_eq!(times.name_slow_seeds(at(60)).len(), 1);
+        times.on_end(7, at(61));
+        assert!(times.name_slow_seeds(at(1_000)).is_empty());
+    }
+
+    #[test]
+    fn the_first_seed_is_named_without_a_comparison() {
+        let (start, mut times) = (Instant::now(), SeedTimes::default());
+        times.on_start(0, start);
+        assert!(times.name_slow_seeds(start + LOG_INTERVAL - TICK).is_empty());
+        let lines = times.name_slow_seeds(start + LOG_INTERVAL);
+        assert_eq!(lines, ["seed 0 is still running after 10 s"]);
     }
 }

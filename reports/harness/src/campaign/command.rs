@@ -129,7 +129,7 @@ impl CampaignCommand<'_> {
                 continue;
             }
             let SubjectResults { subject, tally, seeds: recorded, time, .. } = results;
-            progress.set_part(subject.name());
+            let watch = progress.start_part(subject.name());
             let is_pending = |seed| shard.contains(seed) && !recorded.contains(&seed);
             let mut on_row = |row: &RunRow| {
                 if let Some(folder) = &mut folder {
@@ -139,7 +139,7 @@ impl CampaignCommand<'_> {
                 limits.on_run(row.failure().is_some())
             };
             let start = Instant::now();
-            let run = |seed| subject.run(seed);
+            let run = |seed| watch.time(seed, || subject.run(seed));
             tally.run(&run, jobs, self.seeds.clone(), &is_pending, &mut on_row)?;
             *time += start.elapsed();
         }
