@@ -190,6 +190,18 @@ fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
     FormulaParameters { cost: standstill(scenario), mtbf: mtbf.as_secs_f64(), restart }
 }
 
+/// Returns the scenario with a checkpoint interval, or `None` if that changes nothing.
+fn with_interval(scenario: &Scenario, interval: f64) -> Result<Option<Scenario>, Diagnostic> {
+    let mut settings = vec![Override::new("checkpoint.interval", span(interval))];
+    let pause = span(interval / 2.0);
+    if scenario.checkpoint.min_pause > pause {
+        settings.push(Override::new("checkpoint.min-pause", pause));
+    } else if interval == scenario.checkpoint.interval.as_secs_f64() {
+        return Ok(None);
+    }
+    scenario.set_all(&settings).map(Some)
+}
+
 /// Returns a limit less the reserve.
 fn usable(limit: Option<Span>) -> f64 {
     limit.map_or(f64::MAX, |limit| limit.as_secs_f64() * (1.0 - RESERVE))
@@ -368,15 +380,10 @@ impl<'a> Adviser<'a> {
         known: &TriedSettings,
         interval: f64,
     ) -> Result<TriedSettings, Diagnostic> {
-        let scenario = &known.scenario;
-        let mut settings = vec![Override::new("checkpoint.interval", span(interval))];
-        let pause = span(interval / 2.0);
-        if scenario.checkpoint.min_pause > pause {
-            settings.push(Override::new("checkpoint.min-pause", pause));
-        } else if interval == known.interval() {
-            return Ok(known.clone());
+        match with_interval(&known.scenario, interval)? {
+            Some(changed) => self.estimate(changed),
+            None => Ok(known.clone()),
         }
-        self.estimate(scenario.set_all(&settings)?)
     }
 
     /// Returns the longest interval worth trying. A transaction gets a third of its timeout, which
@@ -766,9 +773,15 @@ impl<'a> Adviser<'a> {
         let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
         let others =
             intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
-        let others =
-            others.map(|interval| self.complete(self.at_interval(advised, interval)?.scenario));
-        let mut points = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
+        let (mut points, mut unknown) = (vec![advised.clone()], Vec::new());
+        for interval in others {
+            let Some(scenario) = with_interval(&advised.scenario, interval)? else { continue };
+            match self.known(&scenario) {
+                Some(_) => points.push(self.complete(scenario)?),
+                None => unknown.push(scenario),
+            }
+        }
+        points.extend(self.study.measure_all(&unknown)?);
         points.sort_by_key(|settings| settings.scenario.checkpoint.interval);
         Ok(points)
     }

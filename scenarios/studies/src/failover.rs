@@ -369,7 +369,9 @@ impl SteadyState {
         let downtime = restart.as_secs_f64() + restore.max(self.first_checkpoint);
         let cycle = self.period + self.checkpoint;
         // The backlog drains at the spare capacity. The 30 % and the two cycles are a margin.
-        1.3 * (downtime + load * cycle) / (1.0 - load) + 2.0 * cycle
+        // Frequent snapshots of large state can take more than that margin.
+        let backlog = downtime + load * cycle;
+        (1.3 * backlog / (1.0 - load)).max(backlog / self.spare_capacity()) + 2.0 * cycle
     }
 }
 
@@ -439,6 +441,29 @@ impl<'a> FailoverStudy<'a> {
             outages: None,
             is_estimate: false,
         })
+    }
+
+    /// Simulates several settings in parallel, each with its worst and its median failure.
+    pub(crate) fn measure_all(
+        &self,
+        scenarios: &[Scenario],
+    ) -> Result<Vec<TriedSettings>, Diagnostic> {
+        let run = |index: u64| -> Result<TriedSettings, Diagnostic> {
+            // With a shared cache, results could depend on the order of the threads.
+            let known = self.scheduling.lock().expect("a panic ends the study").clone();
+            let jobs = (self.jobs / scenarios.len()).max(1);
+            let study = FailoverStudy { jobs, scheduling: Mutex::new(known), ..*self };
+            let mut settings =
+                study.interpolate(study.probe(scenarios[index as usize].clone())?)?;
+            settings.drop_run();
+            Ok(settings)
+        };
+        let mut all = Vec::new();
+        campaign::run(&run, self.jobs, 0..scenarios.len() as u64, &|_| true, |settings| {
+            all.push(settings);
+            Next::Continue
+        })?;
+        Ok(all)
     }
 
     /// Simulates the failure with the oldest checkpoint. Adds the slowest scheduling and commit.

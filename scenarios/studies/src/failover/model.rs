@@ -66,9 +66,13 @@ impl SteadyState {
     /// Returns the time to work off a downtime and the replay, after a failure at a moment.
     pub(super) fn catch_up_time(&self, at: f64, downtime: f64) -> f64 {
         let replayed = self.checkpoint + (at - self.settled_at).rem_euclid(self.period);
-        let load = peak_load(&self.scenario);
-        let spare = 1.0 - load - standstill(&self.scenario) / self.period;
-        MIN_STANDSTILL + (downtime + replayed) * load / spare.max(1.0 - MAX_LOAD)
+        MIN_STANDSTILL + (downtime + replayed) * peak_load(&self.scenario) / self.spare_capacity()
+    }
+
+    /// Returns the share of the time that records and snapshots leave for a backlog.
+    pub(super) fn spare_capacity(&self) -> f64 {
+        let spare = 1.0 - peak_load(&self.scenario) - standstill(&self.scenario) / self.period;
+        spare.max(1.0 - MAX_LOAD)
     }
 
     /// Estimates the steady state of other settings.

@@ -14,7 +14,7 @@ use super::{FailoverStudy, MOMENTS, lasting_restart, why_not_recovered};
 const RESOLUTION: f64 = 0.02;
 
 /// The settings on which the time depends.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) struct SchedulingSettings {
     cluster: ClusterSettings,
     restarts: Option<RestartStrategy>,

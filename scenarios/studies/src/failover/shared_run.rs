@@ -121,6 +121,15 @@ mod tests {
     }
 
     #[test]
+    fn the_first_input_outlasts_a_recovery_that_snapshots_slow_down() {
+        let registry = Registry::default();
+        let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
+        let tried = study.probe(job("topology.vertices.sum.snapshot-cpu=7s")).unwrap();
+        let (worst, allowed) = (tried.worst.unwrap(), tried.steady.unwrap().estimate_recovery());
+        assert!(worst.recovery < allowed, "{worst:?} {allowed}");
+    }
+
+    #[test]
     fn a_whole_run_corrects_a_branch() {
         let registry = Registry::default();
         let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
