@@ -23,7 +23,11 @@ pub struct ParsedSegment {
     records: Arc<Vec<Record>>,
     /// For each change its encoded kind, then its row.
     tuples: Vec<Value>,
-    /// Start of each parsed record in `tuples`, and the end of the last.
+    /// Number of values in a tuple.
+    width: usize,
+    /// Number of leading records with exactly one change, which need no index.
+    regular: usize,
+    /// Start of each later parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
     has_heap_values: bool,
 }
@@ -39,10 +43,10 @@ impl Drop for ParsedSegment {
 
 impl ParsedSegment {
     fn new(table: &Table, first: Root, records: Arc<Vec<Record>>) -> Self {
-        let mut tuples = Vec::with_capacity(records.len() * (1 + table.columns.len()));
-        let (mut starts, mut rows) = (Vec::with_capacity(records.len() + 1), Vec::new());
+        let width = 1 + table.columns.len();
+        let mut tuples = Vec::with_capacity(records.len() * width);
+        let (mut regular, mut starts, mut rows) = (0, Vec::new(), Vec::new());
         let is_plain = table.has_plain_records();
-        starts.push(0);
         // The spout reports the error when it reaches that record.
         let _: Outcome =
             records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
@@ -57,11 +61,15 @@ impl ParsedSegment {
                         tuples.append(row);
                     }
                 }
-                starts.push(tuples.len());
+                match starts.is_empty() {
+                    true if tuples.len() == start + width => regular += 1,
+                    true => starts.extend([start, tuples.len()]),
+                    false => starts.push(tuples.len()),
+                }
                 Ok(())
             });
         let has_heap_values = tuples.iter().any(Value::owns_memory);
-        ParsedSegment { first, records, tuples, starts, has_heap_values }
+        ParsedSegment { first, records, tuples, width, regular, starts, has_heap_values }
     }
 
     /// Whether these records are part of the segment.
@@ -74,9 +82,12 @@ impl ParsedSegment {
     #[inline]
     pub fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
         let at = offset.checked_sub(self.first.offset())? as usize;
-        let end = *self.starts.get(at + 1)?;
+        let [start, end] = match at.checked_sub(self.regular) {
+            None => [at * self.width, (at + 1) * self.width],
+            Some(later) => *self.starts.get(later..)?.first_chunk()?,
+        };
         prefetch_after(&self.tuples, end);
-        std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[self.starts[at]..end])
+        std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[start..end])
     }
 }
 
