@@ -110,7 +110,7 @@ impl Value {
 
     /// Appends a copy and returns its [`Value::inline_size`], if it has one and `values` has room.
     #[inline(always)]
-    pub(crate) fn push_inline(&self, values: &mut Vec<Value>) -> Option<u64> {
+    pub fn push_inline(&self, values: &mut Vec<Value>) -> Option<u64> {
         // Unlike a `match`, this keeps the most frequent kind first.
         let has_room = values.len() != values.capacity();
         if has_room & matches!(self, Value::Int(_))

@@ -135,6 +135,8 @@ pub(crate) struct Emitter<'a> {
     pub(crate) routers: &'a mut [GroupingRouter],
     pub(crate) channels: &'a mut [OracleChannel],
     pub(crate) arena: &'a mut Vec<Value>,
+    /// Set when the arena gets a value that owns memory.
+    pub(crate) has_heap_values: &'a mut bool,
     pub(crate) assigner: KeyGroupAssigner,
     pub(crate) task: TaskId,
     /// The task's index in its component.
@@ -265,19 +267,6 @@ impl ExecutionHost for OracleCollector<'_> {
     }
 }
 
-/// Stores the values of a tuple in `arena`, or computes only their fingerprint.
-#[inline(always)]
-fn store_values(values: &[Value], fingerprint_only: bool, arena: &mut Vec<Value>) -> TupleContents {
-    if fingerprint_only {
-        return TupleContents::Fingerprint(fingerprint(values));
-    }
-    let at = arena.len() as u32;
-    for value in values {
-        value.push_to(arena);
-    }
-    TupleContents::Values { at, hash: 0 }
-}
-
 impl<'a> OracleCollector<'a> {
     /// Creates the collector for an epoch in which the task consumed these nondeterministic values.
     pub(crate) fn new(emitter: Emitter<'a>, nondet_values: &'a [u64]) -> Self {
@@ -353,8 +342,7 @@ impl<'a> OracleCollector<'a> {
             (0, 0)
         };
         self.note_event_time(outlet.stream, values);
-        let fingerprint_only = routing.fingerprint_only[usize::from(outlet.stream)];
-        let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
+        let contents = self.emitter.store(outlet.stream, values).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         self.streams_used |= 1 << (outlet.stream % 64);
@@ -396,8 +384,7 @@ impl<'a> OracleCollector<'a> {
         }
         self.note_event_time(stream, values);
         let routing = self.emitter.routing;
-        let contents =
-            store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
+        let contents = self.emitter.store(stream, values);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         let mut reached = false;
         for (nth, outlet) in
@@ -484,6 +471,24 @@ impl<'a> OracleCollector<'a> {
 }
 
 impl Emitter<'_> {
+    /// Stores the values of a tuple in the arena, or computes only their fingerprint.
+    #[inline(always)]
+    fn store(&mut self, stream: u16, values: &[Value]) -> TupleContents {
+        if self.routing.fingerprint_only[usize::from(stream)] {
+            return TupleContents::Fingerprint(fingerprint(values));
+        }
+        let arena = &mut *self.arena;
+        let at = arena.len() as u32;
+        for value in values {
+            if value.push_inline(arena).is_none() {
+                std::hint::cold_path();
+                *self.has_heap_values |= value.owns_memory();
+                arena.push(value.clone());
+            }
+        }
+        TupleContents::Values { at, hash: 0 }
+    }
+
     /// Sends a tuple to the targets that its router chooses. Returns an error if the engine sent it
     /// elsewhere.
     fn route(

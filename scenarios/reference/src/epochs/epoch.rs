@@ -39,6 +39,8 @@ pub(crate) struct Scratch {
     pub(crate) channels: Vec<OracleChannel>,
     /// By emitting component.
     pub(crate) arenas: Vec<Vec<Value>>,
+    /// Whether a value in any arena needs its destructor. Otherwise they are cleared unread.
+    pub(crate) has_heap_values: bool,
 }
 
 impl Clone for Scratch {
@@ -56,7 +58,14 @@ impl Scratch {
             channel.consumed.clear();
             (channel.next, channel.carried_over) = (0, 0);
         }
-        self.arenas.iter_mut().for_each(clear_row);
+        if std::mem::take(&mut self.has_heap_values) {
+            return self.arenas.iter_mut().for_each(clear_row);
+        }
+        for arena in &mut self.arenas {
+            while !arena.is_empty() {
+                std::mem::forget(arena.pop());
+            }
+        }
     }
 
     fn channels_to(
@@ -257,6 +266,7 @@ impl Oracle {
             routers: &mut instance.routers,
             channels: &mut scratch.channels,
             arena: &mut arena,
+            has_heap_values: &mut scratch.has_heap_values,
             assigner: KeyGroupAssigner::new(&replay.dataflow.topology),
             task: replay.task,
             index: replay.index,

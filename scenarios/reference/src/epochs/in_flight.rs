@@ -65,6 +65,7 @@ impl Oracle {
                 *at = arena.len() as u32;
             }
             arena.extend_from_slice(values);
+            scratch.has_heap_values |= values.iter().any(Value::owns_memory);
             scratch.channels[*channel].sent.push(sent);
             scratch.channels[*channel].carried_over += 1;
         }
