@@ -21,12 +21,15 @@ pub(crate) struct Histogram {
     max: u64,
 }
 
+/// Returns the number of low bits in which the values of this value's bucket differ.
+#[inline]
+fn ignored_bits(value: u64) -> u32 {
+    (value | SUB_BUCKETS).ilog2() - SUB_BUCKETS.ilog2()
+}
+
 #[inline]
 fn bucket_of(value: u64) -> usize {
-    if value < SUB_BUCKETS {
-        return value as usize;
-    }
-    let shift = u64::from(value.ilog2() - SUB_BUCKETS.ilog2());
+    let shift = u64::from(ignored_bits(value));
     (SUB_BUCKETS * shift + (value >> shift)) as usize
 }
 
@@ -44,11 +47,11 @@ fn upper_bound(bucket: usize) -> u64 {
 #[inline]
 pub(super) fn for_each_run(mut values: impl Iterator<Item = u64>, mut add: impl FnMut(u64, u64)) {
     let Some(mut highest) = values.next() else { return };
-    let (mut bucket, mut times) = (bucket_of(highest), 1);
+    let (mut shift, mut times) = (ignored_bits(highest), 1);
     for value in values {
-        if bucket_of(value) != bucket {
+        if (value ^ highest) >> shift != 0 {
             add(highest, times);
-            (bucket, highest, times) = (bucket_of(value), 0, 0);
+            (shift, highest, times) = (ignored_bits(value), 0, 0);
         }
         (highest, times) = (highest.max(value), times + 1);
     }
@@ -117,6 +120,15 @@ impl Histogram {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_run_ends_where_the_bucket_changes() {
+        let values = Vec::from_iter((0..600).chain((0..600).rev()).chain([64, 128, u64::MAX, 0]));
+        let mut runs = Vec::new();
+        for_each_run(values.iter().copied(), |highest, times| runs.push((highest, times as usize)));
+        let expected = values.chunk_by(|a, b| bucket_of(*a) == bucket_of(*b));
+        assert!(expected.map(|run| (*run.iter().max().unwrap(), run.len())).eq(runs));
+    }
 
     #[test]
     fn buckets_grow_in_both_directions() {

@@ -261,16 +261,18 @@ impl RowRecorder {
         }
     }
 
-    /// Records outputs that were staged in a transaction.
+    /// Records staged outputs, which all belong to one transaction.
     pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
-        for observation in observations {
-            if let Observation::Staged { task, generation, checkpoint, root, child, print } =
-                *observation
-                && self.sink(task).is_some()
-            {
-                let outputs = self.staged.entry((task, generation, checkpoint)).or_default();
-                outputs.push((print, root, child));
-            }
+        if let Some(&Observation::Staged { task, generation, checkpoint, .. }) =
+            observations.first()
+            && self.sink(task).is_some()
+        {
+            let outputs = self.staged.entry((task, generation, checkpoint)).or_default();
+            outputs.reserve(observations.len());
+            outputs.extend(observations.iter().filter_map(|observation| match *observation {
+                Observation::Staged { root, child, print, .. } => Some((print, root, child)),
+                _ => None,
+            }));
         }
     }
 
