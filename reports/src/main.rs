@@ -12,8 +12,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Replaces the process by one whose allocator keeps freed memory for a second. Returns if the
 /// delay is already set, or if the program cannot be started again.
 ///
-/// By default mimalloc returns memory after 10 ms, so the kernel maps and clears the buffers of each
-/// checkpoint anew. Safe code can set its options only by variables, which it reads before `main`.
+/// By default mimalloc returns memory after 10 ms, so the kernel maps and clears the buffers of
+/// each checkpoint anew. Safe code can set options only by variables, which are read before `main`.
 #[cfg(all(feature = "mimalloc", target_os = "linux"))]
 fn restart_with_purge_delay() {
     use std::env;

@@ -41,11 +41,6 @@ pub const fn first(marks: u64) -> usize {
     marks.trailing_zeros() as usize / 8
 }
 
-#[inline(always)]
-pub const fn count(marks: u64) -> usize {
-    ((marks >> 7).wrapping_mul(repeated(1)) >> 56) as usize
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::collection::vec;
@@ -63,7 +58,7 @@ mod tests {
             assert_eq!(word.to_le_bytes(), bytes);
             let marks = below(word, limit);
             assert_eq!(first(marks), bytes.iter().take_while(|byte| **byte >= limit).count());
-            assert_eq!(count(marks), bytes.iter().filter(|byte| **byte < limit).count());
+            assert_eq!(marks.to_le_bytes(), bytes.map(|byte| u8::from(byte < limit) << 7));
         }
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
-use stormglass_api::component::text_words::{count, equal, first};
 use stormglass_api::component::{Record, RecordText};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::settings::suggest;
@@ -79,20 +78,21 @@ impl<'a> Iterator for CsvFile<'a> {
 }
 
 /// Returns the length of the first line and its number of commas. Returns `None` unless the line
-/// has no quote, and ends in a whole word of eight bytes.
+/// has no quote, and ends in a whole block of the text.
 #[inline(always)]
 fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
-    let mut commas = 0;
-    for (at, word) in text.as_chunks().0.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let (ends, marks) = (equal(word, b'\n') | equal(word, b'"'), equal(word, b','));
-        if ends != 0 {
-            let length = 8 * at + first(ends);
-            return (text[length] == b'\n').then_some((length, commas + count(marks & (ends - 1))));
-        }
-        commas += count(marks);
-    }
-    None
+    const BLOCK: usize = 16;
+    const WEIGHTS: &[u8] = [[1; BLOCK], [0; BLOCK]].as_flattened();
+    // Compiles to vector instructions. `memchr` counts most of a short text byte by byte.
+    let count = |block: &[u8; BLOCK], length: usize| {
+        let weighted = block.iter().zip(&WEIGHTS[BLOCK - length..][..BLOCK]);
+        let commas = weighted.map(|(byte, weight)| u8::from(*byte == b',') & weight);
+        usize::from(commas.fold(0, u8::wrapping_add))
+    };
+    let length = memchr::memchr2(b'\n', b'"', text).filter(|end| text[*end] == b'\n')?;
+    let (last, whole) = text.as_chunks().0.get(..=length / BLOCK)?.split_last()?;
+    let commas: usize = whole.iter().map(|block| count(block, BLOCK)).sum();
+    Some((length, commas + count(last, length % BLOCK)))
 }
 
 /// Whether lines are one row. A stray quote would swallow all rows up to the next quoted field.

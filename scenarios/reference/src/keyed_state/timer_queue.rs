@@ -1,8 +1,8 @@
 //! A priority queue of timers. It sorts a short period when that is due, which is faster than a
 //! heap of all timers, and tells which rows are needed next.
 //!
-//! The engine's queue is not shared on purpose: if it lost, delayed or reordered a timer, the oracle
-//! would do the same, and agree with the wrong outputs.
+//! The engine's queue is not shared on purpose: if it lost, delayed or reordered a timer, the
+//! oracle would do the same, and agree with the wrong outputs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
