@@ -88,6 +88,8 @@ pub(crate) struct Queue<T> {
     sequence: u64,
     /// Number of queued items, excluding parked ones.
     queued: usize,
+    /// Number of queued and parked items.
+    live: usize,
     /// Key that scrambles the order of items with equal times; `None` keeps insertion order.
     tie_key: Option<u64>,
     /// Number of the last open near slot. Invariant: near slots are in `(cursor, cursor +
@@ -124,6 +126,10 @@ const fn time_of(key: u128) -> u64 {
 const fn cell_of(key: u128) -> usize {
     (key as u64 & CELL_MASK) as usize
 }
+#[inline]
+fn with_time(key: u128, time: Instant) -> u128 {
+    (u128::from(time.0) << 64) | u128::from(key as u64)
+}
 /// The number of time bits below a slot of far wheel `w`.
 const fn far_shift(w: usize) -> u32 {
     NEAR_SHIFT + 9 + 8 * w as u32
@@ -146,6 +152,7 @@ impl<T> Queue<T> {
             free: NIL,
             sequence: 0,
             queued: 0,
+            live: 0,
             tie_key: None,
             cursor: 0,
             open: Vec::new(),
@@ -211,6 +218,14 @@ impl<T> Queue<T> {
     /// Iterates over all queued and parked items, in an arbitrary but deterministic order.
     pub(crate) fn items(&self) -> impl Iterator<Item = &T> {
         self.cells.iter().filter_map(|c| c.item.as_ref())
+    }
+
+    /// Whether all queued and parked items match `filter`. Visits no free cell of an idle world.
+    pub(crate) fn all(&self, filter: impl Fn(&T) -> bool) -> bool {
+        if self.open.len() < self.live {
+            return self.items().all(filter);
+        }
+        self.open.iter().rev().all(|key| self.cells[cell_of(*key)].item.iter().all(&filter))
     }
 
     /// Returns the time and handle of each queued item that matches `filter`, in pop order.
@@ -302,6 +317,7 @@ impl<T> Queue<T> {
         let cell_id = self.free;
         let cell = &mut self.cells[cell_id as usize];
         self.free = cell.index;
+        self.live += 1;
         cell.key = sort_key | u128::from(cell_id);
         if let Some(causes) = &mut self.causes {
             causes.record(cell_id as usize);
@@ -437,10 +453,14 @@ impl<T> Queue<T> {
                 self.open_more((near + LOOKAHEAD).min(self.far_next - 1));
             }
             if self.open.len() > 1 {
-                self.open.sort_unstable_by(|a, b| b.cmp(a));
+                self.sort_open();
             }
             return true;
         }
+    }
+
+    fn sort_open(&mut self) {
+        self.open.sort_unstable_by(|a, b| b.cmp(a));
     }
 
     fn open_all(&mut self) {
@@ -460,7 +480,7 @@ impl<T> Queue<T> {
         for &key in &self.open {
             self.cells[cell_of(key)].wheel = 0;
         }
-        self.open.sort_unstable_by(|a, b| b.cmp(a));
+        self.sort_open();
         (self.cursor, self.near_count, self.far_next) = (LAST_SLOT, 0, u64::MAX);
     }
 
@@ -584,6 +604,7 @@ impl<T> Queue<T> {
         cell.wheel = FREE;
         cell.index = self.free;
         self.free = cell_id as u32;
+        self.live -= 1;
         let part = extract(cell.item.as_mut().expect("a parked cell has an item"));
         mem::forget(cell.item.take());
         part
@@ -603,11 +624,30 @@ impl<T> Queue<T> {
     /// if it has already been popped.
     pub(crate) fn reschedule(&mut self, handle: Handle, time: Instant) -> bool {
         let Some(key) = self.remove_key(handle) else { return false };
-        let key = (u128::from(time.0) << 64) | u128::from(key as u64);
+        let key = with_time(key, time);
         self.cells[cell_of(key)].key = key;
         self.queued += 1;
         self.place(key);
         true
+    }
+
+    /// Like [`Queue::reschedule`] for many items, which must be queued. Sorts the open list once.
+    pub(crate) fn reschedule_all(&mut self, moves: impl Iterator<Item = (Handle, Instant)>) {
+        let is_all_open = self.cursor == LAST_SLOT;
+        for (handle, time) in moves {
+            let cell = &mut self.cells[handle.cell()];
+            let is_queued = cell.generation == handle.0 >> CELL_BITS && cell.wheel < PARKED;
+            assert!(is_queued, "only a queued item is moved");
+            if is_all_open {
+                cell.key = with_time(cell.key, time);
+            } else {
+                self.reschedule(handle, time);
+            }
+        }
+        if is_all_open {
+            self.open.iter_mut().for_each(|key| *key = self.cells[cell_of(*key)].key);
+            self.sort_open();
+        }
     }
 
     /// Removes the key of a queued item from the calendar.
@@ -655,6 +695,7 @@ impl<T> Queue<T> {
         cell.wheel = FREE;
         cell.index = self.free;
         self.free = cell_id as u32;
+        self.live -= 1;
         cell.item.take()
     }
 }

@@ -50,7 +50,7 @@ impl<P: Process, W> World<P, W> {
     /// message, a disk operation, a start or the end of a fault.
     pub fn idle_timers(&self) -> Option<Vec<PendingTimer>> {
         let kernel = &self.kernel;
-        if !kernel.queue.items().all(|envelope| matches!(envelope, Envelope::Timer { .. })) {
+        if !kernel.queue.all(|envelope| matches!(envelope, Envelope::Timer { .. })) {
             return None;
         }
         let timer = |(at, handle): (Instant, Handle)| match *kernel.queue.get(handle)? {
@@ -65,15 +65,12 @@ impl<P: Process, W> World<P, W> {
         Some(timers)
     }
 
-    /// Makes a timer fire at a later true time.
+    /// Makes timers fire at later true times.
     ///
     /// # Panics
-    /// If the timer is no longer pending.
-    pub fn postpone_timer(&mut self, timer: &PendingTimer, until: Instant) {
-        if until > timer.at {
-            let is_pending = self.kernel.queue.reschedule(Handle(timer.id.0), until);
-            assert!(is_pending, "only a pending timer is postponed");
-        }
+    /// If a timer is no longer pending.
+    pub fn postpone_timers(&mut self, timers: &[(TimerId, Instant)]) {
+        self.kernel.queue.reschedule_all(timers.iter().map(|(id, until)| (Handle(id.0), *until)));
     }
 
     /// # Panics

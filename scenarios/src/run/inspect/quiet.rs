@@ -350,6 +350,7 @@ impl QuietTime {
         let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
         let periods_in =
             |span: Span, period: Span| span.as_nanos().div_ceil(period.as_nanos().max(1));
+        let mut postponed = Vec::with_capacity(roles.len());
         for (timer, role) in roles {
             let clock = world.clock(timer.node.machine);
             let delay = match role {
@@ -370,8 +371,9 @@ impl QuietTime {
                 }
             };
             let until = clock.after(timer.at, delay).max(end);
-            world.postpone_timer(&timer, until);
+            postponed.push((timer.id, until));
         }
+        world.postpone_timers(&postponed);
         for node in Vec::from_iter(world.nodes()).into_iter().filter(|node| layout.contains(*node))
         {
             let length = world.clock(node.machine).measure(now, end);

@@ -12,6 +12,8 @@ enum Act {
     Cancel(usize),
     Take(usize),
     Reschedule(usize, u64),
+    /// Postpones each item whose number is a multiple of the first field.
+    Postpone(u64, u64),
 }
 
 fn distance() -> impl Strategy<Value = u64> {
@@ -34,6 +36,7 @@ fn act() -> impl Strategy<Value = Act> {
         2 => distance().prop_map(Act::PopUntil),
         2 => any::<usize>().prop_map(Act::Cancel),
         1 => any::<usize>().prop_map(Act::Take),
+        1 => (1..20u64, distance()).prop_map(|(step, by)| Act::Postpone(step, by)),
         2 => (any::<usize>(), distance()).prop_map(|(pick, after)| Act::Reschedule(pick, after)),
     ]
 }
@@ -102,6 +105,19 @@ proptest! {
                         model.insert((later, id), handle);
                         handles[at].0 = later;
                     }
+                }
+                Act::Postpone(step, by) => {
+                    let mut moves = Vec::new();
+                    for (time, id, handle) in &mut handles {
+                        if id.is_multiple_of(step) && model.remove(&(*time, *id)).is_some() {
+                            *time = time.saturating_add(by);
+                            model.insert((*time, *id), *handle);
+                            moves.push((*handle, Instant(*time)));
+                        }
+                    }
+                    queue.reschedule_all(moves.into_iter());
+                    let is_other = |id: &u64| *id != step;
+                    prop_assert_eq!(queue.all(is_other), queue.items().all(is_other));
                 }
                 Act::Cancel(_) | Act::Take(_) | Act::Reschedule(..) => {}
             }
