@@ -24,7 +24,7 @@ use stormglass_cluster::message::store::{CopyRequest, PacketNumber};
 use stormglass_cluster::message::store::{Get, GetDone};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::SparedTasks;
-use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, id_of, path_of};
+use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, PARTIAL_DIR, id_of, path_of};
 use stormglass_cluster::model::files::{Discard, FileId, FileReadError, checksum};
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::{Observation, Resource};
@@ -54,8 +54,6 @@ use pipeline_stage::PipelineWrites;
 use re_replication::{Copies, OutgoingCopy};
 
 pub(crate) const MAIN: Lane = Lane(0);
-/// Directory of incomplete files.
-const PARTIAL_DIR: &str = "writing/";
 
 #[derive(Clone, Debug)]
 pub struct Store {
@@ -388,7 +386,7 @@ impl Store {
                 && !order.keep.contains(id)
         };
         self.lookups.forget(is_unreferenced);
-        let (mut kept, mut removed) = (Vec::new(), 0);
+        let (mut kept, mut removed) = (Vec::with_capacity(files.len()), 0);
         for file in files {
             match id_of(&file) {
                 Some(id) if is_unreferenced(&id) => {

@@ -12,7 +12,9 @@ use core::borrow::Borrow;
 use core::cmp::Ordering;
 use core::fmt;
 
-/// Number of entries at the end of a map that a lookup tries first.
+/// Number of entries at the end of a map that a lookup tries first, one by one.
+const LAST: usize = 3;
+/// Number of entries before them that it searches next.
 const NEWEST: usize = 32;
 
 /// An ordered map for few entries, or for keys that arrive in ascending order.
@@ -87,19 +89,28 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        // Most keys are inserted in ascending order, and the last key is looked up most often.
-        match self.entries.last().map(|(last, _)| last.borrow().cmp(key)) {
-            Some(Ordering::Greater) => {}
-            Some(Ordering::Equal) => return Ok(self.entries.len() - 1),
-            Some(Ordering::Less) | None => return Err(self.entries.len()),
+        // Most keys are inserted in ascending order, and the last keys are looked up most often.
+        let rest = self.entries.len().saturating_sub(LAST);
+        for at in (rest..self.entries.len()).rev() {
+            match self.entries[at].0.borrow().cmp(key) {
+                Ordering::Greater => {}
+                Ordering::Equal => return Ok(at),
+                Ordering::Less => return Err(at + 1),
+            }
         }
         // In a map that grows during a run, most lookups are for recent keys.
-        let newest = self.entries.len().saturating_sub(NEWEST);
-        if newest > 0 && self.entries[newest].0.borrow() <= key {
-            let at = self.entries[newest..].binary_search_by(|(k, _)| k.borrow().cmp(key));
-            return at.map(|at| newest + at).map_err(|at| newest + at);
-        }
-        self.entries.binary_search_by(|(k, _)| k.borrow().cmp(key))
+        let newest = rest.saturating_sub(NEWEST);
+        let from = if newest > 0 && self.entries[newest].0.borrow() <= key { newest } else { 0 };
+        let at = self.entries[from..rest].binary_search_by(|(k, _)| k.borrow().cmp(key));
+        at.map(|at| from + at).map_err(|at| from + at)
+    }
+    /// The entries from a key on, in ascending order.
+    pub(crate) fn entries_from<Q: Ord + ?Sized>(&self, key: &Q) -> &[(K, V)]
+    where
+        K: Borrow<Q>,
+    {
+        let (Ok(from) | Err(from)) = self.find(key);
+        &self.entries[from..]
     }
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -329,7 +340,7 @@ pub trait ColdSort<T> {
 impl<T> ColdSort<T> for [T] {
     fn cold_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering) {
         let mut targets = sorted_positions(self.len(), &|a, b| compare(&self[a], &self[b]));
-        for at in 0..self.len() {
+        for at in 0..targets.len() {
             // Each swap moves one element to its final position.
             while targets[at] != at {
                 let target = targets[at];
@@ -340,9 +351,13 @@ impl<T> ColdSort<T> for [T] {
     }
 }
 
-/// Returns for each index the position of its element after a stable sort.
+/// Returns for each index the position of its element after a stable sort, or nothing if the
+/// elements are in order.
 #[inline(never)]
 fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    if (1..len).all(|at| compare(at - 1, at).is_le()) {
+        return Vec::new();
+    }
     let mut order: Vec<usize> = (0..len).collect();
     order.sort_by(|a, b| compare(*a, *b));
     let mut positions = alloc::vec![0; len];
@@ -350,4 +365,19 @@ fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> V
         positions[index] = position;
     }
     positions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lookup_equals_a_binary_search() {
+        for len in 0..2 * NEWEST {
+            let map: SortedMap<usize, ()> = (0..len).map(|at| (2 * at + 1, ())).collect();
+            for key in 0..=2 * len {
+                assert_eq!(map.find(&key), map.entries.binary_search(&(key, ())));
+            }
+        }
+    }
 }

@@ -78,6 +78,9 @@ impl Span {
     /// # Panics
     /// If `den` is zero.
     pub fn scale(self, num: u64, den: u64) -> Span {
+        if let Some(product) = self.0.checked_mul(num) {
+            return Span(product / den);
+        }
         let wide = u128::from(self.0) * u128::from(num) / u128::from(den);
         Span(u64::try_from(wide).unwrap_or(u64::MAX))
     }

@@ -663,6 +663,11 @@ impl<P: Process, W> World<P, W> {
         let machine = self.kernel.machines.get(usize::from(machine.0))?;
         machine.disk.files_at(self.kernel.now).content(file).map(|c| c.read())
     }
+    /// Returns the checksum of [`World::cached_file`].
+    pub fn file_checksum(&self, machine: MachineId, file: &str) -> Option<u64> {
+        let machine = self.kernel.machines.get(usize::from(machine.0))?;
+        machine.disk.files_at(self.kernel.now).content(file).map(|c| c.checksum())
+    }
     /// Whether [`World::cached_file`] would find a file.
     pub fn has_file(&self, machine: MachineId, file: &str) -> bool {
         let machine = self.kernel.machines.get(usize::from(machine.0));

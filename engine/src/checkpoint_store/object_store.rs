@@ -14,7 +14,7 @@ use stormglass_cluster::cluster::ObjectSettings;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::PutPacket;
-use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::file_names::{partial_path, path_of};
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::files::FileEvent;
@@ -24,7 +24,6 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::checkpoint_store::pipeline_stage::partial_path;
 use crate::checkpoint_store::{MAIN, Store};
 
 #[doc(hidden)]

@@ -11,15 +11,14 @@ use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::PutPacket;
 use stormglass_cluster::model::assignment::SparedTasks;
-use stormglass_cluster::model::file_names::path_of;
-use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, file_name, id_of};
+use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, id_of, partial_path, path_of};
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::probes::Site;
 use stormglass_cluster::store_client::pipeline::WriteId;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
-use super::{MAIN, PARTIAL_DIR, Store};
+use super::{MAIN, Store};
 use crate::checkpoint_store::bugs;
 
 /// Files that are being written.
@@ -34,6 +33,7 @@ pub(crate) struct PipelineWrites {
 /// State of one file write in this store.
 #[derive(Clone, Debug)]
 struct PipelineWrite {
+    partial_path: FileName,
     /// Connection to the writer or the previous store.
     upstream: ConnId,
     generation: Generation,
@@ -87,10 +87,6 @@ impl PipelineWrites {
     }
 }
 
-pub(crate) fn partial_path((id, pipeline): WriteId) -> FileName {
-    file_name(PARTIAL_DIR, id, &[("~", pipeline)])
-}
-
 impl Store {
     /// Appends a packet and forwards it downstream.
     pub(crate) fn on_packet(&mut self, conn: ConnId, put: &PutPacket, cx: &mut Cx) {
@@ -103,6 +99,7 @@ impl Store {
             let stores = Replicas::one(self.own_index(cx));
             return self.reply_put_done(conn, name, Err(stores), cx);
         };
+        let file = write.partial_path.clone();
         let (downstream, bytes) = (write.downstream, put.data.size());
         if !self.writes.reserve(bytes, cx) {
             let full = Replicas::one(self.own_index(cx));
@@ -121,7 +118,6 @@ impl Store {
             };
             self.replies.write(onward, Message::Put(put.into()), cx);
         }
-        let file = partial_path(name);
         let append = cx.disk(MAIN, DiskOp::Append { file: file.clone(), data: put.data.clone() });
         self.writes.tickets.insert(append, (name, DiskStep::Append(bytes)));
         if put.packet + 1 == put.packets {
@@ -138,6 +134,7 @@ impl Store {
         }
         let downstream = put.downstream.first().map(|next| (*next, self.peer(*next, cx)));
         let write = PipelineWrite {
+            partial_path: partial_path((put.id, put.pipeline)),
             upstream,
             generation: put.generation,
             downstream,
@@ -162,7 +159,7 @@ impl Store {
             DiskStep::AbortedAppend(_) => true,
             _ => *owner != name,
         });
-        cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
+        cx.disk(MAIN, DiskOp::Remove { file: write.partial_path.clone() });
         Some(write)
     }
 
@@ -203,7 +200,7 @@ impl Store {
             DiskStep::Append(_) => write.appended += 1,
             DiskStep::AbortedAppend(_) => return,
             DiskStep::Sync => {
-                let (from, to) = (partial_path(name), path_of(name.0));
+                let (from, to) = (write.partial_path.clone(), path_of(name.0));
                 assert!(
                     !to.starts_with(CHECKPOINT_DIR) || id_of(&to) == Some(name.0),
                     "a discard can tell a file's id from its name"

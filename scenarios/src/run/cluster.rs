@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_cluster::cluster::deployments::InheritedMetadata;
-use stormglass_cluster::model::file_names::path_of;
-use stormglass_cluster::model::files::{FileRef, checksum};
+use stormglass_cluster::model::file_names::{InlinePath, path_of};
+use stormglass_cluster::model::files::FileRef;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
 use stormglass_engine::worker::Worker;
@@ -222,12 +222,16 @@ impl SimulatedCluster {
         self.metadata().max_by_key(|metadata| metadata.latest().map(|latest| latest.checkpoint))
     }
 
-    /// Returns the intact copies of a checkpoint file, as the stores would read them.
-    pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = Payload> {
-        let (path, expected) = (path_of(file.id), file.checksum);
+    /// Returns the stores that would read an intact copy of a checkpoint file.
+    pub(super) fn intact_stores(&self, file: &FileRef) -> impl Iterator<Item = NodeId> {
+        let (path, expected) = (InlinePath::of(file.id), Some(file.checksum));
         let stores = self.layout.iter_nodes(Role::Store);
-        let copies = stores.filter_map(move |store| self.world.cached_file(store.machine, &path));
-        copies.filter(move |copy| checksum(copy) == expected)
+        stores
+            .filter(move |store| self.world.file_checksum(store.machine, path.as_str()) == expected)
+    }
+
+    pub(super) fn intact_copy(&self, file: &FileRef) -> Option<Payload> {
+        self.world.cached_file(self.intact_stores(file).next()?.machine, &path_of(file.id))
     }
 
     pub(super) fn restarts(&self) -> Vec<RestartFacts> {

@@ -78,6 +78,14 @@ impl Content {
         }
     }
 
+    /// Returns the checksum of [`Content::read`].
+    pub(crate) fn checksum(&self) -> u64 {
+        match self {
+            Content::Log { chunks, .. } if chunks.len() == 1 => chunks[0].checksum(),
+            _ => self.read().checksum(),
+        }
+    }
+
     /// Returns the contents that would remain if all unsynced data were lost.
     pub(crate) fn durable(&self) -> Payload {
         match self {

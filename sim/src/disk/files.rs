@@ -1,6 +1,5 @@
 //! The file system of one disk: cached and durable contents and directory entries.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::disk::content::{Content, claim_survived};
@@ -11,7 +10,7 @@ use crate::draw::rng::Draws;
 use crate::fault::{Damage, DamageKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 pub(crate) type DiskResult = Result<DiskReply, DiskError>;
@@ -96,8 +95,8 @@ pub(crate) struct Losses {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Files {
     inodes: SortedMap<u32, Content>,
-    names: BTreeMap<FileName, u32>,
-    durable_names: BTreeMap<FileName, u32>,
+    names: SortedMap<FileName, u32>,
+    durable_names: SortedMap<FileName, u32>,
     /// Unsynced directory changes, each with whether a lying sync reported it as durable.
     changes: Vec<(DirChange, bool)>,
     next_inode: u32,
@@ -171,9 +170,8 @@ impl Files {
                 return Ok(DiskReply::Data(content.read()));
             }
             DiskOp::List { prefix } => {
-                let from = self.names.range(prefix.clone()..);
-                let names = from.map(|(name, _)| name).take_while(|n| n.starts_with(&**prefix));
-                return Ok(DiskReply::Names(names.cloned().collect()));
+                let names = self.names_with(prefix).iter().map(|(name, _)| name.clone());
+                return Ok(DiskReply::Names(names.collect()));
             }
             DiskOp::Write { file, data } => {
                 let size = self.content(file).map_or(0, Content::size);
@@ -216,9 +214,12 @@ impl Files {
         &self,
         prefix: &str,
     ) -> impl Iterator<Item = (&FileName, u32, &Content)> {
-        let names = self.names.range(FileName::from(prefix)..);
-        let named = names.take_while(move |(name, _)| name.starts_with(prefix));
-        named.map(|(name, inode)| (name, *inode, self.inode(*inode)))
+        self.names_with(prefix).iter().map(|(name, inode)| (name, *inode, self.inode(*inode)))
+    }
+
+    fn names_with(&self, prefix: &str) -> &[(FileName, u32)] {
+        let names = self.names.entries_from(prefix);
+        &names[..names.partition_point(|(name, _)| name.starts_with(prefix))]
     }
 
     pub(crate) fn inode(&self, inode: u32) -> &Content {
@@ -266,7 +267,8 @@ impl Files {
     fn record_damage(&mut self, inode: u32, kind: DamageKind, at: Instant) {
         let has_name = |(name, other): (&FileName, &u32)| (*other == inode).then(|| name.clone());
         if self.durable_names.values().any(|other| *other == inode)
-            && let Some(name) = self.names.iter().chain(&self.durable_names).find_map(has_name)
+            && let Some(name) =
+                self.names.iter().chain(self.durable_names.iter()).find_map(has_name)
         {
             self.damage_log.record_damage(inode, &name, kind, at);
         }
@@ -333,7 +335,7 @@ impl Files {
     /// Returns an empty file system that keeps the damage records and adds the wiped files to them.
     pub(crate) fn wiped(&self, at: Instant) -> Files {
         let mut damage_log = self.damage_log.damage_only();
-        for (name, &inode) in &self.durable_names {
+        for (name, &inode) in self.durable_names.iter() {
             if self.inode(inode).durable_len() > 0 {
                 damage_log.record_damage(inode, name, DamageKind::Wiped, at);
             }
@@ -379,17 +381,13 @@ impl Files {
 
     /// Returns a file's inode and contents, creating the file if necessary.
     fn open(&mut self, file: &FileName) -> (u32, &mut Content) {
-        let inode = match self.names.get(file) {
-            Some(&inode) => inode,
-            None => {
-                let inode = self.next_inode;
-                self.next_inode += 1;
-                self.names.insert(file.clone(), inode);
-                self.inodes.insert(inode, Content::empty());
-                self.changes.push((DirChange::Create { name: file.clone(), inode }, false));
-                inode
-            }
-        };
+        let inode = *self.names.entry(file.clone()).or_insert_with(|| {
+            let inode = self.next_inode;
+            self.next_inode += 1;
+            self.inodes.insert(inode, Content::empty());
+            self.changes.push((DirChange::Create { name: file.clone(), inode }, false));
+            inode
+        });
         (inode, self.inodes.get_mut(&inode).expect("a name has an inode"))
     }
 
@@ -420,9 +418,15 @@ impl Files {
         if self.inodes.len() == self.names.len() {
             return;
         }
-        let named: SortedSet<u32> = self.names.values().copied().collect();
-        self.inodes.retain(|inode, _| named.contains(inode));
-        self.used = self.inodes.values().map(Content::size).sum();
+        let mut named = Vec::from_iter(self.names.values().copied());
+        named.sort_unstable();
+        self.inodes.retain(|inode, content| {
+            let is_named = named.binary_search(inode).is_ok();
+            if !is_named {
+                self.used -= content.size();
+            }
+            is_named
+        });
     }
 
     /// Applies a power loss. `mode` and `draws` decide which unsynced sectors and directory changes
@@ -453,15 +457,15 @@ impl Files {
                 self.damage_log.record_damage(*inode, name, DamageKind::NeverSynced, at);
             }
         }
-        self.free_orphans();
         self.used = self.inodes.values().map(Content::size).sum();
+        self.free_orphans();
         losses
     }
 
     /// Returns the draws for each unsynced file, keyed by its name and indexed by inode.
     fn dirty_file_draws(&self, draws: Draws, at: Instant) -> SortedMap<u32, FileDraws> {
         let mut keys = SortedMap::new();
-        for (name, inode) in self.durable_names.iter().chain(&self.names) {
+        for (name, inode) in self.durable_names.iter().chain(self.names.iter()) {
             if !self.inode(*inode).is_clean() {
                 keys.insert(*inode, FileDraws::new(draws, at, name));
             }

@@ -1,7 +1,5 @@
 //! Paths of the durable store's files on a disk.
 
-use alloc::format;
-
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_sim::node::FileName;
 
@@ -10,47 +8,84 @@ use super::files::FileId;
 /// Directory of complete files.
 pub const CHECKPOINT_DIR: &str = "checkpoint/";
 
+/// Directory of incomplete files.
+pub const PARTIAL_DIR: &str = "writing/";
+const MAX_PATH_BYTES: usize = 80;
+
+/// A path that needs no allocation. Written by hand, from its end, because `format!` is several
+/// times slower, and each checkpoint needs many names.
+#[derive(Clone, Copy, Debug)]
+pub struct InlinePath {
+    bytes: [u8; MAX_PATH_BYTES],
+    start: usize,
+}
+
+impl InlinePath {
+    const EMPTY: Self = InlinePath { bytes: [b'0'; MAX_PATH_BYTES], start: MAX_PATH_BYTES };
+
+    /// Creates the path that [`path_of`] returns.
+    pub fn of(id: FileId) -> Self {
+        let mut path = InlinePath::EMPTY;
+        if let FileId::Input { lease, partition, number } = id {
+            path.prepend("-", number, 6);
+            if lease > 0 {
+                path.prepend("-", lease, 1);
+            }
+            path.prepend("input/", partition.0.into(), 1);
+        } else {
+            path.prepend_id(CHECKPOINT_DIR, id);
+        }
+        path
+    }
+
+    pub fn as_str(&self) -> &str {
+        str::from_utf8(&self.bytes[self.start..]).expect("it consists of texts and digits")
+    }
+
+    /// Prepends `FOLDER0000000007/g2-a1-t3-0`.
+    fn prepend_id(&mut self, folder: &str, id: FileId) {
+        let (checkpoint, generation, attempt, task, number) = id.numbers();
+        self.prepend("-", number, 1);
+        self.prepend("-t", task.into(), 1);
+        self.prepend("-a", attempt, 1);
+        self.prepend("/g", generation, 1);
+        self.prepend(folder, checkpoint, 10);
+    }
+
+    #[inline(always)]
+    fn prepend(&mut self, text: &str, mut number: u32, min_digits: usize) {
+        let mut at = self.start;
+        while number > 0 {
+            at -= 1;
+            self.bytes[at] = b'0' + (number % 10) as u8;
+            number /= 10;
+        }
+        self.start = at.min(self.start - min_digits) - text.len();
+        self.bytes[self.start..][..text.len()].copy_from_slice(text.as_bytes());
+    }
+}
+
 /// Returns a file's path on disk. Paths sort by checkpoint. Input files belong to no checkpoint and
 /// have their own directory.
 pub fn path_of(id: FileId) -> FileName {
-    let FileId::Input { lease, partition, number } = id else {
-        return file_name(CHECKPOINT_DIR, id, &[]);
-    };
-    FileName::from(match lease {
-        0 => format!("input/{}-{number:06}", partition.0),
-        _ => format!("input/{}-{lease}-{number:06}", partition.0),
-    })
+    InlinePath::of(id).as_str().into()
 }
 
-/// Formats `FOLDER0000000007/g2-a1-t3-0`, followed by each suffix as separator and number. Written
-/// by hand because `format!` is several times slower, and each checkpoint needs many names.
-pub fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
-    let (checkpoint, generation, attempt, task, number) = id.numbers();
-    let (mut name, mut end) = ([b'0'; 128], 0);
-    let mut add = |separator: &str, mut number: u32, min_digits: usize| {
-        for byte in separator.bytes() {
-            name[end] = byte;
-            end += 1;
-        }
-        end += min_digits.max(number.max(1).ilog10() as usize + 1);
-        let mut at = end;
-        while number > 0 {
-            at -= 1;
-            name[at] = b'0' + (number % 10) as u8;
-            number /= 10;
-        }
-    };
-    add(folder, checkpoint, 10);
-    let fields = [("/g", generation), ("-a", attempt), ("-t", task.into()), ("-", number)];
-    fields.iter().chain(suffixes).for_each(|(mark, number)| add(mark, *number, 1));
-    FileName::from(str::from_utf8(&name[..end]).expect("it consists of texts and digits"))
+/// Returns the path of a file while the pipeline with this number writes it.
+pub fn partial_path((id, pipeline): (FileId, u32)) -> FileName {
+    let mut path = InlinePath::EMPTY;
+    path.prepend("~", pipeline, 1);
+    path.prepend_id(PARTIAL_DIR, id);
+    path.as_str().into()
 }
 
 /// Parses the path of a complete checkpoint file.
 pub fn id_of(path: &str) -> Option<FileId> {
     let mut rest = path.strip_prefix(CHECKPOINT_DIR)?.as_bytes();
     let mut number = |separator: &str| {
-        rest = rest.strip_prefix(separator.as_bytes())?;
+        for expected in separator.bytes() {
+            rest = rest.strip_prefix(&[expected])?;
+        }
         let (mut number, mut digits) = (0u64, 0);
         // A `u32` has no more than ten digits.
         while let [digit @ b'0'..=b'9', after @ ..] = rest
@@ -72,6 +107,10 @@ pub fn id_of(path: &str) -> Option<FileId> {
 
 #[cfg(test)]
 mod tests {
+    use alloc::format;
+
+    use stormglass_api::ids::Partition;
+
     use super::*;
 
     #[test]
@@ -90,6 +129,10 @@ mod tests {
             };
             assert_eq!(path_of(id).strip_prefix(CHECKPOINT_DIR), Some(path));
             assert_eq!(id_of(&path_of(id)), Some(id));
+            assert_eq!(&*partial_path((id, 10)), format!("writing/{path}~10"));
+        }
+        for (lease, number, path) in [(0, 0, "input/3-000000"), (2, 1234567, "input/3-2-1234567")] {
+            assert_eq!(&*path_of(FileId::Input { lease, partition: Partition(3), number }), path);
         }
         for wrong in ["7/g2-a0-t1-", "7/g2-a0-t1-4294967296", "7/g2-a0-t1-0~1"] {
             assert_eq!(id_of(&format!("{CHECKPOINT_DIR}{wrong}")), None, "{wrong}");

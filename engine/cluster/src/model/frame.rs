@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use stormglass_api::codec::{Decode, Reader};
+use stormglass_api::codec::{Decode, Encode, Reader};
 use stormglass_sim::hash::Mixer;
 
 const MAGIC: u32 = 0x5347_5246;
@@ -32,12 +32,13 @@ impl FrameEncoder {
     /// Encodes the next frame to append. `capacity` is the expected size of the body in bytes.
     pub fn next_frame(&mut self, capacity: usize, body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER_SIZE + capacity);
-        out.resize(HEADER_SIZE, 0);
+        // The length and the checksum are filled in later.
+        ((MAGIC, 0u32), (self.offset, 0u64)).put(&mut out);
         body(&mut out);
         let len = u32::try_from(out.len() - HEADER_SIZE).expect("a frame below four gigabytes");
         let sum = checksum(self.file, self.offset, &out[HEADER_SIZE..]);
-        let header = ((MAGIC, len), (self.offset, sum)).encode();
-        out[..HEADER_SIZE].copy_from_slice(&header);
+        out[4..8].copy_from_slice(&len.to_le_bytes());
+        out[HEADER_SIZE - 8..HEADER_SIZE].copy_from_slice(&sum.to_le_bytes());
         self.offset += out.len() as u64;
         out
     }

@@ -13,6 +13,7 @@ use stormglass_api::ids::Root;
 use stormglass_api::state_table::GroupSnapshot;
 use stormglass_api::state_table::delta::GroupMerger;
 use stormglass_api::state_table::schema::StateSchema;
+use stormglass_api::value::prefetch;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 
@@ -111,6 +112,8 @@ impl Snapshot {
     /// Encodes the snapshot with a precomputed checksum, which is also the file's fingerprint.
     pub fn encode_with(&self, checksum: u64) -> Payload {
         let bytes: usize = self.payloads().map(|data| data.bytes().len()).sum();
+        // Unchanged groups were last read a checkpoint ago, and lie far apart.
+        self.payloads().for_each(|data| prefetch(data.bytes().as_ptr()));
         let logical: u64 = self.payloads().map(Payload::size).sum();
         let mut out = Vec::with_capacity(bytes + 24 * self.groups.len() + 256);
         checksum.put(&mut out);

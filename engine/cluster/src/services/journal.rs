@@ -20,6 +20,7 @@ use crate::model::frame::{FrameEncoder, read_frame};
 use crate::probes::Probe;
 
 const MAIN: Lane = Lane(0);
+const TYPICAL_FRAME_BYTES: usize = 168;
 
 #[derive(Clone, Debug)]
 pub struct Journal {
@@ -103,7 +104,8 @@ impl Journal {
     pub fn write<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
         assert!(!self.is_syncing(), "one frame is synced at a time");
         let frames = self.frames.as_mut().expect("the file is loaded before it grows");
-        let bytes = FrameEncoder { file: 0, offset: *frames }.next_frame(0, |out| entries.put(out));
+        let mut encoder = FrameEncoder { file: 0, offset: *frames };
+        let bytes = encoder.next_frame(TYPICAL_FRAME_BYTES, |out| entries.put(out));
         *frames += 1;
         let size = bytes.len() as u64 + extra_bytes;
         let data = Payload::with_size(bytes, size);

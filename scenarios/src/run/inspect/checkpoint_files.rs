@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
-use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::file_names::InlinePath;
 use stormglass_cluster::model::files::{FileId, FileRef};
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::budget::LossProof;
@@ -79,7 +79,8 @@ impl FileInspector {
         let (id, subsumed_by) =
             self.obsolete.take().filter(|(id, _)| !is_referenced(*id, metadata))?;
         let mut stores = cluster.layout.iter_nodes(Role::Store);
-        let store = stores.find(|store| world.has_file(store.machine, &path_of(id)))?;
+        let path = InlinePath::of(id);
+        let store = stores.find(|store| world.has_file(store.machine, path.as_str()))?;
         self.obsolete = Some((id, subsumed_by));
         let is_busy = |device| world.is_busy(store.machine, device);
         (!is_busy(Device::Disk) && !is_busy(Device::Network)).then_some(StoredFile {
@@ -116,12 +117,13 @@ impl FileInspector {
         let generation = metadata.generation();
         for number in 0.. {
             let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
-            let path = path_of(id);
+            let path = InlinePath::of(id);
             let mut is_stored = false;
             let stores = cluster.layout.iter_nodes(Role::Store);
-            for store in stores.filter(|store| cluster.world.has_file(store.machine, &path)) {
+            for store in stores.filter(|store| cluster.world.has_file(store.machine, path.as_str()))
+            {
                 is_stored = true;
-                if cluster.world.durable_file(store.machine, &path).is_none()
+                if cluster.world.durable_file(store.machine, path.as_str()).is_none()
                     && !faults.may_have_lost_data(cluster, store)
                 {
                     self.volatile.push((id, store));
@@ -141,9 +143,9 @@ impl FileInspector {
         for file in
             files_of(&completed).filter(|file| file.id.checkpoint() == Some(completed.checkpoint))
         {
-            let path = path_of(file.id);
+            let path = InlinePath::of(file.id);
             let lacks = |node: &NodeId| {
-                !cluster.world.has_file(node.machine, &path)
+                !cluster.world.has_file(node.machine, path.as_str())
                     && !faults.may_have_lost_data(cluster, *node)
             };
             if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
@@ -243,7 +245,7 @@ fn check_file(
     completed: &CompletedCheckpoint,
     file: &FileRef,
 ) -> Option<FileDefect> {
-    let copies = cluster.intact_copies(file).count();
+    let copies = cluster.intact_stores(file).count();
     if copies >= usize::from(cluster.setup.scenario.store.replication) {
         return None;
     }

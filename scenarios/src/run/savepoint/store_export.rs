@@ -78,7 +78,7 @@ fn export(
     completed: &CompletedCheckpoint,
     snapshot: CheckerSnapshot,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
-    let read = |file: &FileRef| cluster.intact_copies(file).next();
+    let read = |file: &FileRef| cluster.intact_copy(file);
     let Setup { topology, log, .. } = &*cluster.setup;
     let auditor = cluster.world.watcher().checkers.audit.auditor.clone();
     let mut savepoint = Savepoint::new(completed, topology, log, snapshot, auditor, read)?;

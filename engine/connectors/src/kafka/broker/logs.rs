@@ -500,17 +500,20 @@ impl BrokerLogs {
             return;
         }
         for at in 0..self.logs.len() {
-            self.logs[at].syncing_end = self.log(at).end();
+            if self.logs[at].is_journaled {
+                self.logs[at].syncing_end = self.log(at).end();
+            }
         }
-        let unsynced = core::mem::take(&mut self.unsynced);
         let is_rewrite = core::mem::take(&mut self.is_rewrite_due);
-        let changes = if is_rewrite { self.contents() } else { unsynced };
+        let contents = is_rewrite.then(|| self.contents());
+        let changes = contents.as_ref().unwrap_or(&self.unsynced);
         let omitted = changes.iter().map(|(_, change)| change.omitted_bytes()).sum();
         let journal = self.journal.as_mut().expect("only journaled logs have changes");
         match is_rewrite {
-            true => journal.rewrite(&changes, omitted, cx),
-            false => journal.write(&changes, omitted, cx),
+            true => journal.rewrite(changes, omitted, cx),
+            false => journal.write(changes, omitted, cx),
         }
+        self.unsynced.clear();
     }
 
     /// Handles a completed disk operation. Returns true if the logs were loaded, or more of them is

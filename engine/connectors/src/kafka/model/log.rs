@@ -266,9 +266,8 @@ impl TopicLog {
             let batches = &segment.batches[..];
             // Most readers are at the end.
             let skipped = match batches.last() {
-                Some(last) if last.base_offset <= from && from <= last.last_offset => {
-                    batches.len() - 1
-                }
+                Some(last) if last.last_offset < from => batches.len(),
+                Some(last) if last.base_offset <= from => batches.len() - 1,
                 _ => batches.partition_point(|batch| batch.last_offset < from),
             };
             &batches[skipped..]
