@@ -107,6 +107,9 @@ impl OutputArgs {
         let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |run, observations| {
                 clock.set(run.now());
+                if observations.is_empty() {
+                    return;
+                }
                 let mut names = names.clone();
                 for (stamp, observation) in
                     observations.iter().filter(|(stamp, _)| window.contains(&stamp.time))

@@ -520,6 +520,9 @@ impl Metrics {
     /// Returns the number of records that a source task could read but has not. Records become
     /// readable in groups of `batch_size`, and at the end of their partition.
     pub(crate) fn lag_of(&self, task: TaskId, now: Instant, batch_size: u64) -> u64 {
+        if self.lag == Some(0) && now < self.next_arrival {
+            return 0;
+        }
         let component = self.topology.component_of(task);
         let index = task.0 - component.first_task.0;
         let indices = self.first_index[usize::from(task.0)]..;

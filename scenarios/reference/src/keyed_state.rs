@@ -296,7 +296,7 @@ impl OracleTable {
     /// instead of stalling each tuple in turn.
     #[inline(never)]
     pub(crate) fn prefetch(&self, lookups: usize, hashes: impl Iterator<Item = i32>) {
-        if !self.has_many_lists() {
+        if lookups > 1 && !self.has_many_lists() {
             self.rows.prefetch(lookups, hashes);
         }
     }
@@ -415,7 +415,7 @@ impl OracleTable {
             }
         }
         self.changed.fill(false);
-        if self.has_many_lists() {
+        if changed.len() > 1 && self.has_many_lists() {
             self.prefetcher.start(self.rows.flat(), ListPart::All, changed.iter().copied());
         }
         let mut encoding = Vec::new();

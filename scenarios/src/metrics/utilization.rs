@@ -1,5 +1,6 @@
 //! The share of the time for which each resource is busy.
 
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_verdict::bottleneck::Bottleneck;
 
@@ -8,25 +9,48 @@ const SATURATED_PERCENT: u64 = 90;
 /// Share of the time from which a resource can be the bottleneck, in percent.
 const BUSY_PERCENT: u64 = 50;
 
-/// The busy time of resources in one period. All samples list the same resources.
+/// The busy times in one sample. All samples list the same resources in the same order.
+#[derive(Debug, Default)]
+pub(crate) struct BusyTimes {
+    listed: usize,
+    /// The resources that were busy, each with its position in the list.
+    busy: Vec<(usize, Bottleneck, Span)>,
+}
+
+impl BusyTimes {
+    #[inline]
+    pub(crate) fn push(&mut self, resource: Bottleneck, time: Span) {
+        if !time.is_zero() {
+            self.busy.push((self.listed, resource, time));
+        }
+        self.listed += 1;
+    }
+}
+
+/// The busy time of resources in one period.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Utilization {
     sampled: Span,
-    busy: Vec<(Bottleneck, Span)>,
+    /// By position in the samples.
+    busy: SortedMap<usize, (Bottleneck, Span)>,
 }
 
 impl Utilization {
-    pub(crate) fn add(&mut self, sampled: Span, busy: &[(Bottleneck, Span)]) {
+    pub(crate) fn add(&mut self, sampled: Span, times: &BusyTimes) {
         self.sampled += sampled;
-        if self.busy.is_empty() {
-            return self.busy.extend(busy);
+        for &(position, resource, time) in &times.busy {
+            self.busy.entry(position).or_insert((resource, Span::ZERO)).1 += time;
         }
-        self.busy.iter_mut().zip(busy).for_each(|((_, total), (_, more))| *total += *more);
+    }
+
+    pub(crate) fn add_idle(&mut self, time: Span) {
+        self.sampled += time;
     }
 
     /// Returns the busiest of the resources that are busy for more than a share of the time.
     fn busiest(&self, percent: u64, is_wanted: fn(&Bottleneck) -> bool) -> Option<Bottleneck> {
-        let wanted = self.busy.iter().rev().filter(|(resource, _)| is_wanted(resource));
+        let totals = self.busy.iter().rev().map(|(_, total)| total);
+        let wanted = totals.filter(|(resource, _)| is_wanted(resource));
         let (resource, busy) = wanted.max_by_key(|(_, busy)| *busy)?;
         (*busy > self.sampled.scale(percent, 100)).then_some(*resource)
     }

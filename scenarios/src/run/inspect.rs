@@ -16,7 +16,7 @@ use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::{ColdSort, SortedMap, ascending};
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{ClusterFinding, Subject, Witness};
@@ -157,7 +157,8 @@ impl Inspector {
             let voters = membership.voters.len() as u16;
             (node, MembershipSize { voters, joint: membership.is_joint() })
         };
-        let workers = Vec::from_iter(cluster.current_workers());
+        let mut workers = Vec::with_capacity(cluster.layout.worker_machines().len());
+        workers.extend(cluster.current_workers());
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
@@ -325,7 +326,6 @@ fn runnable_tasks(
         |nodes: &[NodeId]| nodes.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
     let role_calm_since = |role| all_calm_since(&cluster.layout.nodes(role));
     let brokers_calm = all_calm_since(&brokers);
-    let coordinators_calm = role_calm_since(Role::Coordinator);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
         let machines =
@@ -366,7 +366,7 @@ fn runnable_tasks(
             }
             // A source may wait for an unresponsive broker or store, and any task may wait to
             // be started by a coordinator that is cut off.
-            let start = (!worker.is_running()).then_some(coordinators_calm);
+            let start = (!worker.is_running()).then(|| role_calm_since(Role::Coordinator));
             let healthy_since = match is_source.then_some(input_calm).max(start) {
                 Some(awaited) => calm_since_of(&node).max(awaited) + patience.max(keepalive),
                 None => calm_since_of(&node),
@@ -411,7 +411,9 @@ fn non_member_worker(cluster: &SimulatedCluster) -> Option<(Generation, NodeId)>
     let current = metadata
         .assignment()
         .filter(|assignment| assignment.goal_version == metadata.goal().version)?;
-    let members = ascending(metadata.supervisors().map(|supervisor| supervisor.machine));
+    // Supervisors are in the order of their machines.
+    let mut members = Vec::with_capacity(cluster.layout.worker_machines().len());
+    members.extend(metadata.supervisors().map(|supervisor| supervisor.machine));
     let is_member = |node: &NodeId| members.binary_search(&node.machine).is_ok();
     let workers = current.workers.iter().map(|(worker, _)| *worker);
     Some((current.generation, workers.into_iter().find(|node| !is_member(node))?))

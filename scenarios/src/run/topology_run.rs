@@ -123,7 +123,7 @@ impl TopologyRun {
         self.progress.on_skip(&self.cluster, skip);
         let rest_of_input =
             (Instant::ZERO + self.progress.input_duration).since(self.cluster.world.now());
-        self.resources.during_input.add(skip.length.min(rest_of_input), &[]);
+        self.resources.during_input.add_idle(skip.length.min(rest_of_input));
     }
 
     pub(super) fn drain_storage_events(&mut self) {

@@ -74,6 +74,9 @@ impl Oracle {
     /// Saves the tuples that are still in flight at the end of an epoch.
     pub(crate) fn save_in_flight(&mut self, scratch: &mut Scratch) {
         self.in_flight.clear();
+        if scratch.channels.iter().all(|channel| channel.next == channel.sent.len()) {
+            return;
+        }
         let Oracle { dataflow, in_flight: carried, .. } = self;
         for component in dataflow.topology.components() {
             for (index, _) in (0..).zip(component.tasks()) {

@@ -4,12 +4,13 @@ use stormglass_api::ids::TaskId;
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::{Phase, Role};
 use stormglass_sim::machine::Device;
+use stormglass_sim::node::MachineId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::metrics::LoadSampler;
-use crate::metrics::utilization::Utilization;
+use crate::metrics::utilization::{BusyTimes, Utilization};
 use crate::outcome::ResourceFacts;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
@@ -66,31 +67,27 @@ struct WorkTotals {
 }
 
 impl WorkTotals {
-    fn new(cluster: &SimulatedCluster) -> Self {
+    /// Updates the totals. Returns the time for which tasks and stores were busy meanwhile.
+    fn advance(&mut self, cluster: &SimulatedCluster) -> BusyTimes {
         let SimulatedCluster { world, layout, setup, .. } = cluster;
-        let busy_nanos = |task| world.watcher().metrics.useful.busy_time(TaskId(task)).as_nanos();
-        let store = layout.node(Role::Store, 1).and_then(|node| world.process(node));
-        let stores = layout.machines_of(Role::Store).into_iter();
-        WorkTotals {
-            task_nanos: (1..=setup.topology.tasks()).map(busy_nanos).collect(),
-            store_requests: if let Some(Node::Store(store)) = store { store.requests() } else { 0 },
-            store_bytes: stores.filter_map(|store| world.usage(store)).map(|used| used.disk).sum(),
+        let (metrics, mut busy) = (&world.watcher().metrics, BusyTimes::default());
+        let increase =
+            |total: &mut u64, new: u64| new.saturating_sub(std::mem::replace(total, new));
+        self.task_nanos.resize(setup.topology.tasks().into(), 0);
+        for (task, total) in (1..=u16::MAX).map(TaskId).zip(&mut self.task_nanos) {
+            let nanos = increase(total, metrics.useful.busy_time(task).as_nanos());
+            busy.push(Bottleneck::Task(task), Span::nanos(nanos));
         }
-    }
-
-    /// Returns the time for which tasks and stores were busy since the previous sample.
-    fn busy_since(&self, before: &Self, cluster: &SimulatedCluster) -> Vec<(Bottleneck, Span)> {
-        let earlier = before.task_nanos.iter().copied().chain(std::iter::repeat(0));
-        let times = self.task_nanos.iter().zip(earlier).map(|(now, then)| now.saturating_sub(then));
-        let tasks = (1..=u16::MAX).map(|task| Bottleneck::Task(TaskId(task)));
-        let mut busy = Vec::from_iter(tasks.zip(times.map(Span::nanos)));
-        if let Some(objects) = cluster.setup.scenario.store.objects {
-            let requests = self.store_requests.saturating_sub(before.store_requests);
-            busy.push((Bottleneck::StoreRequests, objects.requests.time_for(requests)));
+        if let Some(objects) = setup.scenario.store.objects {
+            let store = layout.node(Role::Store, 1).and_then(|node| world.process(node));
+            let total = if let Some(Node::Store(store)) = store { store.requests() } else { 0 };
+            let requests = increase(&mut self.store_requests, total);
+            busy.push(Bottleneck::StoreRequests, objects.requests.time_for(requests));
         }
-        let is_transferring = self.store_bytes > before.store_bytes
-            && cluster.world.watcher().metrics.has_expired_checkpoints();
-        busy.push((Bottleneck::StateTransfer, RESOURCE_INTERVAL * u64::from(is_transferring)));
+        let stores = layout.iter_nodes(Role::Store).filter_map(|store| world.usage(store.machine));
+        let bytes = increase(&mut self.store_bytes, stores.map(|used| used.disk).sum());
+        let is_transferring = bytes > 0 && metrics.has_expired_checkpoints();
+        busy.push(Bottleneck::StateTransfer, RESOURCE_INTERVAL * u64::from(is_transferring));
         busy
     }
 }
@@ -106,8 +103,7 @@ impl ResourceSampler {
         if now < self.sampled_at + RESOURCE_INTERVAL || progress.complete_at.is_some() {
             return;
         }
-        let totals = WorkTotals::new(cluster);
-        let mut busy = totals.busy_since(&self.totals, cluster);
+        let mut busy = self.totals.advance(cluster);
         add_machines(&mut busy, cluster);
         if now <= Instant::ZERO + progress.input_duration {
             self.during_input.add(RESOURCE_INTERVAL, &busy);
@@ -125,7 +121,7 @@ impl ResourceSampler {
         } else {
             self.since_progress.add(RESOURCE_INTERVAL, &busy);
         }
-        (self.sampled_at, self.totals) = (now, totals);
+        self.sampled_at = now;
     }
 }
 
@@ -135,20 +131,21 @@ fn is_starting(cluster: &SimulatedCluster) -> bool {
 }
 
 /// Adds all devices and services. Those that work now count as busy since the last sample.
-fn add_machines(busy: &mut Vec<(Bottleneck, Span)>, cluster: &SimulatedCluster) {
+fn add_machines(busy: &mut BusyTimes, cluster: &SimulatedCluster) {
     let SimulatedCluster { world, layout, .. } = cluster;
-    let workers = layout.machines_of(Role::Worker);
-    busy.reserve(world.machine_count() * (Device::ALL.len() + 1));
+    let workers = layout.worker_machines();
     for machine in layout.machines().chain(layout.shared_machines()) {
         let node = ClusterLayout::service(machine);
         // Deployments that time out go to the workers in turn, so the first stands for all.
-        let stands_for_all = workers.first() == Some(&machine) && is_starting(cluster);
-        let machines = if stands_for_all { &workers[..] } else { std::slice::from_ref(&machine) };
+        let stands_for_all = machine.0 == workers.start && is_starting(cluster);
         for device in Device::ALL {
-            let is_busy = machines.iter().any(|machine| world.is_busy(*machine, device));
-            busy.push((Bottleneck::Device(node, device), RESOURCE_INTERVAL * u64::from(is_busy)));
+            let is_busy = match stands_for_all {
+                true => workers.clone().any(|worker| world.is_busy(MachineId(worker), device)),
+                false => world.is_busy(machine, device),
+            };
+            busy.push(Bottleneck::Device(node, device), RESOURCE_INTERVAL * u64::from(is_busy));
         }
-        let is_serving = world.is_working(machine) && !workers.contains(&machine);
-        busy.push((Bottleneck::Service(node), RESOURCE_INTERVAL * u64::from(is_serving)));
+        let is_serving = !workers.contains(&machine.0) && world.is_working(machine);
+        busy.push(Bottleneck::Service(node), RESOURCE_INTERVAL * u64::from(is_serving));
     }
 }
