@@ -72,6 +72,7 @@ pub trait RecordingHost: BoltContext {
 pub struct Recorder {
     sample: KeySample,
     is_keyed: bool,
+    has_state: bool,
     /// The hash of the first key, which is audited so that no operator with few keys is left out.
     first_hash: Option<i32>,
     /// Number of tuples so far, by which a bolt without keys is sampled.
@@ -120,6 +121,7 @@ impl Recorder {
         Some(Box::new(Recorder {
             sample: if needs_all_tuples { KeySample::All } else { sample },
             is_keyed,
+            has_state: component.has_state(),
             first_hash: None,
             tuples: 0,
             has_reported: false,
@@ -233,6 +235,24 @@ impl Recorder {
         timer: Option<&Timer<'_>>,
         run: impl FnOnce(&mut dyn BoltContext) -> Outcome,
     ) -> Outcome {
+        if self.has_state {
+            self.record_with_state(host, timer, run)?;
+        } else {
+            let effects = &mut call_of(&mut self.last_call).effects;
+            run(&mut RecordingContext { inner: &mut *host, effects })?;
+        }
+        self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
+        report(&mut self.last_call, host);
+        Ok(())
+    }
+
+    /// Records the effects of a call, and the facts about its key's state before and after it.
+    fn record_with_state(
+        &mut self,
+        host: &mut dyn RecordingHost,
+        timer: Option<&Timer<'_>>,
+        run: impl FnOnce(&mut dyn BoltContext) -> Outcome,
+    ) -> Outcome {
         let call = call_of(&mut self.last_call);
         let is_own = |known: &AuditedKey| *known.values() == call.key[..];
         let is_unsaved =
@@ -258,8 +278,6 @@ impl Recorder {
             take_key(&mut self.unsaved, &call.key);
         }
         self.is_last_unsaved = call.has_state;
-        self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
-        report(&mut self.last_call, host);
         Ok(())
     }
 

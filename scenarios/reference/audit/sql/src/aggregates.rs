@@ -159,8 +159,8 @@ impl Group {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Summary {
     rows: i64,
-    /// By call: the number of values, and the best one for `MIN` or `MAX`.
-    by_call: smallvec::SmallVec<[(i64, Value); 2]>,
+    /// By call: its result, if it is covered.
+    results: smallvec::SmallVec<[Value; 2]>,
 }
 
 /// Returns the argument of a call, unless its filter rejects the row.
@@ -182,41 +182,41 @@ impl Summary {
     }
 
     pub(crate) fn add(&mut self, calls: Calls<'_>, row: &[Value]) -> Outcome {
-        self.count(calls, 1);
-        for (at, call) in calls.list.iter().enumerate().filter(|(_, call)| Summary::covers(call)) {
-            if let Some(argument) = argument_of(call, row)?.filter(|it| it.value != Value::Null) {
-                self.add_values(at, call, 1, &argument.value);
+        if self.rows == 0 {
+            self.results = calls.list.iter().map(Summary::empty_result).collect();
+        }
+        self.rows += 1;
+        Summary::add_to(&mut self.results, calls.list, row)
+    }
+
+    pub(crate) fn empty_result(call: &AggregateCall) -> Value {
+        if is_extreme(call) { Value::Null } else { Value::Int(0) }
+    }
+
+    /// Adds a row to the results of the covered calls.
+    pub(crate) fn add_to(results: &mut [Value], calls: &[AggregateCall], row: &[Value]) -> Outcome {
+        for (call, result) in calls.iter().zip(results).filter(|(call, _)| Summary::covers(call)) {
+            match argument_of(call, row)?.as_ref().map(|argument| &argument.value) {
+                None | Some(Value::Null) => {}
+                Some(value) if is_extreme(call) => Summary::merge(call, result, value),
+                Some(_) => Summary::merge(call, result, &Value::Int(1)),
             }
         }
         Ok(())
     }
 
-    pub(crate) fn merge(&mut self, calls: Calls<'_>, other: &Summary) {
-        self.count(calls, other.rows);
-        for (at, (count, best)) in other.by_call.iter().enumerate().filter(|(_, it)| it.0 > 0) {
-            self.add_values(at, &calls.list[at], *count, best);
-        }
-    }
-
-    fn count(&mut self, calls: Calls<'_>, rows: i64) {
-        if self.rows == 0 {
-            self.by_call = calls.list.iter().map(|_| (0, Value::Null)).collect();
-        }
-        self.rows += rows;
-    }
-
-    /// Adds a number of values to a call, of which `value` is the best.
-    fn add_values(&mut self, at: usize, call: &AggregateCall, number: i64, value: &Value) {
-        let (count, best) = &mut self.by_call[at];
-        let is_best = match call.function {
-            Aggregate::Count => false,
-            _ if *count == 0 => true,
-            Aggregate::Minimum => cast::compare(value, best, call.args[0].ty).is_lt(),
-            _ => cast::compare(value, best, call.args[0].ty).is_gt(),
+    /// Adds the result of a covered call over other rows.
+    #[inline(always)]
+    pub(crate) fn merge(call: &AggregateCall, result: &mut Value, other: &Value) {
+        let is_better = match (call.function, &mut *result, other) {
+            (Aggregate::Count, Value::Int(count), Value::Int(more)) => return *count += more,
+            (_, _, Value::Null) => false,
+            (_, Value::Null, _) => true,
+            (Aggregate::Minimum, best, _) => cast::compare(other, best, call.args[0].ty).is_lt(),
+            (_, best, _) => cast::compare(other, best, call.args[0].ty).is_gt(),
         };
-        *count += number;
-        if is_best {
-            best.clone_from(value);
+        if is_better {
+            result.clone_from(other);
         }
     }
 }
@@ -227,11 +227,11 @@ impl Group {
         self.rows += weight * rows.rows;
         self.prepare(calls);
         let pairs = calls.list.iter().zip(&mut self.arguments);
-        for ((call, arguments), (count, best)) in pairs.zip(&rows.by_call) {
+        for ((call, arguments), result) in pairs.zip(&rows.results) {
             if is_extreme(call) {
-                let argument = Typed { value: best.clone(), ty: call.args[0].ty };
+                let argument = Typed { value: result.clone(), ty: call.args[0].ty };
                 arguments.add(Update::lasting(call, argument, weight))?;
-            } else {
+            } else if let Value::Int(count) = result {
                 arguments.count += weight * count;
             }
         }

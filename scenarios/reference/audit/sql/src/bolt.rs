@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, rows_equal};
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
     AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
@@ -49,6 +49,7 @@ models! {
     GroupAggregate => groups::UpdatingGroup,
     SliceAggregate if settings.slicing.windows.size == settings.slicing.windows.step
         => windows::Tumbling,
+    SliceAggregate if windows::hopping::is_short(settings) => windows::hopping::ShortHop,
     SliceAggregate => windows::Overlapping,
     ClockAggregate => windows::clock::Arrivals,
     SessionWindows => windows::sessions::OpenSessions,
@@ -100,7 +101,8 @@ impl Specification for BoltSpecification {
                 // A change that must pass as it is, and did, needs no copy.
                 if matches!(operator.kind, SqlOperator::PassThrough(_))
                     && (operator.batch.is_none() && operator.ttl.is_none() && probe.is_none())
-                    && intermediate_changes(effects).eq([(change, row)])
+                    && effects.intermediate().len() == 1
+                    && effects.intermediate().all(|passed| rows_equal(passed, tuple.values))
                 {
                     check_chain(&mut cx.chain, types, cx.rules)?;
                     return step.check_late_reports(&[]);

@@ -1,5 +1,5 @@
 //! Aggregates over fixed windows in event time. Other windows follow the [`clock`], or are
-//! [`sessions`].
+//! [`sessions`]. Short [`hopping`] windows of counts and extremes need no rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
+use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::Due;
 use stormglass_sql_functions::datetime::zone::window_deadline;
@@ -23,10 +24,8 @@ use crate::groups::{LiveRows, TrackedGroup};
 use crate::model::{Expectation, Incoming, Model};
 
 pub(crate) mod clock;
+pub(crate) mod hopping;
 pub(crate) mod sessions;
-
-/// Number of summaries up to which a window merges them anew, and keeps nothing for the next.
-const MAX_MERGED: usize = 16;
 
 /// Returns the end of the first window of an input row.
 fn first_end(aggregate: &SliceAggregate, row: &[Value]) -> i64 {
@@ -53,7 +52,17 @@ fn window_start(aggregate: &SliceAggregate, end: i64) -> i64 {
     if is_cumulative { (end - 1 - offset).div_euclid(size) * size + offset } else { end - size }
 }
 
-fn output_row(aggregate: &SliceAggregate, key: &[Value], end: i64, results: Vec<Value>) -> Row {
+/// Returns the end of the first open window of a slice. Reports the input if it has missed any.
+fn first_open_end(aggregate: &SliceAggregate, slice: i64, cx: &mut Expectation<'_>) -> Option<i64> {
+    if !cx.report_if_late(closes(aggregate, slice), 0) {
+        return Some(slice);
+    }
+    let ends = (1..).map(|steps| slice + steps * aggregate.slicing.windows.step);
+    let mut ends = ends.take_while(|end| window_start(aggregate, *end) < slice);
+    ends.find(|end| closes(aggregate, *end) > cx.watermark)
+}
+
+fn output_row(aggregate: &SliceAggregate, key: &[Value], end: i64, results: impl IntoIterator<Item = Value>) -> Row {
     let mut partition = key.iter().cloned();
     let grouping = aggregate.slicing.key_bounds.iter().map(|bound| match bound {
         Some(Bound::Start) => window_start(aggregate, end).into(),
@@ -118,6 +127,27 @@ impl Model for Tumbling {
     }
 }
 
+/// A model of overlapping windows. A slice has the inputs with the same first window.
+trait Sliced: Model<Settings = SliceAggregate> {
+    /// Returns the ends of the slices that have an open window, in ascending order.
+    fn ends(&self) -> impl DoubleEndedIterator<Item = i64>;
+}
+
+hard_inputs! {
+    "overlapping windows", new: Incoming<'_, impl Sliced>;
+    "null key" => new.has_null_key();
+    "null value" => new.has_null_value();
+    "retraction" => new.retracts();
+    "closed window" => new.first_closing() < new.watermark;
+    "window that closes at the watermark" => new.first_closing() == new.watermark;
+    "slice of an emitted and an open window" =>
+        new.first_closing() <= new.watermark && new.kept.ends().any(|end| end == new.first_end());
+    "slice before all others" => new.kept.ends().next().is_some_and(|end| new.first_end() < end);
+    "row after an empty slice" => new.kept.ends().next_back().is_some_and(|end| {
+        new.first_end() > end.saturating_add(new.settings.slicing.windows.step)
+    });
+}
+
 /// Hopping or cumulating windows: one window moves over the rows, which enter and leave it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Overlapping {
@@ -164,22 +194,6 @@ impl MovingWindow {
 }
 
 impl Overlapping {
-    /// Returns the aggregate of the inputs up to `end`, if these are a few summaries.
-    fn merged_until(&self, calls: Calls<'_>, end: i64) -> Outcome<Option<Group>> {
-        if self.window.is_some() || self.inputs.len() > MAX_MERGED {
-            return Ok(None);
-        }
-        let (mut all, mut group) = (Summary::default(), Group::default());
-        for (_, inputs) in self.inputs.range(..=end) {
-            match &inputs.summary {
-                Some(summary) if inputs.changes.is_empty() => all.merge(calls, summary),
-                _ => return Ok(None),
-            }
-        }
-        group.add_summary(calls, &all, 1)?;
-        Ok(Some(group))
-    }
-
     fn window_until(&mut self, calls: Calls<'_>, end: i64) -> Outcome<&Group> {
         self.window.take_if(|window| window.end >= end);
         let window =
@@ -222,23 +236,19 @@ impl Overlapping {
     }
 }
 
+impl Sliced for Overlapping {
+    fn ends(&self) -> impl DoubleEndedIterator<Item = i64> {
+        self.inputs.keys().copied()
+    }
+}
+
 impl Model for Overlapping {
     type Settings = SliceAggregate;
 
-    hard_inputs! {
-        "overlapping windows", new: Incoming<'_, Self>;
-        "null key" => new.has_null_key();
-        "null value" => new.has_null_value();
-        "retraction" => new.retracts();
-        "closed window" => new.first_closing() < new.watermark;
-        "window that closes at the watermark" => new.first_closing() == new.watermark;
-        "slice of an emitted and an open window" =>
-            new.first_closing() <= new.watermark && new.kept.inputs.contains_key(&new.first_end());
-        "slice before all others" =>
-            new.kept.inputs.keys().next().is_some_and(|end| new.first_end() < *end);
-        "row after an empty slice" => new.kept.inputs.keys().next_back().is_some_and(|end| {
-            new.first_end() > end.saturating_add(new.settings.slicing.windows.step)
-        });
+    const HARD_INPUTS: &[HardInput] = HARD_INPUTS;
+
+    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe) {
+        note_hard_inputs(new, probe);
     }
 
     fn on_change(
@@ -248,12 +258,7 @@ impl Model for Overlapping {
         cx: &mut Expectation<'_>,
     ) -> Outcome {
         let first = first_end(aggregate, input.row);
-        cx.report_if_late(closes(aggregate, first), 0);
-        let ends = (0..).map(|steps| first + steps * aggregate.slicing.windows.step);
-        let mut ends = ends.take_while(|end| window_start(aggregate, *end) < first);
-        let Some(open) = ends.find(|end| closes(aggregate, *end) > cx.watermark) else {
-            return Ok(());
-        };
+        let Some(open) = first_open_end(aggregate, first, cx) else { return Ok(()) };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
         let (calls, moving) = (Calls::from(&aggregate.calls), moving_calls(aggregate));
         let mut window = self.window.as_mut().filter(|window| first <= window.end);
@@ -274,11 +279,7 @@ impl Model for Overlapping {
     fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
         let (calls, shape) = (moving_calls(aggregate), aggregate.slicing.windows);
         while let Some(end) = self.next_end.filter(|end| closes(aggregate, *end) <= cx.watermark) {
-            let merged = self.merged_until(calls, end)?;
-            let group = match &merged {
-                Some(group) => group,
-                None => self.window_until(calls, end)?,
-            };
+            let group = self.window_until(calls, end)?;
             if group.rows != 0 {
                 // Flink adds partial sums, in an order that it does not define.
                 let observed = cx.next_observed().get(aggregate.slicing.key_bounds.len()..);

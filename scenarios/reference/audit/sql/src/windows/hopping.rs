@@ -1,0 +1,105 @@
+//! Counts and extremes of inserts, over hopping windows with few slices.
+
+use smallvec::SmallVec;
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::{Value, remove_values};
+use stormglass_audit::hard_input::{HardInput, HardInputProbe};
+use stormglass_audit::specification::Due;
+use stormglass_sql_functions::cast;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::window::slices::SliceAggregate;
+
+use super::{Sliced, closes, first_end, first_open_end, note_hard_inputs, output_row, window_start};
+use crate::aggregates::Summary;
+use crate::model::{Expectation, Incoming, Model};
+
+/// Number of slices up to which each window merges them anew.
+const MAX_MERGED: i64 = 32;
+
+/// Whether [`ShortHop`] is a model of an operator.
+pub(crate) fn is_short(SliceAggregate { slicing, calls }: &SliceAggregate) -> bool {
+    !slicing.windows.is_cumulative
+        && slicing.windows.size / slicing.windows.step <= MAX_MERGED
+        && !calls.has_retractions
+        && calls.calls.iter().all(Summary::covers)
+}
+
+/// The slices that have an open window. They lie in one block of memory, because each window reads
+/// them and each checkpoint copies them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ShortHop {
+    /// Ascending.
+    ends: SmallVec<[i64; 16]>,
+    /// For each end: the result of each call over that slice.
+    results: Vec<Value>,
+    next_end: Option<i64>,
+}
+
+impl ShortHop {
+    fn slices_until(&self, time: i64) -> usize {
+        self.ends.partition_point(|end| *end <= time)
+    }
+}
+
+impl Sliced for ShortHop {
+    fn ends(&self) -> impl DoubleEndedIterator<Item = i64> {
+        self.ends.iter().copied()
+    }
+}
+
+impl Model for ShortHop {
+    type Settings = SliceAggregate;
+
+    /// The general model of overlapping windows declares them.
+    const HARD_INPUTS: &[HardInput] = &[];
+
+    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe) {
+        note_hard_inputs(new, probe);
+    }
+
+    fn on_change(&mut self, aggregate: &SliceAggregate, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome {
+        let (calls, end) = (&aggregate.calls.calls[..], first_end(aggregate, input.row));
+        let Some(open) = first_open_end(aggregate, end, cx) else { return Ok(()) };
+        self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
+        let slice = self.ends.binary_search(&end).unwrap_or_else(|slice| {
+            let at = slice * calls.len();
+            self.ends.insert(slice, end);
+            self.results.splice(at..at, calls.iter().map(Summary::empty_result));
+            slice
+        });
+        Summary::add_to(&mut self.results[slice * calls.len()..], calls, input.row)
+    }
+
+    fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
+        let (calls, mut closed) = (&aggregate.calls.calls[..], 0);
+        while let Some(end) = self.next_end.filter(|end| closes(aggregate, *end) <= cx.watermark) {
+            let (slices, observed) = (closed..self.slices_until(end), cx.next_observed());
+            let results = calls.iter().enumerate().map(|(at, call)| {
+                let mut result = Summary::empty_result(call);
+                for slice in slices.clone() {
+                    Summary::merge(call, &mut result, &self.results[slice * calls.len() + at]);
+                }
+                // Zero has two signs.
+                let observed = observed.get(aggregate.slicing.key_bounds.len() + at);
+                let tie = observed.filter(|value| cast::compare(&result, value, call.ty).is_eq());
+                tie.cloned().unwrap_or(result)
+            });
+            cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
+            let next = end + aggregate.slicing.windows.step;
+            closed = self.slices_until(window_start(aggregate, next));
+            self.next_end = self.ends.get(closed).map(|first| next.max(*first));
+        }
+        self.ends.drain(..closed);
+        remove_values(&mut self.results, 0..closed * calls.len());
+        Ok(())
+    }
+
+    fn due(&self, aggregate: &SliceAggregate) -> Option<Due> {
+        self.next_end.map(|end| Due::Watermark(closes(aggregate, end)))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+}
