@@ -379,8 +379,31 @@ pub fn fine_times(text: &str) -> impl Iterator<Item = (i64, &str)> {
     })
 }
 
+/// Parses a timestamp whose numbers have their usual places. It does not use [`scan_timestamp`],
+/// because the reference of a query checks that function with this one.
+fn parse_padded_timestamp(text: &[u8]) -> Option<i64> {
+    let number = |digits: &[u8]| {
+        let digit = |byte: &u8| byte.is_ascii_digit().then(|| i64::from(byte - b'0'));
+        digits.iter().try_fold(0, |number, byte| Some(number * 10 + digit(byte)?))
+    };
+    let (head, millis) = match text.split_first_chunk::<19>()? {
+        (head, []) => (head, 0),
+        (head, &[b'.', a, b, c]) => (head, number(&[a, b, c])?),
+        _ => return None,
+    };
+    let pair = |at: usize| number(&head[at..at + 2]);
+    let days = days_from_civil(number(&head[..4])?, pair(5)? as i8, pair(8)? as i8)?;
+    let (hour, minute, second) = (pair(11)?, pair(14)?, pair(17)?);
+    let has_separators = [4, 7, 10, 13, 16].map(|at| head[at]) == *b"-- ::";
+    (has_separators && hour < 24 && minute < 60 && second < 60)
+        .then_some(days * DAY + ((hour * 60 + minute) * 60 + second) * 1_000 + millis)
+}
+
 /// Parses a timestamp such as `2026-01-31 10:00:00.123`, or a date alone.
 pub fn parse_timestamp(text: &str) -> Option<i64> {
+    if let Some(time) = parse_padded_timestamp(text.as_bytes()) {
+        return Some(time);
+    }
     let text = text.trim();
     let (date, time) = split(text, b' ').unwrap_or((text, "00:00:00"));
     Some(parse_date(date)? * DAY + parse_time(time)?)

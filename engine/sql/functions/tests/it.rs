@@ -137,6 +137,15 @@ proptest! {
     }
 
     #[test]
+    fn a_timestamp_is_the_same_with_its_numbers_in_other_places(
+        date in "[0-9]{4}-[01][0-9]-[0-3][0-9]",
+        time in "[ T][0-2][0-9]:[0-6][0-9][:.][0-6][0-9x]([.][0-9]{2,4})?",
+    ) {
+        let parse = |indent| datetime::parse_timestamp(&format!("{indent}{date}{time}"));
+        prop_assert_eq!(parse(""), parse(" "));
+    }
+
+    #[test]
     fn a_memo_changes_no_result(
         rows in prop::collection::vec(prop::array::uniform2(118_i32..132), 12),
         second in 0_usize..2,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use stormglass_api::component::{ComponentError, Outcome};
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_sql_syntax::TextRange;
 
 /// Maximum number of values that are tried one by one. Above it, only their bounds count.
@@ -100,6 +100,11 @@ pub(crate) struct Pick {
     pub(crate) tie: u64,
     pub(crate) position: usize,
     pub(crate) by_row: Vec<Value>,
+}
+
+/// Returns a hash of values that need not lie in one row.
+pub(crate) fn hash_values<'a>(values: impl Iterator<Item = &'a Value>) -> u64 {
+    values.fold(0, |hash: u64, value| hash.rotate_left(5) ^ fingerprint(std::slice::from_ref(value)))
 }
 
 /// Whether the order of [`Value`] is that of SQL for this kind of value.

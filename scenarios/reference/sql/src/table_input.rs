@@ -8,6 +8,7 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{ReadPartition, SourceKind, Topology};
 use stormglass_api::value::Value;
+use stormglass_sql_formats::DecodedRows;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ColumnOrigin;
 use stormglass_sql_functions::environment::FixedEnvironment;
@@ -19,8 +20,8 @@ pub struct TableInput {
     pub in_order: bool,
     /// The indexes of the changes that may have had no effect.
     pub uncertain: BTreeSet<usize>,
-    /// A copy of the table that reads all stored columns, made for the first record.
-    pub unpruned: Option<Table>,
+    /// Made for the first record.
+    pub decoder: Option<RecordDecoder>,
 }
 
 #[derive(Clone, Debug)]
@@ -125,9 +126,10 @@ impl TableInput {
         position: Root,
         step: Option<u64>,
     ) -> Outcome {
-        let (rows, partition) = (self.decode(table, record, position)?, position.partition());
-        let change = |(kind, row)| InputChange { kind, row, partition, step };
-        self.changes.extend(rows.into_iter().map(change));
+        let decoder = self.decoder.get_or_insert_with(|| RecordDecoder::new(table));
+        decoder.decode(table, record, position)?;
+        let change = |(kind, row)| InputChange { kind, row, partition: position.partition(), step };
+        self.changes.extend(decoder.rows.drain(..).map(change));
         Ok(())
     }
 
@@ -147,42 +149,54 @@ impl TableInput {
         }
         Ok(())
     }
+}
 
-    /// Also decodes the values that the plan does not read, so that a wrongly pruned column gives
-    /// other rows. They stay null if they are invalid, which does not fail the job.
-    fn decode(
-        &mut self,
-        table: &Table,
-        record: &Record,
-        position: Root,
-    ) -> Outcome<Vec<(RowKind, Vec<Value>)>> {
-        let rows_in = |table: &Table| {
-            let mut rows = Vec::new();
-            table.decode(record, position, &FixedEnvironment, &mut rows).map(|()| rows)
-        };
+/// Also decodes the values that the plan does not read, so that a wrongly pruned column gives other
+/// rows. They stay null if they are invalid, which does not fail the job.
+#[derive(Clone, Debug)]
+pub struct RecordDecoder {
+    /// The stored columns that the plan does not read.
+    pruned: Vec<usize>,
+    /// If there are any: a copy of the table that reads all stored columns.
+    unpruned: Option<Table>,
+    /// Whether the rows of that copy have all values of the plan's rows.
+    is_copy_enough: bool,
+    /// The rows of the last record.
+    rows: DecodedRows,
+}
+
+impl RecordDecoder {
+    fn new(table: &Table) -> RecordDecoder {
         let width = table.columns.len();
         let is_pruned = |at: &usize| !table.used[*at] && table.computed[*at].is_none();
-        if !(0..width).any(|at| is_pruned(&at)) {
-            return rows_in(table);
-        }
-        let unpruned = self.unpruned.get_or_insert_with(|| {
+        let pruned = Vec::from_iter((0..width).filter(is_pruned));
+        let unpruned = (!pruned.is_empty()).then(|| {
             let mut copy = table.clone();
             copy.set_used_columns(table.computed.iter().map(Option::is_none).collect());
             copy
         });
-        let Ok(full_rows) = rows_in(unpruned) else { return rows_in(table) };
-        if table.has_plain_records()
+        let is_copy_enough = table.has_plain_records()
             && !table.ignores_errors()
-            && (0..width).all(|at| unpruned.used[at] || !table.used[at])
-        {
-            return Ok(full_rows);
+            && unpruned.iter().all(|copy| (0..width).all(|at| copy.used[at] || !table.used[at]));
+        RecordDecoder { pruned, unpruned, is_copy_enough, rows: Vec::new() }
+    }
+
+    fn decode(&mut self, table: &Table, record: &Record, position: Root) -> Outcome {
+        let decode = |table: &Table, rows: &mut DecodedRows| {
+            table.decode(record, position, &FixedEnvironment, rows)
+        };
+        if self.unpruned.as_ref().is_none_or(|copy| decode(copy, &mut self.rows).is_err()) {
+            return decode(table, &mut self.rows);
+        } else if self.is_copy_enough {
+            return Ok(());
         }
-        let mut rows = rows_in(table)?;
-        if full_rows.len() == rows.len() {
-            for ((_, row), (_, full)) in rows.iter_mut().zip(full_rows) {
-                (0..width).filter(is_pruned).for_each(|at| row[at] = full[at].clone());
+        let full_rows = std::mem::take(&mut self.rows);
+        decode(table, &mut self.rows)?;
+        if full_rows.len() == self.rows.len() {
+            for ((_, row), (_, full)) in self.rows.iter_mut().zip(full_rows) {
+                self.pruned.iter().for_each(|at| row[*at] = full[*at].clone());
             }
         }
-        Ok(rows)
+        Ok(())
     }
 }

@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use hashbrown::HashTable;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
-use crate::cell::{Cell, Pick, Possible};
+use crate::cell::{Cell, Pick, Possible, hash_values};
 
 pub(super) struct FoundRows<'a> {
     /// Distinct and sorted.
     rows: &'a [&'a Vec<Value>],
+    /// Their indexes.
+    by_hash: HashTable<usize>,
     types: &'a [SqlType],
     /// For each list of columns that was searched: the rows in the order of these columns.
     orders: BTreeMap<Vec<usize>, Rc<[usize]>>,
@@ -44,12 +47,18 @@ fn unformatted(value: &Value, ty: SqlType) -> Option<Value> {
 
 impl<'a> FoundRows<'a> {
     pub(super) fn new(rows: &'a [&'a Vec<Value>], types: &'a [SqlType]) -> Self {
-        FoundRows { rows, types, orders: BTreeMap::new() }
+        let hash = |at: &usize| hash_values(rows[*at].iter());
+        let mut by_hash = HashTable::with_capacity(rows.len());
+        for at in 0..rows.len() {
+            by_hash.insert_unique(hash(&at), at, hash);
+        }
+        FoundRows { rows, by_hash, types, orders: BTreeMap::new() }
     }
 
     /// Returns the row that equals cells that are all exact.
     pub(super) fn position(&self, cells: &[Cell]) -> Option<usize> {
-        self.rows.binary_search_by(|row| row.iter().cmp(cells.iter().filter_map(Cell::exact))).ok()
+        let values = || cells.iter().filter_map(Cell::exact);
+        self.by_hash.find(hash_values(values()), |at| self.rows[*at].iter().eq(values())).copied()
     }
 
     pub(super) fn has(&mut self, cells: &[Cell]) -> bool {

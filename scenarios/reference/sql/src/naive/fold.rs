@@ -95,6 +95,10 @@ impl Aggregator {
             _ => return None,
         };
         let (column, literal) = (self.argument.as_column(), self.argument.as_literal());
+        if better.is_none() && literal.is_some_and(|value| *value != Value::Null) {
+            let count = Cell::Exact(Value::Int(lines.len() as i64));
+            return lines.iter().all(Line::is_certain).then_some(count);
+        }
         let (mut count, mut extreme) = (0_i64, None::<&Value>);
         for line in lines {
             let value = column.map_or(literal, |at| line.cells[at].exact());

@@ -293,10 +293,8 @@ impl Grouping<'_> {
         for Part { mut lines, mixed } in partition(lines, &key) {
             let of_lines = |lines: &[Line]| {
                 let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
-                let keys = distinct_keys(lines, mixed.as_ref(), &key);
-                Vec::from_iter(
-                    keys.into_iter().map(|key| self.group_line(set, &filled, key, &results)),
-                )
+                let (keys, filled) = (distinct_keys(lines, mixed.as_ref(), &key), &filled);
+                keys.into_iter().map(move |key| self.group_line(set, filled, key, &results))
             };
             let Some(windows) = windows else {
                 groups.extend(of_lines(&lines));

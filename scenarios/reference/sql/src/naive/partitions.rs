@@ -1,11 +1,11 @@
 //! Groups lines by keys that can be open.
 
 use hashbrown::HashTable;
-use stormglass_api::value::fingerprint;
+use stormglass_api::value::{prefetch, prefetch_values};
 use stormglass_sql_functions::types::SqlType;
 
 use super::order::SortColumn;
-use crate::cell::{Cell, Origin, combinations};
+use crate::cell::{Cell, Origin, combinations, hash_values};
 use crate::line::Line;
 
 /// Lines that share no key with those of other parts.
@@ -37,10 +37,7 @@ pub(super) fn by_equal_cells(
         let cells = &lines[number as usize].cells;
         columns.iter().map(move |at| &cells[*at])
     };
-    let hash = |number: u32| {
-        let parts = key(number).filter_map(Cell::exact).map(std::slice::from_ref).map(fingerprint);
-        parts.fold(0, |hash: u64, part| hash.rotate_left(5) ^ part)
-    };
+    let hash = |number: u32| hash_values(key(number).filter_map(Cell::exact));
     let (mut exact, mut groups) = (HashTable::<Vec<u32>>::new(), Vec::new());
     for number in 0..lines.len() as u32 {
         if key(number).any(|cell| cell.exact().is_none()) {
@@ -57,9 +54,12 @@ pub(super) fn by_equal_cells(
     groups.dedup_by(|later, first| {
         key(later[0]).eq(key(first[0])).then(|| first.append(later)).is_some()
     });
-    groups
-        .into_iter()
-        .map(move |group| group.iter().map(|at| std::mem::take(&mut lines[*at as usize])).collect())
+    groups.into_iter().map(move |group| {
+        // The lines of a group lie far apart, and so do their cells.
+        group.iter().for_each(|at| prefetch(&raw const lines[*at as usize]));
+        let members = group.iter().map(|at| std::mem::take(&mut lines[*at as usize]));
+        members.inspect(|line| prefetch_values(&line.cells)).collect()
+    })
 }
 
 /// Separates the lines whose ranges in a column do not overlap.

@@ -36,8 +36,8 @@ pub(super) struct TableReader<'a> {
     uncertain: &'a BTreeSet<usize>,
     /// The place of the table's name in the query.
     location: &'a TextRange,
-    /// Per column: the cell that replaces its decoded value.
-    replaced: Vec<Option<Cell>>,
+    /// The columns whose decoded values a cell replaces.
+    replaced: Vec<(usize, Cell)>,
     /// The computed columns that can be open, or that the plan does not compute.
     recomputed: Vec<(usize, Formula)>,
 }
@@ -85,10 +85,12 @@ impl<'a> TableReader<'a> {
         // Initial rows are computed before the run.
         let clock = context.database.clock.filter(|_| table.initial.is_none());
         for (at, column) in table.columns.iter().enumerate() {
-            let any_time = || clock_reading(clock, &OpenCause::ProcessingTime.at(location));
-            replaced.push((column.role == Role::Proctime).then(any_time));
+            if column.role == Role::Proctime {
+                replaced.push((at, clock_reading(clock, &OpenCause::ProcessingTime.at(location))));
+                continue;
+            }
             let is_open = |column: usize| recomputed.iter().any(|(other, _)| *other == column);
-            if let Some(computed) = table.computed[at].as_ref().filter(|_| replaced[at].is_none())
+            if let Some(computed) = &table.computed[at]
                 && (!table.used[at]
                     || !computed.is_deterministic()
                     || computed.reads_column(&is_open))
@@ -125,6 +127,9 @@ impl<'a> TableReader<'a> {
             }
             Moment::End if has_upserts => {
                 self.by_key().iter().filter_map(|changes| self.newest(changes)).collect()
+            }
+            Moment::End if self.added().count() == self.changes.len() => {
+                (0..self.changes.len()).map(|at| self.line(at)).collect()
             }
             Moment::End => {
                 let ends = self.retractions();
@@ -216,10 +221,11 @@ impl<'a> TableReader<'a> {
     }
 
     fn line(&self, at: usize) -> Line {
-        let cell = |(value, replaced): (&Value, &Option<Cell>)| {
-            replaced.clone().unwrap_or_else(|| Cell::Exact(value.clone()))
-        };
-        let mut cells = Vec::from_iter(self.changes[at].row.iter().zip(&self.replaced).map(cell));
+        let row = &self.changes[at].row;
+        let mut cells = Vec::from_iter(row.iter().take(self.table.columns.len()).cloned().map(Cell::Exact));
+        for (column, cell) in &self.replaced {
+            cells[*column] = cell.clone();
+        }
         for (column, formula) in &self.recomputed {
             cells[*column] = formula.eval(&cells);
         }

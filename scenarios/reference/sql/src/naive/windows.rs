@@ -135,12 +135,14 @@ impl FixedWindows {
         lines.sort_by_cached_key(|line| self.local_time(line));
         let times = Vec::from_iter(lines.iter().filter_map(|line| self.local_time(line)));
         let mut windows = BTreeSet::new();
-        let mut latest = None;
+        // The times before this one have no further window.
+        let mut next_step = i64::MIN;
         for time in &times {
-            let own = self.around(*time).next();
-            if std::mem::replace(&mut latest, own) == own {
+            if *time < next_step {
                 continue;
             }
+            let unit = if self.is_cumulative { self.size } else { self.step };
+            next_step = (time - (time - self.offset).rem_euclid(unit)).saturating_add(unit);
             // An earlier line in one of these windows is in the remaining ones, too.
             self.around(*time).find(|window| !windows.insert(*window));
         }
