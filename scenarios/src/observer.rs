@@ -561,9 +561,15 @@ impl Watcher<Node> for RunObserver {
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
-        // The most frequent type comes first, because each test of a type is a dynamic call.
+        // The most frequent types come first, because each test of a type is a dynamic call.
         if self.is_judging && self.submitted.is_empty() && detail.is::<AuditEvent>() {
             return self.checkers.on_report(at.time, at.node, detail);
+        }
+        if self.submitted_observer(at.node).is_none()
+            && let Some(trace) = &mut self.trace
+            && let Some(step) = detail.downcast_ref()
+        {
+            return trace.on_counted_step(at, step);
         }
         if let Some(&Detail::Panicked { task }) = detail.downcast_ref() {
             self.panicked_task = Some(task);
@@ -574,11 +580,6 @@ impl Watcher<Node> for RunObserver {
         }
         if let Some(event) = detail.downcast_ref() {
             return self.children.on_event(at.time, at.node, event);
-        }
-        if let Some(trace) = &mut self.trace
-            && let Some(step) = detail.downcast_ref()
-        {
-            return trace.on_counted_step(at, step);
         }
         if let Some(reply) = detail.downcast_ref() {
             return self.trace.iter_mut().for_each(|trace| trace.on_answer(at, reply));

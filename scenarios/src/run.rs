@@ -265,7 +265,6 @@ impl Run {
     /// Returns the time at which it was left, if that is before its end.
     fn compare_with_branch(&mut self) -> Option<Instant> {
         let mut branch = Arc::unwrap_or_clone(self.branch.take()?);
-        baseline::keep_only_timing(&mut branch.first);
         for horizon in baseline::horizons(&self.first) {
             let Ok(is_running) = catch_unwind(AssertUnwindSafe(|| branch.advance(horizon))) else {
                 baseline::compare_with(&mut self.first, Err(UnknownRecovery::BaselineUnfinished));
@@ -344,6 +343,7 @@ impl Run {
             self.observer_mut().trace = trace;
             fault_free.first.faults.cancel_from(now);
             Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
+            baseline::keep_only_timing(&mut fault_free.first);
             self.branch = Some(Arc::new(fault_free));
             baseline::defer(&mut self.first);
         }

@@ -729,6 +729,10 @@ impl<P: Process, W> World<P, W> {
         self.causal_log = Some(Box::new(CausalLog::since(self.kernel.events)));
         self.kernel.queue.record_causes();
     }
+    /// Ends [`World::record_causality`], and drops the recorded events.
+    pub fn forget_causality(&mut self) {
+        self.causal_log = None;
+    }
     /// Returns the recorded events and their causes, after [`World::record_causality`].
     pub fn causal_log(&self) -> Option<&CausalLog> {
         self.causal_log.as_deref()

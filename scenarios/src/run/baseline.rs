@@ -109,6 +109,7 @@ pub(super) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut Topo
         return;
     }
     inspector.is_off = true;
+    cluster.world.forget_causality();
     let observer = cluster.world.watcher_mut();
     (observer.rows, observer.buffered, observer.metrics.recorder) = (None, None, None);
     observer.trace = None;

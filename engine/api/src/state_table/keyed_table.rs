@@ -356,8 +356,13 @@ impl Table {
 
     pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
         self.weights.resize(self.entries.len(), 0);
+        if has_many_lists(self.flat(), self.len()) {
+            let unweighed = (0..self.len()).filter(|at| self.changed[*at] & UNWEIGHED != 0);
+            self.prefetcher.start((&self.values, self.width), ListPart::All, unweighed);
+        }
         for at in 0..self.len() {
             if self.changed[at] & UNWEIGHED != 0 {
+                self.advance_prefetcher();
                 self.changed[at] &= !UNWEIGHED;
                 self.weights[at] = sizes.weight(self.row(at));
             }

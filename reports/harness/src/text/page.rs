@@ -264,6 +264,7 @@ pub fn escaped(text: &str) -> String {
 }
 
 /// Escapes control characters, so that untrusted text is safe to print on a terminal.
+#[inline]
 pub fn printable(text: &str) -> String {
     if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return text.to_string();
