@@ -104,7 +104,8 @@ pub(crate) struct Pick {
 
 /// Returns a hash of values that need not lie in one row.
 pub(crate) fn hash_values<'a>(values: impl Iterator<Item = &'a Value>) -> u64 {
-    values.fold(0, |hash: u64, value| hash.rotate_left(5) ^ fingerprint(std::slice::from_ref(value)))
+    values
+        .fold(0, |hash: u64, value| hash.rotate_left(5) ^ fingerprint(std::slice::from_ref(value)))
 }
 
 /// Whether the order of [`Value`] is that of SQL for this kind of value.

@@ -102,7 +102,8 @@ impl Specification for BoltSpecification {
                 if matches!(operator.kind, SqlOperator::PassThrough(_))
                     && (operator.batch.is_none() && operator.ttl.is_none() && probe.is_none())
                     && effects.intermediate().len() == 1
-                    && effects.intermediate().all(|passed| rows_equal(passed, tuple.values))
+                    && intermediate_changes(effects)
+                        .all(|(kind, passed)| kind == change && rows_equal(passed, row))
                 {
                     check_chain(&mut cx.chain, types, cx.rules)?;
                     return step.check_late_reports(&[]);

@@ -33,6 +33,8 @@ mod rankings;
 mod retention;
 mod sinks;
 mod stateless;
+#[cfg(test)]
+mod tests;
 mod ties;
 mod windows;
 

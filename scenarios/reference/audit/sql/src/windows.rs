@@ -62,7 +62,12 @@ fn first_open_end(aggregate: &SliceAggregate, slice: i64, cx: &mut Expectation<'
     ends.find(|end| closes(aggregate, *end) > cx.watermark)
 }
 
-fn output_row(aggregate: &SliceAggregate, key: &[Value], end: i64, results: impl IntoIterator<Item = Value>) -> Row {
+fn output_row(
+    aggregate: &SliceAggregate,
+    key: &[Value],
+    end: i64,
+    results: impl IntoIterator<Item = Value>,
+) -> Row {
     let mut partition = key.iter().cloned();
     let grouping = aggregate.slicing.key_bounds.iter().map(|bound| match bound {
         Some(Bound::Start) => window_start(aggregate, end).into(),

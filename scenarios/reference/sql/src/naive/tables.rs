@@ -222,7 +222,8 @@ impl<'a> TableReader<'a> {
 
     fn line(&self, at: usize) -> Line {
         let row = &self.changes[at].row;
-        let mut cells = Vec::from_iter(row.iter().take(self.table.columns.len()).cloned().map(Cell::Exact));
+        let mut cells =
+            Vec::from_iter(row.iter().take(self.table.columns.len()).cloned().map(Cell::Exact));
         for (column, cell) in &self.replaced {
             cells[*column] = cell.clone();
         }

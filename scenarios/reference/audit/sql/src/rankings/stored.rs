@@ -199,3 +199,49 @@ impl StoredRows {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const IDENTITIES: u64 = 50;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(16))]
+
+        /// About half of the rows are stored, so the journal starts, ends and starts anew.
+        #[test]
+        fn a_clone_has_the_rows_of_a_plain_set(
+            count in 2 * PAGE_LEN..3 * PAGE_LEN,
+            toggles in prop::collection::vec((any::<u16>(), prop::bool::weighted(0.01)), 4_000),
+        ) {
+            let rows = Vec::from_iter((0..count as i64).map(|arrival| {
+                let identity = arrival as u64 % IDENTITIES;
+                Arc::new(Ranked { order: [].into(), row: [].into(), arrival, identity })
+            }));
+            let (mut stored, mut plain) = (StoredRows::default(), BTreeSet::new());
+            for (at, is_cloned) in toggles {
+                let row = &rows[usize::from(at) % count];
+                let copy = is_cloned.then(|| (stored.clone(), plain.clone()));
+                let edits = if plain.remove(row) {
+                    [Edit::RemoveOther, Edit::RemoveCopy]
+                } else {
+                    plain.insert(Arc::clone(row));
+                    [Edit::AddOther, Edit::AddCopy]
+                };
+                edits.into_iter().for_each(|edit| stored.edit(edit, row));
+                let Some(earlier) = copy else { continue };
+                (stored, plain) = earlier;
+                prop_assert_eq!(stored.other_count(), plain.len());
+                stored.load();
+                prop_assert_eq!(stored.others(), &plain);
+                for identity in 0..IDENTITIES {
+                    let best = plain.iter().find(|row| row.identity == identity);
+                    prop_assert_eq!(stored.best_copy(identity, |_| true), best);
+                }
+            }
+        }
+    }
+}

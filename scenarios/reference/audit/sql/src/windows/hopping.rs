@@ -10,7 +10,9 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::slices::SliceAggregate;
 
-use super::{Sliced, closes, first_end, first_open_end, note_hard_inputs, output_row, window_start};
+use super::{
+    Sliced, closes, first_end, first_open_end, note_hard_inputs, output_row, window_start,
+};
 use crate::aggregates::Summary;
 use crate::model::{Expectation, Incoming, Model};
 
@@ -58,7 +60,12 @@ impl Model for ShortHop {
         note_hard_inputs(new, probe);
     }
 
-    fn on_change(&mut self, aggregate: &SliceAggregate, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome {
+    fn on_change(
+        &mut self,
+        aggregate: &SliceAggregate,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
         let (calls, end) = (&aggregate.calls.calls[..], first_end(aggregate, input.row));
         let Some(open) = first_open_end(aggregate, end, cx) else { return Ok(()) };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
