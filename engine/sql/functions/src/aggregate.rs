@@ -285,6 +285,7 @@ impl Accumulators {
     }
 
     /// Accumulates a row, or retracts it if `adds` is false.
+    #[inline]
     pub fn update(&self, states: &mut [Value], row: &[Value], adds: bool) -> Outcome {
         for (call, state) in self.calls.iter().zip(states) {
             self.update_one(call, state, row, adds)?;
@@ -305,7 +306,7 @@ impl Accumulators {
             None => &Value::Bool(true),
         };
         let is_plain = call.filter.is_none() && !call.distinct && !matches!(value, Value::Null);
-        match is_plain && self.update_integer(call, state, value, if adds { 1 } else { -1 }) {
+        match is_plain && self.update_in_place(call, state, value, if adds { 1 } else { -1 }) {
             true => Ok(()),
             false => self.update_evaluated(call, state, row, adds),
         }
@@ -334,7 +335,7 @@ impl Accumulators {
         }
         let delta = if adds { 1 } else { -1 };
         if !call.distinct {
-            if !self.update_integer(call, state, value, delta) {
+            if !self.update_in_place(call, state, value, delta) {
                 self.update_call(call, state, value.clone(), delta)?;
             }
             return Ok(());
@@ -350,6 +351,7 @@ impl Accumulators {
     }
 
     /// As [`Self::update`], but the calls of `MIN` and `MAX` at `monotonic` ignore retractions.
+    #[inline]
     pub fn update_monotonic(
         &self,
         monotonic: &[usize],
@@ -374,17 +376,29 @@ impl Accumulators {
 
     /// Handles the frequent cases of [`Self::update_call`] in place. Returns false for all others.
     #[inline(always)]
-    fn update_integer(
-        &self,
-        call: &AggregateCall,
-        state: &mut Value,
-        value: &Value,
-        delta: i64,
-    ) -> bool {
+    fn update_in_place(&self, call: &AggregateCall, state: &mut Value, value: &Value, delta: i64) -> bool {
+        let Value::Int(result) = state else { return Self::update_sum(call, state, value, delta) };
+        match (call.function, value) {
+            (Aggregate::Count, _) => *result += delta,
+            (Aggregate::Minimum, Value::Int(new)) => *result = *new.min(result),
+            (Aggregate::Maximum, Value::Int(new)) => *result = *new.max(result),
+            _ => return false,
+        }
+        true
+    }
+
+    /// As [`Self::update_in_place`], for `SUM` and `AVG`.
+    fn update_sum(call: &AggregateCall, state: &mut Value, value: &Value, delta: i64) -> bool {
         match (call.function, state, value) {
-            (Aggregate::Count, Value::Int(count), _) => *count += delta,
-            (Aggregate::Minimum, Value::Int(least), Value::Int(new)) => *least = *new.min(least),
-            (Aggregate::Maximum, Value::Int(most), Value::Int(new)) => *most = *new.max(most),
+            (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Float(new))
+                if matches!(call.sum_type(), SqlType::Double) && !new.is_nan() =>
+            {
+                let [Value::Int(count), Value::Float(sum)] = &mut Arc::make_mut(fields)[..] else {
+                    return false;
+                };
+                *count += delta;
+                *sum = if delta > 0 { *sum + new } else { *sum - new };
+            }
             (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Int(new))
                 if call.ty.is_integer() =>
             {
@@ -524,7 +538,7 @@ impl Accumulators {
                         update_count(list_mut(state), &pair[0], call.args[0].ty, int(&pair[1]));
                     }
                 }
-                _ if self.update_integer(call, state, other, 1) => {}
+                _ if self.update_in_place(call, state, other, 1) => {}
                 _ => self.update_call(call, state, other.clone(), 1)?,
             }
         }
@@ -571,25 +585,40 @@ impl Accumulators {
         }
     }
 
+    /// Overwrites `results` with the current result of each call.
+    #[inline(always)]
+    pub fn write_results(&self, states: &[Value], results: &mut [Value]) {
+        for (at, (call, result)) in self.calls.iter().zip(results).enumerate() {
+            self.write_result(call, &states[at], result);
+        }
+    }
+
     #[inline(always)]
     fn push_result(&self, call: &AggregateCall, state: &Value, row: &mut Vec<Value>) {
+        let at = row.len();
+        Value::Int(0).push_to(row);
+        self.write_result(call, state, &mut row[at]);
+    }
+
+    #[inline(always)]
+    fn write_result(&self, call: &AggregateCall, state: &Value, result: &mut Value) {
         match state {
             // An accumulator that is one integer is its own result.
-            Value::Int(_) => state.push_to(row),
-            _ => self.push_derived(call, state, row),
+            Value::Int(_) => result.clone_from(state),
+            _ => self.write_derived(call, state, result),
         }
     }
 
     #[inline(never)]
-    fn push_derived(&self, call: &AggregateCall, state: &Value, row: &mut Vec<Value>) {
+    fn write_derived(&self, call: &AggregateCall, state: &Value, result: &mut Value) {
         match state {
-            Value::List(fields) if call.distinct => row.push(self.result(call, &fields[0])),
+            Value::List(fields) if call.distinct => result.set(self.result(call, &fields[0])),
             Value::List(fields)
                 if let (Aggregate::Sum, [Value::Int(1..), sum]) = (call.function, &fields[..]) =>
             {
-                sum.push_to(row)
+                result.clone_from(sum)
             }
-            _ => row.push(self.result(call, state)),
+            _ => result.set(self.result(call, state)),
         }
     }
 

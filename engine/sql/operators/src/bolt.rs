@@ -105,6 +105,8 @@ pub struct SqlBolt {
     pub(crate) steps: Chain,
     /// See `OperatorContext::with_buffer`.
     pub(crate) buffer: Vec<Value>,
+    /// See `OperatorContext::with_scratch`.
+    pub(crate) scratch: Vec<Value>,
     pub(crate) pool: ListPool,
     pub(crate) fields: Arc<[String]>,
     pub(crate) saves_watermark: bool,
@@ -116,8 +118,9 @@ impl SqlBolt {
         &'a mut self,
         bolt: &'a mut dyn BoltContext,
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
-        let SqlBolt { operator, steps, buffer, pool, .. } = self;
-        (&**operator, OperatorContext { bolt, steps, buffer, pool, held: None, has_emitted: false })
+        let SqlBolt { operator, steps, buffer, scratch, pool, .. } = self;
+        let (scratch, held) = (Some(scratch), None);
+        (&**operator, OperatorContext { bolt, steps, buffer, scratch, pool, held, has_emitted: false })
     }
 }
 
@@ -149,6 +152,8 @@ pub struct OperatorContext<'a> {
     pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
     buffer: &'a mut Vec<Value>,
+    /// `None` while it is lent.
+    scratch: Option<&'a mut Vec<Value>>,
     pool: &'a mut ListPool,
     /// The output so far, while a mini-batch is processed.
     pub held: Option<Vec<(RowKind, Vec<Value>)>>,
@@ -191,6 +196,22 @@ impl OperatorContext<'_> {
         let outcome = work(self, &mut buffer);
         clear_row(&mut buffer);
         *self.buffer = buffer;
+        outcome
+    }
+    /// Lends `len` values that are left from the last call. For results of a fixed length, it is
+    /// cheaper to overwrite them than to fill and clear a buffer.
+    #[inline(always)]
+    pub(crate) fn with_scratch(
+        &mut self,
+        len: usize,
+        work: impl FnOnce(&mut Self, &mut [Value]) -> Outcome,
+    ) -> Outcome {
+        let scratch = self.scratch.take().expect("calls are not nested");
+        if scratch.len() != len {
+            scratch.resize(len, Value::Null);
+        }
+        let outcome = work(self, scratch);
+        self.scratch = Some(scratch);
         outcome
     }
     /// Emits consecutive rows of `width` values as inserts.

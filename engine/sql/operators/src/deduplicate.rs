@@ -4,7 +4,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::Expression;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -59,6 +59,7 @@ impl StreamOperator for KeepLastRow {
             cx.bolt.put(ROW, pack_row(row));
             return cx.emit(RowKind::Insert, row);
         };
+        let stored_len = unpack_row(before).len();
         let keeps_previous = match self.time {
             Some(at) if unpack_row(before)[at] == row[at] => cx.bolt.bug(bugs::TIE_KEEPS_OLDER_ROW),
             Some(at) => unpack_row(before)[at] > row[at],
@@ -77,10 +78,13 @@ impl StreamOperator for KeepLastRow {
         if self.repeats_after_update {
             cx.bolt.put(IS_UPDATED, true.into());
         }
-        cx.with_buffer(|cx, before| {
+        cx.with_scratch(stored_len, |cx, before| {
             cx.update_list(&ROW, |stored| {
-                before.append(stored);
-                push_row(stored, row);
+                before.swap_with_slice(stored);
+                match stored.len() == row.len() {
+                    true => stored.clone_from_slice(row),
+                    false => *stored = row.to_vec(),
+                }
             });
             cx.emit(RowKind::UpdateBefore, before)
         })?;

@@ -125,6 +125,7 @@ impl BoltDefinition {
             sides: Arc::clone(&self.sides),
             steps: Chain::new(self.types.len(), self.steps.clone()),
             buffer: Vec::new(),
+            scratch: Vec::new(),
             pool: ListPool::default(),
             fields: fields.into(),
             saves_watermark: self.operator.saves_watermark,

@@ -53,19 +53,21 @@ impl GroupAggregate {
         Ok(false)
     }
 
-    /// Appends the result of the group of a row, unless it waits for the end of its window.
+    /// Writes the result of the group of a row, unless it waits for the end of its window.
     #[inline(always)]
-    fn push_output(&self, row: &[Value], states: &[Value], results: &mut Vec<Value>) {
+    fn write_output(&self, row: &[Value], states: &[Value], output: &mut [Value]) {
         if self.window_end.is_none() {
-            for at in &self.keys {
-                row[*at].push_to(results);
+            let (key, results) = output.split_at_mut(self.keys.len());
+            for (value, at) in key.iter_mut().zip(&self.keys) {
+                value.clone_from(&row[*at]);
             }
-            self.calls.push_results(states, results);
+            self.calls.write_results(states, results);
         }
     }
 
     /// Forgets the expired values that a row would meet, and renews those that it writes. A
     /// distinct value of inserts is written only once.
+    #[inline(never)]
     fn expire_values(
         &self,
         ttl: Span,
@@ -153,13 +155,15 @@ impl StreamOperator for GroupAggregate {
         if let Some(ttl) = self.ttl {
             self.expire_values(ttl, change.adds(), row, cx)?;
         }
-        cx.with_buffer(|cx, results| {
+        let (keys, width) = (self.keys.len(), self.keys.len() + self.calls.calls.len());
+        cx.with_scratch(2 * width, |cx, outputs| {
+            let (before, after) = outputs.split_at_mut(width);
             let mut is_new = false;
             let rows = cx.update_list(&GROUP, |state| {
                 is_new = state.is_empty();
                 match is_new {
                     true => state.resize(1 + self.calls.calls.len(), Value::Null),
-                    false => self.push_output(row, &state[1..], results),
+                    false => self.write_output(row, &state[1..], before),
                 }
                 let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
                 state[0].set(rows.into());
@@ -169,31 +173,24 @@ impl StreamOperator for GroupAggregate {
                     row,
                     change.adds(),
                 )?;
-                self.push_output(row, &state[1..], results);
+                self.write_output(row, &state[1..], after);
                 if end.is_none() && rows == 0 {
                     state.clear();
                 }
                 Ok::<_, ComponentError>(rows)
             })?;
-            // For an existing group, `results` has the output before and after the change.
-            match results.split_at(results.len() / 2) {
-                _ if end.is_some() => Ok(()),
-                _ if is_new => cx.emit(RowKind::Insert, results),
-                (before, _) if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) => {
-                    cx.emit(RowKind::Delete, before)
-                }
-                (before, after)
-                    if rows_equal(before, after)
-                        && self.ttl.is_none()
-                        && !self.feeds_variance(row)? =>
-                {
-                    Ok(())
-                }
-                (before, after) => {
-                    cx.emit(RowKind::UpdateBefore, before)?;
-                    cx.emit(RowKind::UpdateAfter, after)
-                }
+            if end.is_some() {
+                return Ok(());
+            } else if is_new {
+                return cx.emit(RowKind::Insert, after);
+            } else if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) {
+                return cx.emit(RowKind::Delete, before);
             }
+            if rows_equal(&before[keys..], &after[keys..]) && self.ttl.is_none() && !self.feeds_variance(row)? {
+                return Ok(());
+            }
+            cx.emit(RowKind::UpdateBefore, before)?;
+            cx.emit(RowKind::UpdateAfter, after)
         })
     }
 

@@ -4,7 +4,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, clear_row, push_row, remove_values};
+use stormglass_api::value::{Value, push_row, remove_values, truncate_row};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -103,7 +103,8 @@ impl OverTime {
             push_row(partition, row);
             total += 1;
         }
-        clear_row(rows);
+        // The first row is in its place already.
+        truncate_row(rows, self.width);
         let [Value::Int(count), Value::Int(groups), states, Value::Int(last), history @ ..] =
             &mut partition[..]
         else {
@@ -128,7 +129,9 @@ impl OverTime {
                 .try_for_each(|peer| self.calls.update(list_mut(states), row(peer), true))?;
         }
         for peer in old..total {
-            push_row(rows, row(peer));
+            if peer > old {
+                push_row(rows, row(peer));
+            }
             let first_result = rows.len();
             match preceding {
                 None => {

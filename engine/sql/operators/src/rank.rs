@@ -157,6 +157,7 @@ impl TopN {
         written
     }
 
+    #[inline(never)]
     fn update_expiring(
         &self,
         ttl: Ttl,
@@ -264,6 +265,7 @@ impl TopN {
     }
 
     /// Moves the stored rows into an index.
+    #[inline(never)]
     fn create_index(&self, cx: &mut OperatorContext<'_>) {
         let (pages, mut cell) = (cx.take_list(&ROWS), Vec::new());
         let mut index = self.index(&mut cell);
@@ -317,6 +319,7 @@ impl TopN {
     }
 
     /// Applies a change to a key that has an index. `tuples` is empty before.
+    #[inline(never)]
     fn update_indexed(
         &self,
         change: RowKind,
@@ -376,15 +379,18 @@ impl TopN {
             return false;
         }
         let RankStrategy::UpdateFast(key) = &self.strategy else { return true };
-        let Some(&first) = key.first() else { return false };
-        let (wanted, mut start) = (&row[first], 0);
-        while let Some(value) = values.get(start + first) {
-            if value == wanted && key.iter().all(|at| values[start + at] == row[*at]) {
-                return false;
+        self.find_version(key, values, row).is_none()
+    }
+
+    /// Returns the index of the row in a page that has the same key as `row`.
+    #[inline(always)]
+    fn find_version(&self, key: &[usize], page: &[Value], row: &[Value]) -> Option<usize> {
+        match *key {
+            [at] if let Value::Int(id) = row[at] => {
+                page[at..].iter().step_by(self.width).position(|other| other.as_int() == Some(id))
             }
-            start += width;
+            _ => page.chunks(self.width).position(|other| key.iter().all(|at| other[*at] == row[*at])),
         }
-        true
     }
 
     /// Removes the row at `old`, inserts `new`, and appends the changes of the result to `tuples`.
@@ -492,12 +498,9 @@ impl TopN {
             RankStrategy::AppendOnly => None,
             RankStrategy::Retract if change.adds() => None,
             RankStrategy::Retract => rows.find(all_rows, |other| other == input),
-            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => match key[..] {
-                [at] if let Value::Int(id) = input[at] => {
-                    rows.find(all_rows, |other| other[at].as_int() == Some(id))
-                }
-                _ => rows.find(all_rows, |other| key.iter().all(|at| other[*at] == input[*at])),
-            },
+            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => {
+                rows.find_by_page(|page| self.find_version(key, page, input))
+            }
         };
         // Most rows do not reach the top.
         let last = rows.get(rows.nth(self.limit().saturating_sub(1)));

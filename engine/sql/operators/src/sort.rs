@@ -24,6 +24,12 @@ pub struct Order {
 pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
+        if let (Value::Int(a), Value::Int(b)) = (a, b) {
+            if a == b {
+                continue;
+            }
+            return if by.descending { b.cmp(a) } else { a.cmp(b) };
+        }
         let ordering = match (matches!(a, Value::Null), matches!(b, Value::Null)) {
             (false, false) => {
                 let ascending = cast::compare(a, b, by.ty);

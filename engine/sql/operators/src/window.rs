@@ -26,6 +26,15 @@ pub struct WindowAssigner {
 }
 
 impl WindowAssigner {
+    /// Returns the only result of [`WindowAssigner::assign`], if the windows tumble in UTC.
+    #[inline]
+    pub(crate) fn tumbling_in_utc(&self, timestamp: i64) -> Option<(i64, i64)> {
+        (self.size == self.step && self.zone.is_none()).then(|| {
+            let start = timestamp - (timestamp - self.offset).rem_euclid(self.size);
+            (start, start + self.size)
+        })
+    }
+
     /// Returns start and end of each window that contains `timestamp`.
     pub(crate) fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *self;
@@ -41,5 +50,21 @@ impl WindowAssigner {
             true => (last_start, last_start + (n + 1) * step),
             false => (last_start - n * step, last_start - n * step + size),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_tumbling_windows_take_the_short_path() {
+        for (size, offset, is_cumulative) in [(3, 0, false), (3, -1, false), (3, 2, true), (6, 0, false)] {
+            let windows = WindowAssigner { size, step: 3, offset, is_cumulative, in_group_by: false, zone: None };
+            for time in -7..7 {
+                let expected = windows.assign(time).filter(|_| size == 3);
+                assert!(expected.eq(windows.tumbling_in_utc(time)));
+            }
+        }
     }
 }

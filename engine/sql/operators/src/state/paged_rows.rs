@@ -3,7 +3,7 @@
 //! The cell is a list of pages. A page is a list with the values of consecutive rows, and is never
 //! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
 
-use stormglass_api::value::{Value, push_row, remove_values};
+use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::aggregate::list_mut;
 
 use crate::bolt::{pack_row, unpack_row};
@@ -93,6 +93,13 @@ impl PagedRows<'_> {
         })
     }
 
+    /// Returns the first row whose index `find` returns, given the values of its page.
+    #[inline]
+    pub(crate) fn find_by_page(&self, find: impl Fn(&[Value]) -> Option<usize>) -> Option<RowCursor> {
+        (0..self.pages.len())
+            .find_map(|page| Some(RowCursor { page, start: find(self.page(page))? * self.width }))
+    }
+
     /// Returns the first position from `first` on whose row is not before the wanted one.
     #[inline]
     pub fn search(&self, first: RowCursor, is_before: impl Fn(&[Value]) -> bool) -> RowCursor {
@@ -137,8 +144,7 @@ impl PagedRows<'_> {
     /// Moves the row at a position to the end of `removed`.
     pub fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
         let page = list_mut(&mut self.pages[at.page]);
-        push_row(removed, &page[at.start..][..self.width]);
-        remove_values(page, at.start..at.start + self.width);
+        removed.extend(page.drain(at.start..at.start + self.width));
         if page.is_empty() {
             self.pages.remove(at.page);
         } else if 4 * page.len() + 16 * self.width < page.capacity() {

@@ -1,12 +1,13 @@
 //! The stateless steps that follow an operator or a spout, compiled to stages.
 //!
 //! Consecutive steps that select, append or compute columns become one stage, as in Flink's `Calc`.
-//! It overwrites the values of its previous tuple, so a row needs no allocation and no destructor.
+//! It has a tuple for each kind of change, and overwrites only the values that depend on the row.
+//! So a row needs no allocation and no destructor.
 
 use std::sync::Arc;
 
 use smol_str::SmolStr;
-use stormglass_api::component::{Collector, Outcome};
+use stormglass_api::component::{Collector, ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, clear_row, push_row};
 use stormglass_sql_functions::cast::format_value;
@@ -23,22 +24,17 @@ use crate::bolt::{decode_kind, encode_kind};
 use crate::join::JoinType;
 use crate::window::WindowAssigner;
 
-/// The first value of a sink's tuples, by [`RowKind`].
-static KIND_NAMES: [Value; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
-
-const fn kind_name(at: usize) -> Value {
-    Value::Str(SmolStr::new_inline(RowKind::ALL[at].name()))
-}
-
 /// Steps that are prepared for execution.
 #[derive(Clone, Debug)]
 pub struct Chain {
     /// The last one is a [`Calc`].
     stages: Arc<[Stage]>,
+    /// Number of input columns.
+    width: usize,
     pub(crate) drops_update_before: bool,
     /// Whether each change is emitted as it is.
     is_identity: bool,
-    /// The last result of each stage. That of a [`Calc`] is followed by the memos of its outputs.
+    /// The last results of each stage. See [`Calc::prepare`].
     tuples: Vec<Vec<Value>>,
     times: TimestampFormatter,
 }
@@ -65,6 +61,21 @@ struct Calc {
     outputs: Vec<Output>,
     constraints: Option<Arc<SinkConstraints>>,
     format: Option<SinkFormat>,
+    writes: Writes,
+}
+
+/// The outputs of a [`Calc`] by kind, each with its position in a tuple. A loop for each kind needs
+/// no jump table, which is predicted badly.
+#[derive(Debug, Default)]
+struct Writes {
+    columns: Vec<(usize, usize)>,
+    bounds: Vec<(usize, usize)>,
+    literals: Vec<(usize, Value)>,
+    computed: Vec<(usize, Arc<CompiledExpression>)>,
+    /// Whether a tuple needs [`Calc::compute`].
+    computes: bool,
+    /// Number of values in an emitted tuple.
+    len: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -92,20 +103,6 @@ impl Output {
             Node::Literal(value) => Output::Literal(value),
             _ => Output::Computed(Arc::new(CompiledExpression::new(expr))),
         }
-    }
-
-    /// Writes an output that does not read the row.
-    #[inline(never)]
-    fn write_constant(&self, window: &[i64], value: &mut Value) {
-        match self {
-            Output::Literal(literal) => value.clone_from(literal),
-            Output::Window(at) => value.set(Value::Int(window[*at])),
-            Output::Column(_) | Output::Computed(_) => unreachable!("it needs the row"),
-        }
-    }
-
-    fn memo_len(&self) -> usize {
-        if let Output::Computed(expr) = self { expr.memo_len() } else { 0 }
     }
 
     fn as_leaf(&self) -> Option<Node> {
@@ -145,6 +142,106 @@ impl Calc {
             });
         }
         (self.ends_with_outputs() && pending.next().is_none()).then_some(fused)
+    }
+
+    /// Fills in `writes`. Returns a tuple for each kind of change, followed by the memos.
+    fn prepare(&mut self) -> Vec<Value> {
+        let (writes, format) = (&mut self.writes, self.format.as_ref());
+        let mut tuple = vec![Value::Null; 1 + self.outputs.len()];
+        for (to, output) in (1..).zip(&self.outputs) {
+            match output {
+                Output::Column(from) => writes.columns.push((to, *from)),
+                Output::Window(from) => writes.bounds.push((to, *from)),
+                Output::Computed(expr) => writes.computed.push((to, Arc::clone(expr))),
+                Output::Literal(value) => {
+                    tuple[to] = value.clone();
+                    writes.literals.push((to, value.clone()));
+                }
+            }
+        }
+        writes.len = format.map_or(tuple.len(), |format| 1 + format.width);
+        writes.computes = !writes.computed.is_empty()
+            || self.constraints.is_some()
+            || format.is_some_and(|format| format.encoder.is_some() || !format.formatted.is_empty());
+        let mut tuples = Vec::new();
+        for change in RowKind::ALL.iter().copied() {
+            tuple[0] = match format {
+                Some(_) => Value::Str(SmolStr::new_inline(change.name())),
+                None => encode_kind(change),
+            };
+            tuples.extend_from_slice(&tuple);
+        }
+        let memos: usize = writes.computed.iter().map(|(_, expr)| expr.memo_len()).sum();
+        tuples.resize(tuples.len() + memos, Value::Null);
+        tuples
+    }
+
+    /// Returns the tuple for a change in a window, unless a constraint drops it.
+    #[inline(always)]
+    fn build<'a>(
+        &self,
+        pass: &mut ChainPass<'_>,
+        row: &[Value],
+        window: &[i64],
+        tuples: &'a mut [Value],
+    ) -> Outcome<Option<&'a [Value]>> {
+        let len = 1 + self.outputs.len();
+        let (tuples, memos) = tuples.split_at_mut(RowKind::ALL.len() * len);
+        let tuple = &mut tuples[pass.change as usize * len..][..len];
+        for &(to, from) in &self.writes.columns {
+            tuple[to].clone_from(&row[from]);
+        }
+        for &(to, from) in &self.writes.bounds {
+            tuple[to].set(Value::Int(window[from]));
+        }
+        let is_kept = !self.writes.computes || self.compute(pass, row, tuple, memos)?;
+        Ok(is_kept.then_some(&tuple[..self.writes.len]))
+    }
+
+    /// Applies expressions, constraints and the format. Returns whether the tuple is kept.
+    #[inline(never)]
+    fn compute(
+        &self,
+        pass: &mut ChainPass<'_>,
+        row: &[Value],
+        tuple: &mut [Value],
+        mut memos: &mut [Value],
+    ) -> Outcome<bool> {
+        for (to, expr) in &self.writes.computed {
+            let memo = memos.split_off_mut(..expr.memo_len()).expect("each output has its memo");
+            expr.eval_into(row, pass.environment, memo, &mut tuple[*to])?;
+        }
+        // Constraints and formats change values in place.
+        for (to, literal) in &self.writes.literals {
+            tuple[*to].clone_from(literal);
+        }
+        let values = &mut tuple[1..];
+        if let Some(constraints) = &self.constraints
+            && !constraints.enforce(values)?
+        {
+            return Ok(false);
+        }
+        let Some(SinkFormat { encoder, formatted, .. }) = &self.format else { return Ok(true) };
+        if let Some(encoder) = encoder {
+            encoder.0.write(pass.change, values)?;
+        }
+        for &(at, ty) in formatted {
+            match (values[at].as_int(), ty) {
+                (Some(time), SqlType::Timestamp(digits)) => {
+                    pass.times.format(time, digits, &mut values[at])
+                }
+                _ => format_value(&mut values[at], ty),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the window for [`Calc::build`], if a row is known to need exactly one call.
+    #[inline(always)]
+    fn only_window(&self, row: &[Value]) -> Option<[i64; 3]> {
+        let Some((time, windows)) = &self.windows else { return Some([0; 3]) };
+        let (start, end) = windows.tumbling_in_utc(row[*time].as_int()?)?;
+        Some([start, end, end - 1])
     }
 }
 
@@ -235,17 +332,13 @@ impl Chain {
         steps.into_iter().for_each(|step| builder.add(step));
         let last = builder.take_calc(&|_| true);
         builder.stages.push(Stage::Calc(last));
-        let tuples = Vec::from_iter(builder.stages.iter().map(|stage| match stage {
-            Stage::Calc(calc) => {
-                vec![
-                    Value::Null;
-                    calc.outputs.iter().fold(1, |len, output| len + 1 + output.memo_len())
-                ]
-            }
+        let tuples = Vec::from_iter(builder.stages.iter_mut().map(|stage| match stage {
+            Stage::Calc(calc) => calc.prepare(),
             _ => Vec::new(),
         }));
         Chain {
             stages: builder.stages.into(),
+            width,
             drops_update_before,
             is_identity,
             tuples,
@@ -254,7 +347,10 @@ impl Chain {
     }
 
     /// Applies the steps to a change, and emits each result as a tuple: its kind, then its row.
-    #[inline]
+    ///
+    /// # Errors
+    /// If a step fails, or the row has more columns than the steps were compiled for.
+    #[inline(always)]
     pub fn emit(
         &mut self,
         change: RowKind,
@@ -264,14 +360,24 @@ impl Chain {
         if change == RowKind::UpdateBefore && self.drops_update_before {
             return Ok(());
         }
+        self.check_width(row)?;
         let task = TaskEnvironment::new(out);
-        let mut pass = ChainPass {
-            change,
-            times: &mut self.times,
-            environment: &task,
-            emit: &mut |tuple| task.emit(tuple),
-        };
-        pass.apply(&self.stages, row, &mut self.tuples)
+        let mut pass = ChainPass { change, times: &mut self.times, environment: &task };
+        // Most chains have one stage with one result.
+        if let ([Stage::Calc(calc)], [tuples]) = (&self.stages[..], &mut self.tuples[..])
+            && let Some(window) = calc.only_window(row)
+        {
+            if let Some(tuple) = calc.build(&mut pass, row, &window, tuples)? {
+                out.emit(tuple);
+            }
+            return Ok(());
+        }
+        pass.apply(&self.stages, row, &mut self.tuples, &mut |tuple| task.emit(tuple))
+    }
+
+    #[inline(always)]
+    fn check_width(&self, row: &[Value]) -> Outcome {
+        if row.len() > self.width { Err(too_wide(row, self.width)) } else { Ok(()) }
     }
 
     /// Like [`Chain::emit`], for a change that is a tuple already.
@@ -290,13 +396,23 @@ impl Chain {
         row: &[Value],
         environment: &dyn Environment,
     ) -> Outcome<Vec<Vec<Value>>> {
+        self.check_width(row)?;
         let mut rows = Vec::new();
         let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
         let mut pass =
-            ChainPass { change: RowKind::Insert, times: &mut self.times, environment, emit };
-        pass.apply(&self.stages, row, &mut self.tuples)?;
+            ChainPass { change: RowKind::Insert, times: &mut self.times, environment };
+        pass.apply(&self.stages, row, &mut self.tuples, emit)?;
         Ok(rows)
     }
+}
+
+#[cold]
+fn too_wide(row: &[Value], width: usize) -> ComponentError {
+    ComponentError(format!(
+        "the row {row:?} has {} columns, but the steps after its operator take {width}: \
+         if it was saved by another query, start without that state",
+        row.len()
+    ))
 }
 
 /// The way of one change through the stages.
@@ -304,108 +420,50 @@ struct ChainPass<'a> {
     change: RowKind,
     times: &'a mut TimestampFormatter,
     environment: &'a dyn Environment,
-    emit: &'a mut dyn FnMut(&[Value]),
 }
 
 impl ChainPass<'_> {
-    #[inline]
-    fn apply(&mut self, stages: &[Stage], row: &[Value], tuples: &mut [Vec<Value>]) -> Outcome {
-        match stages {
-            [Stage::Calc(calc), rest @ ..] if calc.windows.is_none() => {
-                self.calculate(calc, &[], rest, row, tuples)
-            }
-            _ => self.expand(stages, row, tuples),
-        }
-    }
-
-    /// Builds the first of the `tuples`, and passes it to the `rest` of the stages.
-    #[inline(never)]
-    fn calculate(
+    /// Passes each result of the first stage to the others, and those of the last to `emit`.
+    fn apply(
         &mut self,
-        calc: &Calc,
-        window: &[i64],
-        rest: &[Stage],
+        stages: &[Stage],
         row: &[Value],
         tuples: &mut [Vec<Value>],
+        emit: &mut dyn FnMut(&[Value]),
     ) -> Outcome {
-        let (tuple, tuples) = tuples.split_first_mut().expect("each stage has a tuple");
-        let (kind, values) = tuple.split_first_mut().expect("a tuple has a kind");
-        let (values, mut memos) = values.split_at_mut(calc.outputs.len());
-        for (value, output) in values.iter_mut().zip(&calc.outputs) {
-            // With a fourth case this would be a jump table, which is predicted badly.
-            match output {
-                Output::Column(at) => value.clone_from(&row[*at]),
-                Output::Computed(expr) => {
-                    let memo =
-                        memos.split_off_mut(..expr.memo_len()).expect("each output has its memo");
-                    expr.eval_into(row, self.environment, memo, value)?;
-                }
-                other => other.write_constant(window, value),
-            }
-        }
-        if let Some(constraints) = &calc.constraints
-            && !constraints.enforce(values)?
-        {
-            return Ok(());
-        }
-        let width = match &calc.format {
-            Some(SinkFormat { encoder, width, formatted }) => {
-                if let Some(encoder) = encoder {
-                    encoder.0.write(self.change, values)?;
-                }
-                kind.clone_from(&KIND_NAMES[self.change as usize]);
-                for &(at, ty) in formatted {
-                    match (values[at].as_int(), ty) {
-                        (Some(time), SqlType::Timestamp(digits)) => {
-                            self.times.format(time, digits, &mut values[at])
-                        }
-                        _ => format_value(&mut values[at], ty),
-                    }
-                }
-                *width
-            }
-            None => {
-                kind.set(encode_kind(self.change));
-                values.len()
-            }
-        };
-        if !rest.is_empty() {
-            return self.apply(rest, &values[..width], tuples);
-        }
-        (self.emit)(&tuple[..1 + width]);
-        Ok(())
-    }
-
-    /// Applies stages of which the first has any number of results.
-    #[inline(never)]
-    fn expand(&mut self, stages: &[Stage], row: &[Value], tuples: &mut [Vec<Value>]) -> Outcome {
         let (rest, environment) = (&stages[1..], self.environment);
+        let (own, tuples) = tuples.split_first_mut().expect("each stage has tuples");
         match &stages[0] {
             Stage::Calc(calc) => {
-                let (time, windows) = calc.windows.as_ref().expect("others have one result");
+                let mut calculate = |window: &[i64]| -> Outcome {
+                    match calc.build(self, row, window, own)? {
+                        Some(tuple) if rest.is_empty() => emit(tuple),
+                        Some(tuple) => self.apply(rest, &tuple[1..], tuples, emit)?,
+                        None => {}
+                    }
+                    Ok(())
+                };
+                let Some((time, windows)) = &calc.windows else { return calculate(&[]) };
                 let Some(time) = row[*time].as_int() else { return Ok(()) };
-                for (start, end) in windows.assign(time) {
+                windows.assign(time).try_for_each(|(start, end)| {
                     let last = windows.zone.map_or(end - 1, |zone| zone.to_instant(end - 1));
-                    self.calculate(calc, &[start, end, last], rest, row, tuples)?;
-                }
-                Ok(())
+                    calculate(&[start, end, last])
+                })
             }
             Stage::Filter(condition) => match condition.holds(row, environment)? {
-                true => self.apply(rest, row, &mut tuples[1..]),
+                true => self.apply(rest, row, tuples, emit),
                 false => Ok(()),
             },
             Stage::Repeat(times) => {
                 let times = times.eval_in(row, environment)?.as_int().unwrap_or(0);
-                (0..times).try_for_each(|_| self.apply(rest, row, &mut tuples[1..]))
+                (0..times).try_for_each(|_| self.apply(rest, row, tuples, emit))
             }
             Stage::Unnest(unnest) => {
                 let collection = unnest.collection.eval_in(row, environment)?;
-                let tuples = &mut tuples[1..];
-                unnest.join(row.to_vec(), &collection, &mut |row| self.apply(rest, &row, tuples))
+                unnest.join(row.to_vec(), &collection, &mut |row| self.apply(rest, &row, tuples, emit))
             }
             Stage::LookUp { rows, on, join_type, width } => {
-                let (joined, tuples) = tuples.split_first_mut().expect("each stage has a tuple");
-                let mut has_match = false;
+                let (joined, mut has_match) = (own, false);
                 clear_row(joined);
                 push_row(joined, row);
                 for other in rows.iter() {
@@ -413,7 +471,7 @@ impl ChainPass<'_> {
                     if on.as_ref().map_or(Ok(true), |on| on.holds(joined, environment))? {
                         has_match = true;
                         if join_type.has_right_columns() {
-                            self.apply(rest, joined, tuples)?;
+                            self.apply(rest, joined, tuples, emit)?;
                         }
                     }
                     joined.truncate(row.len());
@@ -421,10 +479,10 @@ impl ChainPass<'_> {
                 match (join_type, has_match) {
                     (JoinType::Left | JoinType::Full, false) => {
                         joined.resize(row.len() + width, Value::Null);
-                        self.apply(rest, joined, tuples)
+                        self.apply(rest, joined, tuples, emit)
                     }
                     (JoinType::Semi, true) | (JoinType::Anti, false) => {
-                        self.apply(rest, row, tuples)
+                        self.apply(rest, row, tuples, emit)
                     }
                     _ => Ok(()),
                 }
@@ -516,6 +574,22 @@ mod tests {
         };
         let results = rows.iter().map(|row| one_by_one(rest, row, clock));
         Some(results.collect::<Option<Vec<_>>>()?.concat())
+    }
+
+    #[test]
+    fn a_row_with_too_many_columns_is_an_error() {
+        let rows = Chain::new(1, Vec::new()).rows(&[1.into(), 2.into()], &CountingClock::default());
+        assert!(rows.unwrap_err().0.contains("[1, 2] has 2 columns"));
+    }
+
+    #[test]
+    fn a_literal_is_formatted_once_for_each_row() {
+        let ty = SqlType::Decimal(5, 2);
+        let project = Step::Project(vec![Expression::literal(150_i64, ty)]);
+        let mut chain = Chain::new(0, vec![project, Step::Format(vec![("a".into(), ty)], None)]);
+        for _ in 0..2 {
+            assert_eq!(chain.rows(&[], &CountingClock::default()).unwrap(), [[Value::from("1.50")]]);
+        }
     }
 
     #[test]

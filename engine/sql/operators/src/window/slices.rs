@@ -63,7 +63,7 @@ impl SliceAggregate {
     }
 
     /// Returns the slices that end at or before a time.
-    #[inline]
+    #[inline(always)]
     fn until<'a>(&self, mut slices: &'a [Value], time: i64) -> &'a [Value] {
         // Rows and watermarks are mostly near the newest slice.
         for _ in 0..3 {
@@ -72,6 +72,11 @@ impl SliceAggregate {
             }
             slices = &slices[..slices.len().saturating_sub(self.width())];
         }
+        self.search_until(slices, time)
+    }
+
+    #[inline(never)]
+    fn search_until<'a>(&self, slices: &'a [Value], time: i64) -> &'a [Value] {
         let is_before = |at: usize| time_of(&slices[at * self.width()..]) <= Some(time);
         &slices[..partition_point(slices.len() / self.width(), is_before) * self.width()]
     }
@@ -83,6 +88,7 @@ impl SliceAggregate {
     }
 
     /// Adds a row to the first of these summaries.
+    #[inline(always)]
     fn add(&self, summaries: &mut [Value], row: &[Value], adds: bool) -> Outcome {
         let rows = rows_of(summaries) + if adds { 1 } else { -1 };
         summaries[ROW_COUNT].set(rows.into());
@@ -122,6 +128,22 @@ impl SliceAggregate {
         })
     }
 
+    /// Keeps [`MERGED`] valid for a change of a slice.
+    fn update_merged(&self, slice: i64, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
+        match cx.list(&MERGED) {
+            [] => {}
+            merged if Some(slice) <= time_of(&merged[self.width()..]) => {
+                drop(cx.take_list(&MERGED))
+            }
+            merged if Some(slice) <= time_of(merged) => {
+                cx.update_list(&MERGED, |merged| self.add(merged, input.row, input.change.adds()))?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     /// Drops the slices before the window with this end, and builds [`MERGED`] from those in it.
     fn move_pivot(&self, end: i64, cx: &mut OperatorContext<'_>) -> Outcome {
         let (start, width) = (self.slicing.start(end), self.width());
@@ -155,6 +177,7 @@ impl SliceAggregate {
 
     /// Drops the slices whose windows have all been emitted. After a restart has set the watermark
     /// back, a row can open such a window again.
+    #[inline(never)]
     fn drop_finished_slices(&self, cx: &mut OperatorContext<'_>) {
         let Some(next) = next_end(cx) else { return };
         let count = self.until(cx.list(&SLICES), self.slicing.start(next)).len();
@@ -164,6 +187,7 @@ impl SliceAggregate {
     }
 
     /// For `GROUP BY HOP`, Flink sets the timers of all open windows of a slice, the last first.
+    #[inline(never)]
     fn set_timers_ahead(&self, slice: i64, first_end: i64, cx: &mut OperatorContext<'_>) {
         if time_of(self.last(self.until(cx.list(&SLICES), slice))) == Some(slice) {
             return;
@@ -210,16 +234,8 @@ impl StreamOperator for SliceAggregate {
             self.drop_finished_slices(cx);
             self.schedule(Some(first_end), cx);
         }
-        // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
-        match cx.list(&MERGED) {
-            [] => {}
-            merged if Some(slice) <= time_of(&merged[self.width()..]) => {
-                drop(cx.take_list(&MERGED))
-            }
-            merged if Some(slice) <= time_of(merged) => {
-                cx.update_list(&MERGED, |merged| self.add(merged, row, change.adds()))?;
-            }
-            _ => {}
+        if self.slicing.is_shared() {
+            self.update_merged(slice, input, cx)?;
         }
         let mut is_further_slice = false;
         cx.update_list(&SLICES, |slices| {
@@ -250,10 +266,12 @@ impl StreamOperator for SliceAggregate {
                         cx.update_list(&SLICES, |slices| self.cumulate(end, window, slices))?
                     }
                 }
-                let mut row = Vec::with_capacity(key.len() + 3 + window.len());
-                slicing.push_key(key, end, &mut row);
-                self.calls.push_results(&window[ACCUMULATORS..], &mut row);
-                if rows_of(window) == 0 { Ok(()) } else { cx.emit(RowKind::Insert, &row) }
+                let keys = slicing.key_bounds.len();
+                cx.with_scratch(keys + self.calls.calls.len(), |cx, row| {
+                    slicing.write_key(key, end, row);
+                    self.calls.write_results(&window[ACCUMULATORS..], &mut row[keys..]);
+                    if rows_of(window) == 0 { Ok(()) } else { cx.emit(RowKind::Insert, row) }
+                })
             })?;
             let slices = cx.list(&SLICES);
             let count = self.until(slices, end).len();

@@ -66,14 +66,16 @@ impl Slicing {
         ends.find(|end| self.deadline(*end) > watermark)
     }
 
-    /// Appends the grouping columns of a window to `row`, given the values of the partition.
-    pub(crate) fn push_key(&self, partition: &[Value], end: i64, row: &mut Vec<Value>) {
+    /// Writes the grouping columns of a window to `row`, given the values of the partition.
+    pub(crate) fn write_key(&self, partition: &[Value], end: i64, row: &mut [Value]) {
         let (mut partition, zone) = (partition.iter(), self.windows.zone);
-        row.extend(self.key_bounds.iter().map(|bound| match bound {
-            None => partition.next().cloned().unwrap_or(Value::Null),
-            Some(Bound::Start) => self.start(end).into(),
-            Some(Bound::End) => end.into(),
-            Some(Bound::Time) => zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into(),
-        }));
+        for (value, bound) in row.iter_mut().zip(&self.key_bounds) {
+            match bound {
+                None => value.clone_from(partition.next().unwrap_or(&Value::Null)),
+                Some(Bound::Start) => value.set(self.start(end).into()),
+                Some(Bound::End) => value.set(end.into()),
+                Some(Bound::Time) => value.set(zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into()),
+            }
+        }
     }
 }
