@@ -1,7 +1,8 @@
 //! Expressions as closures over machine words, for which all types are resolved in advance.
 //!
-//! Integers, times, booleans and decimals of up to 64 bits are words. A closure gives up on a null,
-//! an overflow or an error, and the interpreter of [`Expression`] then evaluates the row.
+//! Integers, times, booleans, decimals of up to 64 bits and the bits of floats are words. A closure
+//! gives up on a null, a NaN, an overflow or an error, and the interpreter of [`Expression`] then
+//! evaluates the row.
 //!
 //! Short texts mostly come from a small set, so an expression of one such column has a memo.
 
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::value::{Value, fingerprint};
 
+use crate::cast;
 use crate::datetime::{DAY, MAX_TIME_MS};
 use crate::environment::Environment;
 use crate::expression::{Expression, Node, Operation, result_for};
@@ -34,11 +36,21 @@ impl fmt::Debug for CompiledExpression {
     }
 }
 
+impl PartialEq for CompiledExpression {
+    fn eq(&self, other: &Self) -> bool {
+        self.source == other.source
+    }
+}
+
 impl CompiledExpression {
     pub fn new(source: Expression) -> Self {
-        let code = compile(&source);
+        let code = compile(&source).or_else(|| compile_float(&source));
         let memo_column = only_text_column(&source).filter(|_| code.is_none());
         CompiledExpression { source, code, memo_column }
+    }
+
+    pub fn source(&self) -> &Expression {
+        &self.source
     }
 
     /// Returns the number of values in the memo, which are null at first.
@@ -73,6 +85,7 @@ impl CompiledExpression {
     ) -> Outcome {
         match self.word(row) {
             Some(word) if is_boolean(&self.source) => result.set(Value::Bool(word != 0)),
+            Some(word) if self.source.ty.is_float() => result.set(Value::Float(from_word(word))),
             Some(word) => result.set(Value::Int(word)),
             None if let Some(at) = self.memo_column
                 && matches!(&row[at], Value::Str(text) if !text.is_heap_allocated()) =>
@@ -122,6 +135,11 @@ impl Code {
             Code::Call(closure) => closure(row),
         }
     }
+
+    #[inline]
+    fn run_float(&self, row: &[Value]) -> Option<f64> {
+        self.run(row).map(from_word)
+    }
 }
 
 fn call(closure: impl Fn(&[Value]) -> Option<i64> + Send + Sync + 'static) -> Option<Code> {
@@ -142,6 +160,7 @@ fn is_boolean(expression: &Expression) -> bool {
     matches!(expression.ty, SqlType::Boolean)
 }
 
+/// Compiles an expression whose result is no float.
 fn compile(expression: &Expression) -> Option<Code> {
     let ty = expression.ty;
     let is_word = ty.precision_scale().is_some()
@@ -176,6 +195,17 @@ fn compile(expression: &Expression) -> Option<Code> {
             let at = arg.as_column()?;
             call(move |row| Some(matches!(row[at], Value::Null).into()))
         }
+        (&Operation::Compare(results), [a, b]) if a.ty.is_float() => {
+            let (a, b) = (compile_float(a)?, compile_float(b)?);
+            call(move |row| {
+                let order = a.run_float(row)?.partial_cmp(&b.run_float(row)?)?;
+                Some(result_for(&results, order).into())
+            })
+        }
+        (&Operation::Compare(results), [a, b]) if a.ty.is_text() && b.as_column().is_some() => {
+            let (a, b) = (a.as_column()?, b.as_column()?);
+            call(move |row| Some(result_for(&results, row[a].as_str()?.cmp(row[b].as_str()?)).into()))
+        }
         (&Operation::Compare(results), [a, b]) if a.ty.is_text() => {
             let (at, text) = (a.as_column()?, b.as_literal()?.as_str()?.to_owned());
             call(move |row| Some(result_for(&results, row[at].as_str()?.cmp(text.as_str())).into()))
@@ -184,17 +214,7 @@ fn compile(expression: &Expression) -> Option<Code> {
             let (a, b) = (compile(a)?, compile(b)?);
             call(move |row| Some(result_for(&results, a.run(row)?.cmp(&b.run(row)?)).into()))
         }
-        (Operation::Case, _) => {
-            let parts = compile_all()?;
-            call(move |row| {
-                for [condition, result] in parts.as_chunks().0 {
-                    if condition.run(row)? != 0 {
-                        return result.run(row);
-                    }
-                }
-                parts.last()?.run(row)
-            })
-        }
+        (Operation::Case, _) => compile_case(args, compile),
         (Operation::Cast { .. }, [arg]) => {
             let (factor, max) = (factor(arg.ty, ty)?, max_magnitude(ty));
             let arg = compile(arg)?;
@@ -203,6 +223,86 @@ fn compile(expression: &Expression) -> Option<Code> {
         (Operation::Arithmetic(op), [a, b]) => compile_arithmetic(*op, a, b, ty),
         _ => None,
     }
+}
+
+fn compile_case(args: &[Expression], compile_result: fn(&Expression) -> Option<Code>) -> Option<Code> {
+    let mut branches = Vec::new();
+    for [condition, result] in args.as_chunks().0 {
+        branches.push((compile(condition)?, compile_result(result)?));
+    }
+    let otherwise = compile_result(args.last()?)?;
+    call(move |row| {
+        for (condition, result) in &branches {
+            if condition.run(row)? != 0 {
+                return result.run(row);
+            }
+        }
+        otherwise.run(row)
+    })
+}
+
+/// Compiles an expression whose result is a float.
+fn compile_float(expression: &Expression) -> Option<Code> {
+    let ty = expression.ty;
+    let (operation, args) = match &expression.node {
+        _ if !ty.is_float() => return None,
+        Node::Outer(_) => return None,
+        &Node::Column(at) => return call(move |row| to_word(row[at].as_float()?)),
+        Node::Literal(value) => return to_word(value.as_float()?).map(Code::Constant),
+        Node::Call(operation, args) => (operation, &args[..]),
+    };
+    match (operation, args) {
+        (Operation::Coalesce, [first, ..]) => compile_float(first),
+        (Operation::Case, _) => compile_case(args, compile_float),
+        (Operation::Cast { .. }, [arg]) if arg.ty != ty => compile_as_float(arg, ty),
+        (&Operation::Arithmetic(op), [a, b]) => {
+            let (a, b) = (compile_as_float(a, ty)?, compile_as_float(b, ty)?);
+            call(move |row| {
+                let (a, b) = (a.run_float(row)?, b.run_float(row)?);
+                let result = match op {
+                    Arithmetic::Plus => a + b,
+                    Arithmetic::Minus => a - b,
+                    Arithmetic::Times => a * b,
+                    Arithmetic::Divide => a / b,
+                    Arithmetic::Remainder => a % b,
+                };
+                to_word(narrow(result, ty))
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Compiles a number, and its conversion to the float type `to`.
+fn compile_as_float(number: &Expression, to: SqlType) -> Option<Code> {
+    let from = number.ty;
+    if from.is_float() {
+        let code = compile_float(number)?;
+        return match to {
+            SqlType::Double => Some(code),
+            _ => call(move |row| to_word(narrow(code.run_float(row)?, to))),
+        };
+    }
+    let convert = move |word| to_word(narrow(cast::to_float(&Value::Int(word), from), to));
+    match compile(number).filter(|_| from.is_number())? {
+        Code::Constant(word) => convert(word).map(Code::Constant),
+        code => call(move |row| convert(code.run(row)?)),
+    }
+}
+
+#[inline]
+fn narrow(number: f64, ty: SqlType) -> f64 {
+    if matches!(ty, SqlType::Float) { f64::from(number as f32) } else { number }
+}
+
+#[inline]
+fn to_word(number: f64) -> Option<i64> {
+    (!number.is_nan()).then_some(number.to_bits() as i64)
+}
+
+#[inline]
+fn from_word(word: i64) -> f64 {
+    f64::from_bits(word as u64)
 }
 
 fn compile_arithmetic(op: Arithmetic, a: &Expression, b: &Expression, ty: SqlType) -> Option<Code> {

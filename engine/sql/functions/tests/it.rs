@@ -9,9 +9,10 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use regex_lite::Regex;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::environment::FixedEnvironment;
-use stormglass_sql_functions::expression::{Expression, Operation};
+use stormglass_sql_functions::expression::{Expression, Operation, eval_arithmetic};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, datetime, decimal, scalar};
 
@@ -81,19 +82,31 @@ fn exact_types() -> impl Strategy<Value = SqlType> {
     select(vec![TinyInt, Int, BigInt, Decimal(3, 0), Decimal(5, 2), Decimal(19, 4), Decimal(38, 9)])
 }
 
-/// Numbers and conditions over a row of three numbers and a text.
+fn floats() -> impl Strategy<Value = f64> {
+    let edges = select(vec![0.0, -0.0, 0.1, 1.0, 1e300, f64::INFINITY, f64::NAN]);
+    prop_oneof![edges, -9.0..9.0]
+}
+
+/// Numbers and conditions over a row of three exact numbers, two texts and a float.
 fn expressions() -> impl Strategy<Value = Expression> {
     use Arithmetic::{Divide, Minus, Plus, Remainder, Times};
     let column = (0_usize..3, exact_types()).prop_map(|(at, ty)| Expression::column(at, ty));
-    let number = column.prop_recursive(2, 8, 2, |inner| {
+    let float_types = || select(vec![SqlType::Float, SqlType::Double]);
+    let leaf = prop_oneof![
+        6 => column,
+        2 => float_types().prop_map(|ty| Expression::column(5, ty)),
+        1 => (words(), exact_types()).prop_map(|(word, ty)| Expression::literal(word, ty)),
+    ];
+    let number = leaf.prop_recursive(2, 8, 2, move |inner| {
         let operators = select(vec![Plus, Minus, Times, Divide, Remainder]);
         let arithmetic = (inner.clone(), operators, inner.clone()).prop_map(|(a, op, b)| {
-            let ty = a.ty.arithmetic_type(op, b.ty).unwrap();
+            let Some(ty) = a.ty.arithmetic_type(op, b.ty) else { return a };
             Expression::call(Operation::Arithmetic(op), vec![a, b], ty)
         });
-        prop_oneof![arithmetic, (inner, exact_types()).prop_map(|(arg, ty)| arg.cast(ty))]
+        let types = prop_oneof![4 => exact_types(), 1 => float_types()];
+        prop_oneof![arithmetic, (inner, types).prop_map(|(arg, ty)| arg.cast(ty))]
     });
-    (prop::array::uniform2(number.boxed()), any::<[bool; 3]>(), 0..8).prop_map(
+    (prop::array::uniform2(number.boxed()), any::<[bool; 3]>(), 0..9).prop_map(
         |([a, b], results, kind)| {
             let compare = |a, b| Expression::predicate(Operation::Compare(results), vec![a, b]);
             let (ty, b) = (a.ty, b.cast(a.ty));
@@ -114,6 +127,7 @@ fn expressions() -> impl Strategy<Value = Expression> {
                         vec![Expression::column(0, ty), Expression::column(1, SqlType::Interval)];
                     Expression::call(Operation::Arithmetic(Minus), args, ty)
                 }
+                6 => compare(Expression::column(3, STRING), Expression::column(4, STRING)),
                 _ => a,
             }
         },
@@ -128,9 +142,10 @@ proptest! {
         expression in expressions(),
         numbers in prop::array::uniform3(prop::option::weighted(0.9, words())),
         text in select(vec![Value::Null, "a".into(), "b".into(), "ba".into()]),
+        float in floats(),
     ) {
         let mut row = numbers.map(|number| number.map_or(Value::Null, Value::Int)).to_vec();
-        row.push(text);
+        row.extend([text, "b".into(), float.into()]);
         let (compiled, mut found) = (CompiledExpression::new(expression.clone()), Value::Null);
         let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut [], &mut found);
         prop_assert_eq!(outcome.ok().map(|()| found), expression.eval(&row).ok());
@@ -143,6 +158,21 @@ proptest! {
     ) {
         let parse = |indent| datetime::parse_timestamp(&format!("{indent}{date}{time}"));
         prop_assert_eq!(parse(""), parse(" "));
+    }
+
+    #[test]
+    fn a_sum_of_doubles_is_that_of_the_interpreter(
+        terms in prop::collection::vec((floats(), any::<bool>()), 1..6),
+    ) {
+        let (ty, mut state, mut sum) = (SqlType::Double, [Value::Null], Value::Float(0.0));
+        let call = AggregateCall::new(Aggregate::Sum, Expression::column(0, ty), ty);
+        let calls = Accumulators { calls: [call].into(), has_retractions: true };
+        for (term, adds) in terms {
+            let op = if adds { Arithmetic::Plus } else { Arithmetic::Minus };
+            sum = eval_arithmetic(op, &sum, ty, &term.into(), ty, ty).unwrap();
+            calls.update(&mut state, &[term.into()], adds).unwrap();
+            prop_assert_eq!(state[0].items()[1].to_string(), sum.to_string());
+        }
     }
 
     #[test]
@@ -203,4 +233,11 @@ fn arithmetic_on_decimals_needs_no_interpreter() {
     let sum =
         Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Decimal(13, 2));
     assert_eq!(CompiledExpression::new(sum).word(&[Value::Int(150)]), Some(450));
+}
+
+#[test]
+fn arithmetic_on_floats_needs_no_interpreter() {
+    let args = vec![Expression::column(0, SqlType::Double), literal("3")];
+    let sum = Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Double);
+    assert_eq!(CompiledExpression::new(sum).word(&[0.5.into()]), Some(3.5_f64.to_bits() as i64));
 }

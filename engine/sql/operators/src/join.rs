@@ -5,9 +5,10 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row, truncate_row};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -33,7 +34,7 @@ pub struct JoinSpec {
     /// Per key column: whether null equals null.
     pub null_safe: Vec<bool>,
     /// The non-equi condition, over the columns of both sides.
-    pub on: Option<Expression>,
+    pub on: Option<CompiledExpression>,
     pub widths: [usize; 2],
 }
 
@@ -68,11 +69,16 @@ impl JoinSpec {
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
-    pub(crate) fn matches(&self, side: usize, row: &[Value], other: &[Value]) -> Outcome<bool> {
-        match &self.on {
-            Some(on) => on.holds(&self.concat(side, row, Some(other))),
-            None => Ok(true),
-        }
+    /// Uses the spare capacity of `buffer`.
+    #[inline]
+    pub(crate) fn matches(&self, side: usize, row: &[Value], other: &[Value], buffer: &mut Vec<Value>) -> Outcome<bool> {
+        let Some(on) = &self.on else { return Ok(true) };
+        let start = buffer.len();
+        buffer.reserve(row.len() + other.len());
+        self.push_both(side, row, Some(other), buffer);
+        let holds = on.holds(&buffer[start..], &FixedEnvironment);
+        truncate_row(buffer, start);
+        holds
     }
 }
 
@@ -194,15 +200,11 @@ fn find_matches(
     if !spec.can_match(side, row) && !cx.bolt.bug(bugs::NULL_KEYS_JOINED) {
         return Ok(Vec::new());
     }
-    let decode = |(row, counts): (&Value, &Value)| MatchedRow {
-        row: row.clone(),
-        counts: RowCounts::unpack(counts),
-    };
-    let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
-    let (count, mut matches) = (candidates.len(), Vec::new());
-    for candidate in candidates {
-        if spec.matches(side, row, unpack_row(&candidate.row))? {
-            matches.push(candidate);
+    let (mut count, mut matches, mut buffer) = (0, Vec::new(), Vec::new());
+    for (candidate, counts) in sides[1 - side].rows.entries(cx.bolt) {
+        count += 1;
+        if spec.matches(side, row, unpack_row(candidate), &mut buffer)? {
+            matches.push(MatchedRow { row: candidate.clone(), counts: RowCounts::unpack(counts) });
         }
     }
     matches.sort_by_cached_key(|matched| {
@@ -438,12 +440,12 @@ impl StreamOperator for WindowJoin {
         let spec = &self.spec;
         let (side, outer, inner) =
             if self.join_type == JoinType::Right { (1, right, left) } else { (0, left, right) };
-        let mut joined = vec![false; inner.len()];
+        let (mut joined, mut buffer) = (vec![false; inner.len()], Vec::new());
         for packed_row in &outer {
             let (row, mut is_unmatched) = (unpack_row(packed_row), true);
             for (at, other) in inner.iter().enumerate() {
                 let other = unpack_row(other);
-                if spec.can_match(side, row) && spec.matches(side, row, other)? {
+                if spec.can_match(side, row) && spec.matches(side, row, other, &mut buffer)? {
                     (is_unmatched, joined[at]) = (false, true);
                     if self.join_type.has_right_columns() {
                         cx.emit(RowKind::Insert, &spec.concat(side, row, Some(other)))?;

@@ -188,7 +188,7 @@ impl StreamOperator for IntervalJoin {
         let expired = self.expired_until(other, watermark);
         self.sweep(other, expired, cx, |at, candidate, output| {
             let matches =
-                can_match && (from..=to).contains(&at) && spec.matches(side, row, candidate)?;
+                can_match && (from..=to).contains(&at) && spec.matches(side, row, candidate, output)?;
             if matches {
                 has_match = true;
                 spec.push_both(side, row, Some(candidate), output);
