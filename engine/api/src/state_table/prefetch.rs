@@ -2,7 +2,8 @@
 //!
 //! The items of a list are several dependent cache misses away from its key. A software pipeline
 //! (Chen et al., 2004) follows one pointer in each stage, while the caller works on earlier rows.
-//! It never affects a result, so positions may be out of date.
+//! A frequent row is loaded once for many visits. No result is affected, so positions may be out of
+//! date.
 
 use alloc::vec::Vec;
 
@@ -12,6 +13,10 @@ use crate::value::{Value, prefetch, prefetch_header, prefetch_values};
 const GAP: usize = 2;
 /// The stages load a row, the headers of its lists, their items, and both for nested lists.
 const STAGES: usize = 5;
+/// Number of visits for which a row is expected to stay in the cache.
+const ROUND: usize = 512;
+/// Number of visits whose new rows are loaded without a pause, so that pauses are predictable.
+const BURST: usize = 32;
 
 /// The part of each list that will be used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,6 +42,8 @@ struct UpcomingRow {
     start: u32,
     /// One bit for each value that is a list for the next stage.
     lists: u32,
+    /// The first visit of its burst.
+    due: u32,
 }
 
 impl UpcomingRow {
@@ -76,8 +83,12 @@ impl UpcomingRow {
 pub struct RowPrefetcher {
     upcoming: Vec<UpcomingRow>,
     part: ListPart,
-    /// Number of rows that were visited.
-    visited: usize,
+    visits: u32,
+    /// Number of upcoming rows that have left the pipeline.
+    loaded: usize,
+    /// By position modulo [`ROUND`]: a hash of the last announced position and its round.
+    recent: Vec<u16>,
+    rounds: usize,
     has_nested_lists: bool,
 }
 
@@ -91,34 +102,57 @@ impl RowPrefetcher {
         positions: impl Iterator<Item = usize>,
     ) {
         self.upcoming.clear();
+        self.recent.resize(ROUND, 0);
+        let (mut visit, round) = (0, self.rounds + 1);
         positions.for_each(|at| {
-            self.upcoming.push(UpcomingRow { start: at.wrapping_mul(rows.1) as u32, lists: 0 })
+            let mark = ((round + visit / ROUND).wrapping_mul(0x9e37) ^ (at / ROUND)) as u16;
+            let is_repeated = core::mem::replace(&mut self.recent[at % ROUND], mark) == mark;
+            let (start, due) = (at.wrapping_mul(rows.1) as u32, (visit - visit % BURST) as u32);
+            // Without a branch, because the CPU cannot predict which rows repeat.
+            let len = self.upcoming.len() + usize::from(!is_repeated);
+            self.upcoming.push(UpcomingRow { start, lists: 0, due });
+            self.upcoming.truncate(len);
+            visit += 1;
         });
-        (self.part, self.visited) = (part, 0);
+        (self.part, self.visits, self.loaded, self.rounds) = (part, 0, 0, round + visit / ROUND);
         self.fill(rows);
     }
 
     /// Fills the pipeline stage by stage, so that the first misses overlap too.
     fn fill(&mut self, rows: FlatRows<'_>) {
-        for stage in 0..STAGES {
-            let count = self.upcoming.len().min((STAGES - stage) * GAP);
-            (0..count).for_each(|index| self.load(rows, stage, index));
+        self.fill_stage(rows, 0);
+        self.fill_stage(rows, 1);
+        self.fill_stage(rows, 2);
+        // Most tables have no nested lists, so only some rounds look for them.
+        if self.has_nested_lists || self.rounds % 8 == 1 || self.upcoming.len() > 2 * BURST {
+            self.fill_stage(rows, 3);
+            self.fill_stage(rows, 4);
+        }
+    }
+
+    #[inline(always)]
+    fn fill_stage(&mut self, rows: FlatRows<'_>, stage: usize) {
+        for index in 0..self.upcoming.len().min((STAGES - stage) * GAP) {
+            self.load(rows, stage, index);
         }
     }
 
     /// Reports the visit of a row.
     #[inline(always)]
     pub fn advance(&mut self, rows: FlatRows<'_>) {
-        if self.visited < self.upcoming.len() {
-            self.step(rows);
+        if let Some(next) = self.upcoming.get(self.loaded) {
+            if next.due <= self.visits {
+                self.step(rows);
+            }
+            self.visits = self.visits.wrapping_add(1);
         }
     }
 
     #[inline(never)]
     fn step(&mut self, rows: FlatRows<'_>) {
-        let visited = self.visited;
-        let index = |stage: usize| visited.wrapping_add((STAGES - stage) * GAP);
-        self.visited += 1;
+        let loaded = self.loaded;
+        let index = |stage: usize| loaded.wrapping_add((STAGES - stage) * GAP);
+        self.loaded += 1;
         self.load(rows, 0, index(0));
         self.load(rows, 1, index(1));
         self.load(rows, 2, index(2));
@@ -166,6 +200,16 @@ mod tests {
     use alloc::vec;
 
     use super::*;
+
+    #[test]
+    fn a_frequent_row_is_loaded_once_in_each_round() {
+        let (mut prefetcher, values) = (RowPrefetcher::default(), vec![Value::Null; 3]);
+        prefetcher.start((&values, 1), ListPart::All, (0..2 * ROUND).map(|visit| visit % 3));
+        for expected in [3, 6] {
+            (0..ROUND).for_each(|_| prefetcher.advance((&values, 1)));
+            assert_eq!(prefetcher.loaded, expected);
+        }
+    }
 
     #[test]
     fn lists_are_found_in_a_table_that_shrinks() {

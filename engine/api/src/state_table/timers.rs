@@ -67,7 +67,13 @@ fn find_time(cell: &Value, domain: TimeDomain, at: i64) -> Result<usize, usize> 
 
 #[inline(never)]
 fn search_time(sorted: &[Value], domain: TimeDomain, at: i64) -> Result<usize, usize> {
-    sorted.binary_search(&encode_time(domain, at))
+    // The end of the list is in the cache, and a scan has only one unpredictable branch.
+    let (time, older) = (encode_time(domain, at), sorted.len().saturating_sub(8));
+    match (older..sorted.len()).rfind(|place| sorted[*place] <= time) {
+        Some(place) if sorted[place] == time => Ok(place),
+        Some(place) => Err(place + 1),
+        None => sorted[..older].binary_search(&time),
+    }
 }
 
 /// Adds a time to a cell or removes it. Returns whether the cell changed.
@@ -294,5 +300,21 @@ impl KeyedState {
             }
         }
         timers.deleted = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_found_as_by_binary_search() {
+        for len in 0..12 {
+            let cell = Value::List(Arc::new((0..len).map(|at| Value::Int(2 * at)).collect()));
+            for at in -1..=2 * len {
+                let expected = times(&cell).binary_search(&at.into());
+                assert_eq!(find_time(&cell, TimeDomain::Event, at), expected);
+            }
+        }
     }
 }
