@@ -37,6 +37,7 @@ pub mod prefetch;
 mod row_sizes;
 pub mod rows;
 pub mod schema;
+mod splice;
 #[cfg(test)]
 mod tests;
 mod timer_heap;

@@ -3,7 +3,7 @@
 //! The entries of all groups share one vector, so that a lookup touches little memory. An
 //! open-addressing index, which is never iterated, maps hashes to entries. Each group lists its
 //! members in the order of its last encoding, and then the new ones. The next encoding sorts only
-//! those, and copies the bytes of unchanged rows.
+//! those, and copies the bytes of unchanged rows. If few have changed, it hashes only those.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -14,6 +14,7 @@ use stormglass_sim::payload::Payload;
 use super::prefetch::{FlatRows, ListPart, RowPrefetcher, has_many_lists};
 use super::row_sizes::RowSizes;
 use super::schema::Mapping;
+use super::splice::Splice;
 use crate::grouping::java;
 use crate::state_table::values::{decode_onto, encode_values};
 use crate::value::{Value, compare_keys, prefetch, push_row, rank, subrank, truncate_row};
@@ -26,6 +27,8 @@ const REMOVED: u32 = u32::MAX;
 const UNENCODED: u8 = 1;
 /// Marks a row that has changed or moved since weights were cached.
 const UNWEIGHED: u8 = 2;
+/// Number of rows for each changed one from which a [`Splice`] is cheaper than hashing all.
+const ROWS_PER_SPLICE: usize = 8;
 
 /// Keys and their rows.
 ///
@@ -58,6 +61,8 @@ struct GroupEntries {
     /// The first `sorted` of them are in key order.
     members: Vec<Member>,
     sorted: usize,
+    /// Fingerprint of the last encoding, if this table wrote it and has kept some of its rows.
+    fingerprint: Option<u64>,
 }
 
 /// An entry as a part of its group's encoding.
@@ -126,7 +131,7 @@ impl Table {
             self.push(entry, encoded);
         }
         let group = &mut self.groups[usize::from(group)];
-        group.sorted = group.members.len();
+        (group.sorted, group.fingerprint) = (group.members.len(), None);
         true
     }
 
@@ -476,7 +481,7 @@ impl Table {
         let (group, at) = (&mut self.groups[usize::from(group)], member as usize);
         group.keys -= 1;
         if group.keys == 0 {
-            group.sorted = 0;
+            (group.sorted, group.fingerprint) = (0, None);
             group.members.clear();
             group.members.shrink_to(8);
         } else if at < group.sorted {
@@ -535,7 +540,7 @@ impl Table {
 
     /// Drops the removed members of a group, and sorts the others.
     fn sort_group(&mut self, group: u16) {
-        let GroupEntries { keys, mut members, sorted } =
+        let GroupEntries { keys, mut members, sorted, fingerprint } =
             core::mem::take(&mut self.groups[usize::from(group)]);
         let new = members.len() - sorted;
         if new > 0 || sorted != keys as usize {
@@ -546,20 +551,70 @@ impl Table {
                 self.entries[member.position as usize].member = at as u32;
             }
         }
-        self.groups[usize::from(group)] = GroupEntries { keys, sorted: members.len(), members };
+        self.groups[usize::from(group)] =
+            GroupEntries { keys, sorted: members.len(), members, fingerprint };
     }
 
     /// Returns the canonical encoding of a group that has keys. Unchanged rows are copied from
     /// `previous`, the encoding that was last produced or restored.
     pub(super) fn encode(&mut self, group: u16, previous: &[u8]) -> Payload {
         self.sort_group(group);
-        let GroupEntries { keys, mut members, .. } =
+        let GroupEntries { keys, mut members, fingerprint, .. } =
             core::mem::take(&mut self.groups[usize::from(group)]);
+        let (mut out, sum) = match fingerprint.filter(|_| self.has_few_changes(&members)) {
+            Some(sum) => self.splice(&mut members, Splice::new(previous, sum)),
+            None => self.rewrite(&mut members, previous),
+        };
+        out.shrink_to(out.len() + out.len() / 2 + 256);
+        self.groups[usize::from(group)] =
+            GroupEntries { keys, sorted: members.len(), members, fingerprint: Some(sum) };
+        Payload::with_fingerprint(out, sum)
+    }
+
+    #[inline]
+    fn is_unencoded(&self, member: &Member) -> bool {
+        self.changed[member.position as usize] & UNENCODED != 0
+    }
+
+    fn has_few_changes(&self, members: &[Member]) -> bool {
+        let changes = members.iter().filter(|member| self.is_unencoded(member)).count();
+        ROWS_PER_SPLICE * (changes + 1) <= members.len()
+    }
+
+    /// As [`Table::rewrite`], but hashes only the changes.
+    fn splice(&mut self, members: &mut [Member], mut splice: Splice<'_>) -> (Vec<u8>, u64) {
+        let keys = members.len() as u32;
+        let mut members = members.iter_mut().peekable();
+        while let Some(first) = members.next() {
+            let (position, start) = (first.position as usize, splice.len() as u32);
+            if self.is_unencoded(first) {
+                self.changed[position] &= !UNENCODED;
+                self.advance_prefetcher();
+                splice.insert(self.key(position), self.row(position));
+                first.len = splice.len() as u32 - start;
+            } else {
+                let mut end = first.offset + first.len;
+                while let Some(next) =
+                    members.next_if(|next| next.offset == end && !self.is_unencoded(next))
+                {
+                    next.offset = start + (end - first.offset);
+                    end += next.len;
+                }
+                splice.keep(first.offset as usize..end as usize, self.key(position));
+            }
+            first.offset = start;
+        }
+        splice.finish(keys)
+    }
+
+    /// Returns the encoding of sorted members with its fingerprint, and updates their places.
+    fn rewrite(&mut self, members: &mut [Member], previous: &[u8]) -> (Vec<u8>, u64) {
+        let keys = members.len() as u32;
         let mut out = Vec::with_capacity(previous.len() + previous.len() / 4 + 64);
         out.extend_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
         let mut run = 0..0;
-        for member in &mut members {
+        for member in &mut *members {
             let (position, last_start) = (member.position as usize, member.offset as usize);
             let is_changed = self.changed[position] & UNENCODED != 0;
             self.changed[position] &= !UNENCODED;
@@ -588,9 +643,7 @@ impl Table {
         let rows = members.iter().map(|member| rest.split_off(..member.len as usize));
         let sum = rows.map(|row| checksum(row.expect("it was written"))).fold(0, u64::wrapping_add);
         assert!(rest.is_empty(), "an encoding has nothing but its rows");
-        out.shrink_to(out.len() + out.len() / 2 + 256);
-        self.groups[usize::from(group)] = GroupEntries { keys, sorted: members.len(), members };
-        Payload::with_fingerprint(out, sum)
+        (out, sum)
     }
 }
 

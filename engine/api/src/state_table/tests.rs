@@ -530,3 +530,28 @@ proptest! {
         prop_assert_eq!(left as usize, keys.len());
     }
 }
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn a_spliced_snapshot_equals_a_new_one(
+        epochs in prop::collection::vec(prop::collection::vec((0..250_i64, 0..4_usize), 0..9), 6),
+    ) {
+        let write = |state: &mut KeyedState, (key, len): (i64, usize)| {
+            select(state, &alloc::format!("{key}"));
+            if len == 0 { state.clear() } else { state.put(0, "x".repeat(len).into()) }
+        };
+        let (mut spliced, mut history) = (state(), Vec::new());
+        for epoch in core::iter::once((0..200).map(|key| (key, 1)).collect::<Vec<_>>()).chain(epochs) {
+            let mut new = state();
+            epoch.iter().for_each(|change| write(&mut spliced, *change));
+            history.extend(epoch);
+            history.iter().for_each(|change| write(&mut new, *change));
+            for (found, expected) in spliced.snapshot().iter().zip(new.snapshot().iter()) {
+                prop_assert_eq!(found.data.bytes(), expected.data.bytes());
+                prop_assert_eq!(found.data.fingerprint(), expected.data.fingerprint());
+            }
+        }
+    }
+}

@@ -17,9 +17,16 @@ pub(super) fn group_payload(bytes: Vec<u8>) -> Payload {
 }
 
 fn sum_of_rows(bytes: &[u8]) -> Option<u64> {
-    let (keys, mut rest) = bytes.split_first_chunk::<4>()?;
-    let (keys, mut sum) = (u32::from_le_bytes(*keys), 0_u64);
-    for _ in 0..keys {
+    let (keys, rows) = bytes.split_first_chunk::<4>()?;
+    let (count, sum) = count_and_sum(rows)?;
+    (count > 0 && count == u32::from_le_bytes(*keys)).then_some(sum)
+}
+
+/// Returns the number of rows and the sum of their checksums, if the bytes are whole rows.
+pub(super) fn count_and_sum(mut rest: &[u8]) -> Option<(u32, u64)> {
+    let (mut rows, mut sum) = (0, 0_u64);
+    while !rest.is_empty() {
+        rows += 1;
         let row = rest;
         // The key, and its cells.
         for _ in 0..2 {
@@ -29,7 +36,7 @@ fn sum_of_rows(bytes: &[u8]) -> Option<u64> {
         }
         sum = sum.wrapping_add(checksum(&row[..row.len() - rest.len()]));
     }
-    (keys > 0 && rest.is_empty()).then_some(sum)
+    Some((rows, sum))
 }
 
 /// Appends a row: the number of values as `u16`, then each one.

@@ -376,7 +376,13 @@ impl Accumulators {
 
     /// Handles the frequent cases of [`Self::update_call`] in place. Returns false for all others.
     #[inline(always)]
-    fn update_in_place(&self, call: &AggregateCall, state: &mut Value, value: &Value, delta: i64) -> bool {
+    fn update_in_place(
+        &self,
+        call: &AggregateCall,
+        state: &mut Value,
+        value: &Value,
+        delta: i64,
+    ) -> bool {
         let Value::Int(result) = state else { return Self::update_sum(call, state, value, delta) };
         match (call.function, value) {
             (Aggregate::Count, _) => *result += delta,

@@ -204,7 +204,9 @@ fn compile(expression: &Expression) -> Option<Code> {
         }
         (&Operation::Compare(results), [a, b]) if a.ty.is_text() && b.as_column().is_some() => {
             let (a, b) = (a.as_column()?, b.as_column()?);
-            call(move |row| Some(result_for(&results, row[a].as_str()?.cmp(row[b].as_str()?)).into()))
+            call(move |row| {
+                Some(result_for(&results, row[a].as_str()?.cmp(row[b].as_str()?)).into())
+            })
         }
         (&Operation::Compare(results), [a, b]) if a.ty.is_text() => {
             let (at, text) = (a.as_column()?, b.as_literal()?.as_str()?.to_owned());
@@ -225,7 +227,10 @@ fn compile(expression: &Expression) -> Option<Code> {
     }
 }
 
-fn compile_case(args: &[Expression], compile_result: fn(&Expression) -> Option<Code>) -> Option<Code> {
+fn compile_case(
+    args: &[Expression],
+    compile_result: fn(&Expression) -> Option<Code>,
+) -> Option<Code> {
     let mut branches = Vec::new();
     for [condition, result] in args.as_chunks().0 {
         branches.push((compile(condition)?, compile_result(result)?));

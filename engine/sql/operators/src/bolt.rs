@@ -120,7 +120,10 @@ impl SqlBolt {
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
         let SqlBolt { operator, steps, buffer, scratch, pool, .. } = self;
         let (scratch, held) = (Some(scratch), None);
-        (&**operator, OperatorContext { bolt, steps, buffer, scratch, pool, held, has_emitted: false })
+        (
+            &**operator,
+            OperatorContext { bolt, steps, buffer, scratch, pool, held, has_emitted: false },
+        )
     }
 }
 

@@ -186,7 +186,10 @@ impl StreamOperator for GroupAggregate {
             } else if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) {
                 return cx.emit(RowKind::Delete, before);
             }
-            if rows_equal(&before[keys..], &after[keys..]) && self.ttl.is_none() && !self.feeds_variance(row)? {
+            if rows_equal(&before[keys..], &after[keys..])
+                && self.ttl.is_none()
+                && !self.feeds_variance(row)?
+            {
                 return Ok(());
             }
             cx.emit(RowKind::UpdateBefore, before)?;

@@ -6,9 +6,9 @@ use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row, truncate_row};
+use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_functions::environment::FixedEnvironment;
-use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -71,7 +71,13 @@ impl JoinSpec {
     /// Whether two rows with equal keys satisfy the non-equi condition.
     /// Uses the spare capacity of `buffer`.
     #[inline]
-    pub(crate) fn matches(&self, side: usize, row: &[Value], other: &[Value], buffer: &mut Vec<Value>) -> Outcome<bool> {
+    pub(crate) fn matches(
+        &self,
+        side: usize,
+        row: &[Value],
+        other: &[Value],
+        buffer: &mut Vec<Value>,
+    ) -> Outcome<bool> {
         let Some(on) = &self.on else { return Ok(true) };
         let start = buffer.len();
         buffer.reserve(row.len() + other.len());

@@ -389,7 +389,9 @@ impl TopN {
             [at] if let Value::Int(id) = row[at] => {
                 page[at..].iter().step_by(self.width).position(|other| other.as_int() == Some(id))
             }
-            _ => page.chunks(self.width).position(|other| key.iter().all(|at| other[*at] == row[*at])),
+            _ => page
+                .chunks(self.width)
+                .position(|other| key.iter().all(|at| other[*at] == row[*at])),
         }
     }
 

@@ -59,8 +59,17 @@ mod tests {
 
     #[test]
     fn only_tumbling_windows_take_the_short_path() {
-        for (size, offset, is_cumulative) in [(3, 0, false), (3, -1, false), (3, 2, true), (6, 0, false)] {
-            let windows = WindowAssigner { size, step: 3, offset, is_cumulative, in_group_by: false, zone: None };
+        for (size, offset, is_cumulative) in
+            [(3, 0, false), (3, -1, false), (3, 2, true), (6, 0, false)]
+        {
+            let windows = WindowAssigner {
+                size,
+                step: 3,
+                offset,
+                is_cumulative,
+                in_group_by: false,
+                zone: None,
+            };
             for time in -7..7 {
                 let expected = windows.assign(time).filter(|_| size == 3);
                 assert!(expected.eq(windows.tumbling_in_utc(time)));

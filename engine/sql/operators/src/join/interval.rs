@@ -187,8 +187,9 @@ impl StreamOperator for IntervalJoin {
         let (mut has_match, can_match) = (false, spec.can_match(side, row));
         let expired = self.expired_until(other, watermark);
         self.sweep(other, expired, cx, |at, candidate, output| {
-            let matches =
-                can_match && (from..=to).contains(&at) && spec.matches(side, row, candidate, output)?;
+            let matches = can_match
+                && (from..=to).contains(&at)
+                && spec.matches(side, row, candidate, output)?;
             if matches {
                 has_match = true;
                 spec.push_both(side, row, Some(candidate), output);

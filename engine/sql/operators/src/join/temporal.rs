@@ -97,7 +97,8 @@ impl StreamOperator for TemporalJoin {
             let (change, spec) = (decode_kind(kind), &self.spec);
             match valid {
                 Some(version)
-                    if spec.can_match(0, left_row) && spec.matches(0, left_row, version, &mut Vec::new())? =>
+                    if spec.can_match(0, left_row)
+                        && spec.matches(0, left_row, version, &mut Vec::new())? =>
                 {
                     cx.emit(change, &spec.concat(0, left_row, Some(version)))?;
                 }

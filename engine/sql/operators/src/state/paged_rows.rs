@@ -95,7 +95,10 @@ impl PagedRows<'_> {
 
     /// Returns the first row whose index `find` returns, given the values of its page.
     #[inline]
-    pub(crate) fn find_by_page(&self, find: impl Fn(&[Value]) -> Option<usize>) -> Option<RowCursor> {
+    pub(crate) fn find_by_page(
+        &self,
+        find: impl Fn(&[Value]) -> Option<usize>,
+    ) -> Option<RowCursor> {
         (0..self.pages.len())
             .find_map(|page| Some(RowCursor { page, start: find(self.page(page))? * self.width }))
     }

@@ -162,7 +162,8 @@ impl Calc {
         writes.len = format.map_or(tuple.len(), |format| 1 + format.width);
         writes.computes = !writes.computed.is_empty()
             || self.constraints.is_some()
-            || format.is_some_and(|format| format.encoder.is_some() || !format.formatted.is_empty());
+            || format
+                .is_some_and(|format| format.encoder.is_some() || !format.formatted.is_empty());
         let mut tuples = Vec::new();
         for change in RowKind::ALL.iter().copied() {
             tuple[0] = match format {
@@ -399,8 +400,7 @@ impl Chain {
         self.check_width(row)?;
         let mut rows = Vec::new();
         let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
-        let mut pass =
-            ChainPass { change: RowKind::Insert, times: &mut self.times, environment };
+        let mut pass = ChainPass { change: RowKind::Insert, times: &mut self.times, environment };
         pass.apply(&self.stages, row, &mut self.tuples, emit)?;
         Ok(rows)
     }
@@ -460,7 +460,9 @@ impl ChainPass<'_> {
             }
             Stage::Unnest(unnest) => {
                 let collection = unnest.collection.eval_in(row, environment)?;
-                unnest.join(row.to_vec(), &collection, &mut |row| self.apply(rest, &row, tuples, emit))
+                unnest.join(row.to_vec(), &collection, &mut |row| {
+                    self.apply(rest, &row, tuples, emit)
+                })
             }
             Stage::LookUp { rows, on, join_type, width } => {
                 let (joined, mut has_match) = (own, false);
@@ -588,7 +590,10 @@ mod tests {
         let project = Step::Project(vec![Expression::literal(150_i64, ty)]);
         let mut chain = Chain::new(0, vec![project, Step::Format(vec![("a".into(), ty)], None)]);
         for _ in 0..2 {
-            assert_eq!(chain.rows(&[], &CountingClock::default()).unwrap(), [[Value::from("1.50")]]);
+            assert_eq!(
+                chain.rows(&[], &CountingClock::default()).unwrap(),
+                [[Value::from("1.50")]]
+            );
         }
     }
 

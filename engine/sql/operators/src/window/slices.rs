@@ -129,7 +129,12 @@ impl SliceAggregate {
     }
 
     /// Keeps [`MERGED`] valid for a change of a slice.
-    fn update_merged(&self, slice: i64, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+    fn update_merged(
+        &self,
+        slice: i64,
+        input: InputChange<'_>,
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
         match cx.list(&MERGED) {
             [] => {}

@@ -74,7 +74,9 @@ impl Slicing {
                 None => value.clone_from(partition.next().unwrap_or(&Value::Null)),
                 Some(Bound::Start) => value.set(self.start(end).into()),
                 Some(Bound::End) => value.set(end.into()),
-                Some(Bound::Time) => value.set(zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into()),
+                Some(Bound::Time) => {
+                    value.set(zone.map_or(end - 1, |zone| zone.to_instant(end - 1)).into())
+                }
             }
         }
     }
