@@ -391,7 +391,7 @@ impl Run {
         let end = limit.min(deadline);
         let Some(length) = quiet::skip_length(now, end).filter(|_| !self.is_over()) else { return };
         let empty_until = period.empty_until(now + length, deadline);
-        self.for_each_job(&mut |run| run.skip_until(now + length, empty_until, &timers));
+        self.for_each_job(&mut |run| run.skip_until(now + length, empty_until));
         self.next_sample = now + length;
         self.limits.skipped += length;
     }

@@ -446,7 +446,9 @@ impl Disk {
     #[inline]
     fn complete(&mut self, entry: &PendingOp, outcome: DiskResult, took_effect: bool) {
         self.record_injection(&entry.injection, took_effect);
-        self.finished.extend(entry.ticket.map(|ticket| (ticket, outcome)));
+        if let Some(ticket) = entry.ticket {
+            self.finished.push((ticket, outcome));
+        }
     }
 
     /// Returns the state of an asynchronous operation at `now`. A result is returned only once.

@@ -143,9 +143,14 @@ impl Payload {
     }
     /// Computes the checksum once and stores it for this payload and its clones.
     #[must_use]
-    pub fn cache_checksum(self) -> Self {
+    pub fn cache_checksum(mut self) -> Self {
+        let checksum = Some(self.checksum());
+        if let Some(contents) = Arc::get_mut(&mut self.contents) {
+            contents.checksum = checksum;
+            return self;
+        }
         let all = Bytes::Slice(self.contents.clone(), 0..self.bytes().len());
-        let cached = Payload::from_parts(all, self.fingerprint(), Some(self.checksum()));
+        let cached = Payload::from_parts(all, self.fingerprint(), checksum);
         cached.with_logical_size(self.logical_size)
     }
 }

@@ -1,7 +1,6 @@
 //! One topology in a run: its cluster, and the parts that disturb and watch it.
 
 use stormglass_sim::time::Instant;
-use stormglass_sim::world::timers::PendingTimer;
 
 use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
@@ -113,13 +112,8 @@ impl TopologyRun {
         self.quiet.sample(&mut self.cluster, &self.faults, &self.progress)
     }
 
-    pub(super) fn skip_until(
-        &mut self,
-        end: Instant,
-        empty_until: Instant,
-        timers: &[PendingTimer],
-    ) {
-        let skip = self.quiet.skip_until(end, empty_until, timers, &mut self.cluster);
+    pub(super) fn skip_until(&mut self, end: Instant, empty_until: Instant) {
+        let skip = self.quiet.skip_until(end, empty_until, &mut self.cluster);
         self.progress.on_skip(&self.cluster, skip);
         let rest_of_input =
             (Instant::ZERO + self.progress.input_duration).since(self.cluster.world.now());

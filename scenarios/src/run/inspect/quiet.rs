@@ -140,6 +140,8 @@ pub(crate) struct QuietTime {
     turnover: u64,
     /// True time of the next arrival, as last computed.
     next_arrival: Instant,
+    /// The timers of the job, from [`QuietTime::next_deadline`] for the skip that follows it.
+    timers: Vec<(PendingTimer, TimerRole)>,
     /// Time of the first sample without work after the last arrival or disturbance.
     waiting_since: Instant,
 }
@@ -190,6 +192,7 @@ impl QuietTime {
             file_deadlines: BinaryHeap::new(),
             turnover: 0,
             next_arrival: Instant::ZERO,
+            timers: Vec::new(),
             waiting_since: Instant::ZERO,
         }
     }
@@ -293,27 +296,38 @@ impl QuietTime {
     }
 
     /// Returns the first true time at which a process of the job has more than its routine to do.
+    /// If a timer is too near for any skip, returns its time at once.
     pub(crate) fn next_deadline(
-        &self,
+        &mut self,
         timers: &[PendingTimer],
         cluster: &SimulatedCluster,
     ) -> Instant {
         let (world, now) = (&cluster.world, cluster.world.now());
+        let mut deadline = Instant::FAR;
+        self.timers.clear();
+        for (timer, role) in self.roles(timers, cluster) {
+            if role == TimerRole::Deadline {
+                deadline = deadline.min(timer.at);
+                if deadline <= now + MIN_SKIP {
+                    return deadline;
+                }
+            }
+            self.timers.push((timer, role));
+        }
         let work = world.nodes().filter_map(|node| {
             let at = world.process(node)?.next_work().filter(|_| cluster.layout.contains(node))?;
             let clock = world.clock(node.machine);
             Some(clock.after(now, at.since(clock.uptime(now))))
         });
-        let deadline = self.roles(timers, cluster).find(|(_, role)| *role == TimerRole::Deadline);
-        work.fold(deadline.map_or(Instant::FAR, |(timer, _)| timer.at), Ord::min)
+        work.fold(deadline, Ord::min)
     }
 
     /// Returns the timers of the job, earliest first, each with its role.
-    fn roles(
+    fn roles<'a>(
         &self,
-        timers: &[PendingTimer],
-        cluster: &SimulatedCluster,
-    ) -> impl Iterator<Item = (PendingTimer, TimerRole)> {
+        timers: &'a [PendingTimer],
+        cluster: &'a SimulatedCluster,
+    ) -> impl Iterator<Item = (PendingTimer, TimerRole)> + use<'a> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
         let needed = self.needed_checkpoints
             + UNTIL_EMPTY * u64::from(self.gaps.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT));
@@ -337,11 +351,8 @@ impl QuietTime {
         &mut self,
         end: Instant,
         empty_until: Instant,
-        timers: &[PendingTimer],
         cluster: &mut SimulatedCluster,
     ) -> QuietSkip {
-        let mut roles = Vec::with_capacity(timers.len());
-        roles.extend(self.roles(timers, cluster));
         if self.is_long(cluster) {
             cluster.world.watcher_mut().activity.track_snapshots();
         }
@@ -350,8 +361,8 @@ impl QuietTime {
         let (mut checkpoints, mut leader_delay) = (0, Span::ZERO);
         let periods_in =
             |span: Span, period: Span| span.as_nanos().div_ceil(period.as_nanos().max(1));
-        let mut postponed = Vec::with_capacity(roles.len());
-        for (timer, role) in roles {
+        let mut postponed = Vec::with_capacity(self.timers.len());
+        for (timer, role) in self.timers.drain(..) {
             let clock = world.clock(timer.node.machine);
             let delay = match role {
                 TimerRole::Deadline => {
