@@ -147,7 +147,8 @@ proptest! {
         let mut row = numbers.map(|number| number.map_or(Value::Null, Value::Int)).to_vec();
         row.extend([text, "b".into(), float.into()]);
         let (compiled, mut found) = (CompiledExpression::new(expression.clone()), Value::Null);
-        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut [], &mut found);
+        let mut memo = vec![Value::Null; compiled.memo_len()];
+        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut memo, &mut found);
         prop_assert_eq!(outcome.ok().map(|()| found), expression.eval(&row).ok());
     }
 
