@@ -543,7 +543,8 @@ proptest! {
             if len == 0 { state.clear() } else { state.put(0, "x".repeat(len).into()) }
         };
         let (mut spliced, mut history) = (state(), Vec::new());
-        for epoch in core::iter::once((0..200).map(|key| (key, 1)).collect::<Vec<_>>()).chain(epochs) {
+        let first = Vec::from_iter((0..200).map(|key| (key, 1)));
+        for epoch in core::iter::once(first).chain(epochs) {
             let mut new = state();
             epoch.iter().for_each(|change| write(&mut spliced, *change));
             history.extend(epoch);
