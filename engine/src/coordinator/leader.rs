@@ -785,7 +785,8 @@ impl Leader {
     fn on_checkpoint_unreadable(&mut self, env: &mut Env) {
         env.job.survivors.fail_all();
         let reporter = self.files.unreadable_reporter.take();
-        if env.metadata().is_state_lost() {
+        // A deployment times out, but tasks that run on remote state would wait forever.
+        if env.metadata().is_state_lost() && !env.is_running() {
             return;
         }
         let assignment = env.metadata().assignment();
