@@ -193,6 +193,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// Time since which a majority of coordinators has been healthy, in every membership that any
     /// coordinator knows.
     pub(crate) quorum_since: Instant,
+    /// Time since which all coordinators have been up and free of faults.
+    pub(crate) coordinators_healthy_since: Instant,
     pub(crate) stores_healthy_since: Instant,
     pub(crate) all_healthy_since: Instant,
     /// Stores without writes in progress, with the bytes of memory that they hold.
@@ -273,11 +275,13 @@ pub(crate) struct AckerStatus {
 }
 
 /// A task that has input and is not blocked.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RunnableTask {
     pub(crate) task: TaskId,
     pub(crate) node: NodeId,
     pub(crate) executed: u64,
+    /// Processes that refuse to supply the task's input until they know a generation.
+    pub(crate) suppliers: Vec<NodeId>,
     /// Time since which all processes that supply the task's input have been up and free of faults.
     pub(crate) healthy_since: Instant,
 }

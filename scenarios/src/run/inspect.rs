@@ -163,6 +163,7 @@ impl Inspector {
             now,
             last_disturbed: &self.disturbed,
             quorum_since: quorum_since(cluster, &calm_since),
+            coordinators_healthy_since: latest(&cluster.layout.nodes(Role::Coordinator)),
             stores_healthy_since: latest(&stores),
             all_healthy_since: all_calm_since,
             idle_stores: idle_stores(cluster, &stores),
@@ -372,7 +373,16 @@ fn runnable_tasks(
                 None => calm_since_of(&node),
             };
             let executed = metrics.useful.executions(task);
-            runnable.push(RunnableTask { task, node, executed, healthy_since });
+            let mut suppliers = Vec::new();
+            let service = component.service.map(|id| cluster.setup.topology.service(id));
+            if is_source && service.is_some_and(|it| it.is_fenced && it.name == Role::Broker.name())
+            {
+                suppliers.extend(cluster.layout.iter_nodes(Role::Broker));
+            }
+            if medium == Some(Medium::StoredFiles) {
+                suppliers.extend(cluster.layout.iter_nodes(Role::Store));
+            }
+            runnable.push(RunnableTask { task, node, executed, suppliers, healthy_since });
         }
     }
     runnable

@@ -44,6 +44,8 @@ pub enum Detail {
     LocalStateDropped { task: TaskId },
     /// Tasks have lost a connection that only a new generation can replace.
     TasksDisconnected { generation: Generation },
+    /// A task cannot read its state, and reports that like a lost connection.
+    StateUnreadable { generation: Generation },
     /// The leader wants a checkpoint at once, because it is about to move tasks.
     CheckpointRequested,
     /// The leader has received a report on the initial backlog.

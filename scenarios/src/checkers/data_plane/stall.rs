@@ -2,11 +2,13 @@
 //!
 //! * A task that has input, room for its output and an idle thread executes something, unless it is
 //!   aligning barriers or affected by a fault.
+//! * A source may wait for a broker or store that knows no generation, but only while a fault
+//!   affects a coordinator, and until broken connections have timed out.
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
 //!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.
-//!   If tasks have lost a connection, the leader has until its next monitor tick to end their
-//!   generation.
+//!   If tasks have lost a connection or their state, the leader has until its next monitor tick to
+//!   end their generation.
 //!
 //! Does not verify: throughput, which only thresholds demand, or that a source resumes after
 //! waiting for slower sources (see `progress`).
@@ -22,7 +24,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription, RunnableTask,
 };
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
@@ -38,6 +40,8 @@ const MAX_REPORT_DELAY: Span = Span::secs(1);
 pub(crate) struct StallChecker {
     max_task_idle: Span,
     max_job_idle: Span,
+    /// Time until a broken connection is noticed.
+    connection_timeout: Span,
     monitor_interval: Span,
     clocks: ClockRates,
     abort_drops_rows: bool,
@@ -51,10 +55,12 @@ pub(crate) struct StallChecker {
     last_progress: (u64, Instant),
     /// Generations under which current tasks report, each with the newest one that has kept them.
     deployed: SortedMap<Generation, Generation>,
-    /// Whether current tasks have lost a connection since the last grant.
+    /// Whether current tasks have lost a connection or their state since the last grant.
     is_disconnected: bool,
     /// Time of the first snapshot after that loss.
     disconnected_at: Option<Instant>,
+    /// Time of the first fence of each process since its last start.
+    fenced_at: SortedMap<NodeId, Instant>,
 }
 
 impl Checker for StallChecker {
@@ -74,6 +80,7 @@ impl Checker for StallChecker {
             abort_drops_rows: run.scenario.recovery == RecoveryMechanism::StatefulBolts
                 && run.scenario.state.backend == StateBackend::Remote,
             last_progress: (0, Instant::ZERO),
+            connection_timeout: run.scenario.network.patience.max(run.scenario.network.keepalive),
             monitor_interval: run.scenario.cluster.monitor_interval,
             clocks: ClockRates::new(run),
             runnable: SortedMap::new(),
@@ -82,6 +89,7 @@ impl Checker for StallChecker {
             deployed: SortedMap::new(),
             is_disconnected: false,
             disconnected_at: None,
+            fenced_at: SortedMap::new(),
         }
     }
 
@@ -90,7 +98,9 @@ impl Checker for StallChecker {
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
-        if let Detail::TasksDisconnected { generation } = detail {
+        if let Detail::TasksDisconnected { generation } | Detail::StateUnreadable { generation } =
+            detail
+        {
             self.is_disconnected |= self.deployed.contains_key(generation);
         }
     }
@@ -110,6 +120,8 @@ impl Checker for StallChecker {
             Observation::Spared { generation, since, .. } => {
                 self.deployed.insert(since, generation);
             }
+            Observation::Fenced { node, .. } => _ = self.fenced_at.entry(node).or_insert(event.at),
+            Observation::ServiceReturned { .. } => _ = self.fenced_at.remove(&event.node),
             Observation::Suspected { .. }
             | Observation::JobFailed { .. }
             | Observation::FailureCounted { .. }
@@ -161,6 +173,13 @@ impl StallChecker {
         })
     }
 
+    /// Returns the time from which no missing fence explains that a task is idle.
+    fn admitted_since(&self, task: &RunnableTask, snapshot: &ClusterSnapshot<'_>) -> Instant {
+        let due = snapshot.coordinators_healthy_since + self.connection_timeout;
+        let admits_at = |node: &NodeId| self.fenced_at.get(node).map_or(due, |at| due.min(*at));
+        task.suppliers.iter().map(admits_at).fold(Instant::ZERO, Ord::max)
+    }
+
     /// Reports runnable tasks that have executed nothing for too long.
     fn check_tasks(
         &mut self,
@@ -176,7 +195,8 @@ impl StallChecker {
                 before.get(&runnable.task).filter(|(executed, _)| *executed == runnable.executed);
             let since = unchanged.map_or(snapshot.now, |(_, since)| *since);
             self.runnable.insert(runnable.task, (runnable.executed, since));
-            let waited = snapshot.now.since(since.max(running.at).max(runnable.healthy_since));
+            let free_since = runnable.healthy_since.max(self.admitted_since(runnable, snapshot));
+            let waited = snapshot.now.since(since.max(running.at).max(free_since));
             if waited >= self.max_task_idle {
                 let finding = ClusterFinding::TaskIdle { task: runnable.task, waited };
                 findings.report(Subject::Cluster, finding.for_process(runnable.node), [running]);

@@ -8,7 +8,7 @@ use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::{
-    AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Suspicion,
+    AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Resource, Suspicion,
 };
 use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
@@ -76,6 +76,7 @@ impl History {
                 now: self.now,
                 last_disturbed: &self.disturbed,
                 quorum_since: self.quorum_since,
+                coordinators_healthy_since: calm,
                 stores_healthy_since: calm,
                 all_healthy_since: calm,
                 idle_stores: Vec::new(),
@@ -380,6 +381,35 @@ fn tasks_work_while_others_wait() {
 }
 
 #[test]
+fn a_source_waits_only_for_a_fence_that_cannot_come() {
+    let (resource, generation) = (Resource::Store, Generation(1));
+    let fenced = O::Fenced { resource, node: STORE, generation };
+    let returned = O::ServiceReturned { resource, incarnation: 2 };
+    let stalls = |events: &[O], is_leader_cut_off: bool| {
+        let mut history = start();
+        history.observe(LEADER, O::Running { generation });
+        events.iter().for_each(|event| _ = history.observe(STORE, *event));
+        history.inspect_for(60, |look| {
+            if is_leader_cut_off {
+                look.coordinators_healthy_since = look.now;
+            }
+            look.runnable = vec![RunnableTask {
+                task: TaskId(0),
+                node: WORKER,
+                executed: 0,
+                suppliers: vec![STORE],
+                healthy_since: Instant::ZERO,
+            }];
+        });
+        history.violated().contains(&Invariant::NoStall)
+    };
+    assert!(!stalls(&[], true));
+    assert!(!stalls(&[fenced, returned], true));
+    assert!(stalls(&[fenced, returned], false));
+    assert!(stalls(&[fenced, returned, fenced], true));
+}
+
+#[test]
 fn a_runnable_task_makes_progress() {
     let running = O::Running { generation: Generation(1) };
     let task = TaskId(2);
@@ -387,8 +417,13 @@ fn a_runnable_task_makes_progress() {
         move |look: &mut ClusterSnapshot<'_>| {
             let calm_since = look.healthy_since(WORKER);
             let executed = executed(look.now);
-            look.runnable =
-                vec![RunnableTask { task, node: WORKER, executed, healthy_since: calm_since }];
+            look.runnable = vec![RunnableTask {
+                task,
+                node: WORKER,
+                executed,
+                suppliers: Vec::new(),
+                healthy_since: calm_since,
+            }];
         }
     };
     let idle = free(|_| 7);

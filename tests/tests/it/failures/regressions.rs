@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
@@ -43,6 +43,34 @@ fn a_report_that_is_lost_with_the_coordinator_is_made_again() {
         crash = { who = "coordinator", down = "1.8s" }
     "#);
     assert_eq!(outcome.verdict, Verdict::Holds);
+}
+
+/// Tasks that had lost their remote state waited for the leader's monitor tick, which `no-stall`
+/// did not expect. With the longer interval, the next generation ran before it found the only
+/// checkpoint unreadable, and the leader never ended it.
+#[test]
+fn destroyed_remote_state_is_reported_as_lost() {
+    for interval in ["1s", "2s"] {
+        let text = format!(
+            r#"
+            name = "regression"
+            topology.name = "word-count"
+            input = {{ rate = "100/s", words.count = 1500 }}
+            cluster = {{ profile = "storm", stores = 1 }}
+            store.replication = 1
+            state = {{ backend = "remote", cache = 2 }}
+            checkpoint.interval = "{interval}"
+            flow = {{ batch = 1, credits = 2 }}
+            network.patience = "3s"
+            fault = [{{ at = "3s..4s", wipe-and-rejoin = {{ who = "store-1", down = "100ms" }} }}]
+            "#
+        );
+        let scenario = Arc::new(Scenario::parse(&text, "regression.toml").expect("a scenario"));
+        let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).expect("a run");
+        let verdict = setup.run().verdict;
+        let Verdict::CouldNotJudge(unjudged) = &verdict else { panic!("{interval}: {verdict:?}") };
+        assert_eq!(unjudged.why, Why::AllCheckpointsDestroyed);
+    }
 }
 
 /// Two tasks of a worker acknowledged a checkpoint at once, and their combined state exceeded the
