@@ -732,6 +732,7 @@ impl<P: Process, W> World<P, W> {
     /// Ends [`World::record_causality`], and drops the recorded events.
     pub fn forget_causality(&mut self) {
         self.causal_log = None;
+        self.kernel.queue.forget_causes();
     }
     /// Returns the recorded events and their causes, after [`World::record_causality`].
     pub fn causal_log(&self) -> Option<&CausalLog> {

@@ -171,6 +171,10 @@ impl<T> Queue<T> {
         self.causes.get_or_insert_default();
     }
 
+    pub(crate) fn forget_causes(&mut self) {
+        self.causes = None;
+    }
+
     /// Sets the cause for items that are added from now on.
     #[inline]
     pub(crate) fn set_current_cause(&mut self, cause: u64) {
