@@ -537,6 +537,7 @@ proptest! {
     #[test]
     fn a_spliced_snapshot_equals_a_new_one(
         epochs in prop::collection::vec(prop::collection::vec((0..250_i64, 0..4_usize), 0..9), 6),
+        restored_epoch in 1..8_usize,
     ) {
         let write = |state: &mut KeyedState, (key, len): (i64, usize)| {
             select(state, &alloc::format!("{key}"));
@@ -544,12 +545,20 @@ proptest! {
         };
         let (mut spliced, mut history) = (state(), Vec::new());
         let first = Vec::from_iter((0..200).map(|key| (key, 1)));
-        for epoch in core::iter::once(first).chain(epochs) {
+        for (number, epoch) in core::iter::once(first).chain(epochs).enumerate() {
+            if number == restored_epoch {
+                let saved = spliced.snapshot();
+                write(&mut spliced, (0, 9));
+                spliced.snapshot();
+                prop_assert!(saved.iter().all(|group| spliced.restore(group)));
+            }
             let mut new = state();
             epoch.iter().for_each(|change| write(&mut spliced, *change));
             history.extend(epoch);
             history.iter().for_each(|change| write(&mut new, *change));
-            for (found, expected) in spliced.snapshot().iter().zip(new.snapshot().iter()) {
+            let (found, expected) = (spliced.snapshot(), new.snapshot());
+            prop_assert_eq!(found.len(), expected.len());
+            for (found, expected) in found.iter().zip(expected.iter()) {
                 prop_assert_eq!(found.data.bytes(), expected.data.bytes());
                 prop_assert_eq!(found.data.fingerprint(), expected.data.fingerprint());
             }

@@ -95,6 +95,7 @@ fn expressions() -> impl Strategy<Value = Expression> {
     let leaf = prop_oneof![
         6 => column,
         2 => float_types().prop_map(|ty| Expression::column(5, ty)),
+        1 => floats().prop_map(|number| Expression::literal(number, SqlType::Double)),
         1 => (words(), exact_types()).prop_map(|(word, ty)| Expression::literal(word, ty)),
     ];
     let number = leaf.prop_recursive(2, 8, 2, move |inner| {
