@@ -14,7 +14,7 @@ use core::fmt;
 
 /// Number of entries at the end of a map that a lookup tries first, one by one.
 const LAST: usize = 3;
-/// Number of entries before them that it searches next.
+/// Number of entries before the [`LAST`] ones that a lookup searches next.
 const NEWEST: usize = 32;
 
 /// An ordered map for few entries, or for keys that arrive in ascending order.

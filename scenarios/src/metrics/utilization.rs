@@ -9,7 +9,7 @@ const SATURATED_PERCENT: u64 = 90;
 /// Share of the time from which a resource can be the bottleneck, in percent.
 const BUSY_PERCENT: u64 = 50;
 
-/// The busy times in one sample. All samples list the same resources in the same order.
+/// The busy times in one sample. Each sample must push all resources, in the same order.
 #[derive(Debug, Default)]
 pub(crate) struct BusyTimes {
     listed: usize,

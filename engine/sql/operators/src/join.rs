@@ -69,7 +69,7 @@ impl JoinSpec {
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
-    /// Uses the spare capacity of `buffer`.
+    /// Joins them at the end of `buffer`, and leaves its contents as they were.
     #[inline]
     pub(crate) fn matches(
         &self,

@@ -3,7 +3,7 @@
 //! * A task that has input, room for its output and an idle thread executes something, unless it is
 //!   aligning barriers or affected by a fault.
 //! * A source may wait for a broker or store that knows no generation, but only while a fault
-//!   affects a coordinator, and until broken connections have timed out.
+//!   affects any coordinator, and until broken connections have timed out.
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
 //!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.

@@ -142,7 +142,7 @@ pub(crate) struct QuietTime {
     next_arrival: Instant,
     /// The timers of the job, from [`QuietTime::next_deadline`] for the skip that follows it.
     timers: Vec<(PendingTimer, TimerRole)>,
-    /// Time of the first sample without work after the last arrival or disturbance.
+    /// Time of the first calm sample without work since the last arrival.
     waiting_since: Instant,
 }
 

@@ -415,7 +415,7 @@ fn too_wide(row: &[Value], width: usize) -> ComponentError {
     ))
 }
 
-/// The way of one change through the stages.
+/// The context of one change while the stages process it.
 struct ChainPass<'a> {
     change: RowKind,
     times: &'a mut TimestampFormatter,
