@@ -242,8 +242,11 @@ impl PartitionLog {
         self.origin.as_deref().unwrap_or(self)
     }
     pub fn records(&self) -> impl Iterator<Item = Record> {
-        let ranges = self.read(self.first..self.first + self.len);
-        ranges.flat_map(|range| (0..range.len()).map(move |at| range[at].clone()))
+        self.ranges().flat_map(|range| (0..range.len()).map(move |at| range[at].clone()))
+    }
+    /// Returns all records in their segments, without copying them.
+    pub fn ranges(&self) -> impl Iterator<Item = RecordRange> {
+        self.read(self.first..self.first + self.len)
     }
     #[inline]
     pub fn len(&self) -> u64 {

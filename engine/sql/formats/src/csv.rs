@@ -58,7 +58,7 @@ impl Default for CsvFormat {
 
 impl CsvFormat {
     #[inline(never)]
-    fn parse_field(&self, field: Option<&str>, ty: SqlType) -> Option<Value> {
+    pub(crate) fn parse_field(&self, field: Option<&str>, ty: SqlType) -> Option<Value> {
         match field {
             // Flink 2.3 splits the field first, so the null literal is its one element.
             Some(field)
@@ -78,6 +78,28 @@ impl CsvFormat {
             Some(field) if self.is_export => parse_exported(field, ty),
             _ => text::parse(field.unwrap_or_default().trim(), ty, TimestampStyle::Sql),
         }
+    }
+
+    /// A shortcut for `parse_field` that builds the most common values in their place. It does not
+    /// use the scanner, which the SQL reference checks by this path.
+    #[inline(always)]
+    pub(crate) fn push_plain(
+        &self,
+        field: Option<&str>,
+        ty: SqlType,
+        row: &mut Vec<Value>,
+    ) -> Option<()> {
+        let field = field.filter(|_| self.null_literal.is_none())?;
+        if ty.is_text() {
+            push_text(row, field);
+            return Some(());
+        }
+        let number = match ty {
+            _ if ty.is_integer() => field.parse().ok().filter(|number| ty.wrap(*number) == *number),
+            _ if ty.is_timestamp() && self.is_export => datetime::parse_timestamp(field),
+            _ => None,
+        };
+        number.map(|number| push_new(row, || Value::Int(number)))
     }
 
     #[inline(never)]
@@ -159,10 +181,12 @@ impl CsvFormat {
         columns: &[FormatColumn],
         mut fields: impl Iterator<Item = Option<Cow<'a, str>>> + Clone,
     ) -> Outcome<Vec<Value>> {
-        // SQL prepends the kind of change.
-        let mut row = Vec::with_capacity(columns.len() + 1);
+        let mut row = Vec::with_capacity(columns.len());
         for (column, field) in columns.iter().zip(fields.by_ref()) {
             let field = field.as_deref();
+            if column.is_read && self.push_plain(field, column.ty, &mut row).is_some() {
+                continue;
+            }
             let value = column.is_read.then(|| self.parse_field(field, column.ty));
             row.push(match value.unwrap_or(Some(Value::Null)) {
                 Some(value) => value,

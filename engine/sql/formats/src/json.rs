@@ -291,8 +291,7 @@ impl JsonFormat {
 
     pub(super) fn parse_row(&self, columns: &[FormatColumn], json: &str) -> Outcome<Vec<Value>> {
         let fields = self.find_columns(json, columns.iter().map(|column| column.name.as_str()))?;
-        // SQL prepends the kind of change.
-        let mut row = Vec::with_capacity(columns.len() + 1);
+        let mut row = Vec::with_capacity(columns.len());
         for (column, field) in columns.iter().zip(fields) {
             row.push(match field {
                 None if self.fail_on_missing_field => {

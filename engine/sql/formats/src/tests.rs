@@ -273,6 +273,21 @@ fn compare_scans(a: &str, b: &str, flags: u8) -> [usize; 2] {
 
 proptest! {
     #[test]
+    fn plain_fields_have_their_general_values(
+        field in r" ?([-+]?[0-9]{0,20}|2026-0[0-2]-[0-3]0 [0-2]4:00:00(\.[0-9]{2,4})?)[ .]?",
+        is_export: bool,
+    ) {
+        let format = CsvFormat { is_export, ..CsvFormat::default() };
+        for ty in [SqlType::TinyInt, SqlType::BigInt, SqlType::Char(3), SqlType::Timestamp(0)] {
+            let mut row = Vec::new();
+            if format.push_plain(Some(&field), ty, &mut row).is_some() {
+                assert_eq!(row.pop(), format.parse_field(Some(&field), ty));
+            }
+            assert!(row.is_empty());
+        }
+    }
+
+    #[test]
     fn random_fields_are_scanned_as_they_are_decoded(
         number in r"-?[0-9]{1,20}(\.[0-9]{0,5})?",
         date in "[0-9]{4}-[01][0-9]-[0-3][0-9][ T]",

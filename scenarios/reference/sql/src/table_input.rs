@@ -97,11 +97,14 @@ impl TableRecords<'_> {
     pub(crate) fn decode(&self, drain: &mut dyn FnMut(&mut TableInput)) -> Outcome<TableInput> {
         let mut input = TableInput { in_order: self.in_order, ..TableInput::default() };
         for partition in &self.partitions {
-            for (record, offset) in partition.log.records().zip(0..) {
-                let position = Root::new(partition.in_topic, offset);
-                let removal = self.gaps.removal(&self.table.name, position);
-                input.push_unless_unread(self.table, &record, position, removal)?;
-                drain(&mut input);
+            let mut offsets = 0..;
+            for records in partition.log.ranges() {
+                for (record, offset) in records.iter().zip(&mut offsets) {
+                    let position = Root::new(partition.in_topic, offset);
+                    let removal = self.gaps.removal(&self.table.name, position);
+                    input.push_unless_unread(self.table, record, position, removal)?;
+                    drain(&mut input);
+                }
             }
         }
         Ok(input)

@@ -153,6 +153,7 @@ impl Table {
                     *kind = kind_named(&name)?;
                 }
             }
+            row.reserve_exact(self.parts.elsewhere.len());
             self.parts.elsewhere.iter().for_each(|at| row.insert(*at, Value::Null));
         }
         if self.parts.key.is_some() { self.decode_key(record, rows) } else { Ok(()) }

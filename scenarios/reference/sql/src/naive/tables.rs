@@ -36,10 +36,32 @@ pub(super) struct TableReader<'a> {
     uncertain: &'a BTreeSet<usize>,
     /// The place of the table's name in the query.
     location: &'a TextRange,
+    overrides: Overrides,
+}
+
+/// The cells of a table that are not its decoded values.
+struct Overrides {
+    width: usize,
     /// The columns whose decoded values a cell replaces.
     replaced: Vec<(usize, Cell)>,
     /// The computed columns that can be open, or that the plan does not compute.
     recomputed: Vec<(usize, Formula)>,
+}
+
+impl Overrides {
+    /// Turns a row into cells, in its own memory.
+    fn cells(&self, mut row: Vec<Value>) -> Vec<Cell> {
+        row.truncate(self.width);
+        row.shrink_to_fit();
+        let mut cells = Vec::from_iter(row.into_iter().map(Cell::Exact));
+        for (column, cell) in &self.replaced {
+            cells[*column] = cell.clone();
+        }
+        for (column, formula) in &self.recomputed {
+            cells[*column] = formula.eval(&cells);
+        }
+        cells
+    }
 }
 
 impl<'a> TableReader<'a> {
@@ -50,27 +72,32 @@ impl<'a> TableReader<'a> {
         location: &TextRange,
     ) -> Evaluated<Grid> {
         let (table, inputs) = (&context.database.tables[index], context.database.inputs);
-        let read = |input: &TableInput, earlier| {
-            TableReader { earlier, ..TableReader::new(context, index, input, location) }.read()
-        };
         let is_plain = table.mode == ChangelogMode::Insert
             && context.moment == Moment::End
             && context.insert.is_some_and(|insert| !insert.settings.normalizes(table));
         let records = match inputs {
             Inputs::Records(records) if is_plain => &records[index],
-            _ => return Ok(read(inputs.of(index)?, 0)),
+            _ => return Ok(TableReader::new(context, index, inputs.of(index)?, location).read()),
         };
         let mut lines = Vec::with_capacity(records.count());
-        let rest = records.decode(&mut |input| {
+        let mut take_rows = |input: &mut TableInput| {
+            let earlier = lines.len();
+            let reader =
+                TableReader { earlier, ..TableReader::new(context, index, input, location) };
+            lines.extend((0..input.changes.len()).map(|at| reader.without_cells(at)));
+            let overrides = reader.overrides;
+            for (line, change) in lines[earlier..].iter_mut().zip(input.changes.drain(..)) {
+                line.cells = overrides.cells(change.row);
+            }
+            input.uncertain.clear();
+        };
+        let mut rest = records.decode(&mut |input| {
             if input.changes.len() >= CHUNK {
-                lines.extend(read(input, lines.len()).lines);
-                input.changes.clear();
-                input.uncertain.clear();
+                take_rows(input);
             }
         })?;
-        let mut grid = read(&rest, lines.len());
-        lines.append(&mut grid.lines);
-        Ok(Grid { lines, ..grid })
+        take_rows(&mut rest);
+        Ok(TableReader::new(context, index, &rest, location).grid(lines))
     }
 
     pub(super) fn new(
@@ -108,8 +135,7 @@ impl<'a> TableReader<'a> {
                 && context.insert.is_some_and(|insert| is_below_changelog(&insert.relation, index)),
             uncertain,
             location,
-            replaced,
-            recomputed,
+            overrides: Overrides { width: table.columns.len(), replaced, recomputed },
         }
     }
 
@@ -175,7 +201,7 @@ impl<'a> TableReader<'a> {
                 live = self.adds(at).then_some(at);
             }
         }
-        self.recomputed.is_empty().then_some(history)
+        self.overrides.recomputed.is_empty().then_some(history)
     }
 
     fn grid(&self, lines: Vec<Line>) -> Grid {
@@ -194,7 +220,7 @@ impl<'a> TableReader<'a> {
     /// Whether a change may not have reached the sink.
     fn is_in_gap(&self, at: usize) -> bool {
         let is_ahead = |(time, _): (usize, i64)| {
-            let is_open = self.recomputed.iter().any(|(column, _)| *column == time);
+            let is_open = self.overrides.recomputed.iter().any(|(column, _)| *column == time);
             let due = self.changes[at].row[time].as_int().filter(|_| !is_open);
             can_wait(due, self.context.database.watermark)
         };
@@ -221,19 +247,14 @@ impl<'a> TableReader<'a> {
     }
 
     fn line(&self, at: usize) -> Line {
-        let row = &self.changes[at].row;
-        let mut cells =
-            Vec::from_iter(row.iter().take(self.table.columns.len()).cloned().map(Cell::Exact));
-        for (column, cell) in &self.replaced {
-            cells[*column] = cell.clone();
-        }
-        for (column, formula) in &self.recomputed {
-            cells[*column] = formula.eval(&cells);
-        }
+        Line { cells: self.overrides.cells(self.changes[at].row.clone()), ..self.without_cells(at) }
+    }
+
+    fn without_cells(&self, at: usize) -> Line {
         // The mechanisms of a scenario need not keep the order of a partition.
         let keeps_order = self.table.description.connector != TableConnector::Scenario;
         let doubt = self.is_in_gap(at).then(|| self.gap());
-        Line { arrival: keeps_order.then(|| self.arrival(at)), doubt, ..Line::new(cells) }
+        Line { arrival: keeps_order.then(|| self.arrival(at)), doubt, ..Line::default() }
     }
 
     /// Whether two rows are equal in the columns that the job reads.
