@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -28,6 +29,25 @@ pub(super) struct Aggregator {
     pub(super) rounding: Rounding,
     /// The reason why the result can be open although all lines are exact.
     origin: Origin,
+}
+
+/// What [`Aggregator::of_exact`] has found in the last range of a list of lines.
+#[derive(Clone, Default)]
+pub(super) struct Visited {
+    range: Range<usize>,
+    /// Number of values that are not null.
+    count: i64,
+    /// The last line with the result of `MIN` or `MAX`.
+    best: Option<usize>,
+}
+
+impl Visited {
+    /// Whether a range only loses lines at the start, but not the best, and gains some at the end.
+    fn can_slide_to(&self, range: &Range<usize>) -> bool {
+        self.range.contains(&range.start)
+            && self.range.end <= range.end
+            && self.best.is_none_or(|best| range.contains(&best))
+    }
 }
 
 impl Context<'_> {
@@ -85,8 +105,13 @@ impl Aggregator {
     }
 
     /// Returns `COUNT`, `MIN` or `MAX` of a column or a constant without a [`Fold`], if all lines
-    /// exist and leave no choice. Each window of a `HOP` visits all of its lines.
-    pub(super) fn of_exact(&self, lines: &[Line]) -> Option<Cell> {
+    /// in `range` exist and leave no choice. Those of the `last` range need no second visit.
+    pub(super) fn of_exact(
+        &self,
+        lines: &[Line],
+        range: Range<usize>,
+        last: &mut Visited,
+    ) -> Option<Cell> {
         let better = match self.call.function {
             _ if self.call.distinct || !self.filter.is_empty() => return None,
             Aggregate::Count => None,
@@ -95,27 +120,33 @@ impl Aggregator {
             _ => return None,
         };
         let (column, literal) = (self.argument.as_column(), self.argument.as_literal());
-        if better.is_none() && literal.is_some_and(|value| *value != Value::Null) {
-            let count = Cell::Exact(Value::Int(lines.len() as i64));
-            return lines.iter().all(Line::is_certain).then_some(count);
+        let value_at = |at: usize| {
+            let value = column.map_or(literal, |column| lines[at].cells[column].exact());
+            value.filter(|_| lines[at].is_certain())
+        };
+        if !last.can_slide_to(&range) {
+            *last = Visited { range: range.start..range.start, ..Visited::default() };
         }
-        let (mut count, mut extreme) = (0_i64, None::<&Value>);
-        for line in lines {
-            let value = column.map_or(literal, |at| line.cells[at].exact());
-            let value = value.filter(|_| line.is_certain())?;
+        let Visited { mut count, mut best, .. } = *last;
+        for at in last.range.start..range.start {
+            count -= i64::from(!matches!(value_at(at)?, Value::Null));
+        }
+        let mut extreme = best.and_then(value_at);
+        for at in last.range.end..range.end {
+            let value = value_at(at)?;
             if matches!(value, Value::Null) {
                 continue;
             }
             count += 1;
             let Some(better) = better else { continue };
-            let best = extreme.get_or_insert(value);
-            match cast::compare(value, best, self.argument.ty()) {
+            match extreme.map_or(better, |other| cast::compare(value, other, self.argument.ty())) {
                 // The two zeros are a tie.
-                Ordering::Equal if value != *best => return None,
-                order if order == better => *best = value,
-                _ => {}
+                Ordering::Equal if extreme != Some(value) => return None,
+                order if order == better.reverse() => {}
+                _ => (extreme, best) = (Some(value), Some(at)),
             }
         }
+        *last = Visited { range, count, best };
         let extreme = extreme.cloned().unwrap_or(Value::Null);
         Some(Cell::Exact(if better.is_some() { extreme } else { count.into() }))
     }

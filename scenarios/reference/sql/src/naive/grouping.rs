@@ -1,6 +1,7 @@
 //! `GROUP BY`, with grouping sets and group windows.
 
 use std::cell::OnceCell;
+use std::ops::Range;
 
 use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -10,7 +11,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{Expr, ExprKind, Query, Select, SortKey, WindowCall};
 
 use super::context::{Context, Evaluated, Moment, check_size};
-use super::fold::Aggregator;
+use super::fold::{Aggregator, Visited};
 use super::grid::Grid;
 use super::names::{Grouped, Names, as_call, function_name, is_aggregate, outputs, parts};
 use super::partitions::{Part, distinct_keys, partition};
@@ -281,28 +282,29 @@ impl Grouping<'_> {
         let mut filled = set.to_vec();
         filled.retain(|at| windows.is_none_or(|it| !it.columns.contains(&self.key_columns[*at])));
         let key = Vec::from_iter(filled.iter().map(|at| self.key_columns[*at]));
+        let mut visited = vec![Visited::default(); self.aggregators.len()];
         if set.is_empty() && self.empty_input == EmptyInput::OneRow {
-            return vec![self.group_line(
-                set,
-                &filled,
-                Line::default(),
-                &self.aggregate(&lines, None, EmptyInput::OneRow),
-            )];
+            let (all, part) = (0..lines.len(), Part { lines, mixed: None });
+            let results = self.aggregate(&part, all, &mut visited, EmptyInput::OneRow);
+            return vec![self.group_line(set, &filled, Line::default(), &results)];
         }
         let mut groups = Vec::new();
-        for Part { mut lines, mixed } in partition(lines, &key) {
-            let of_lines = |lines: &[Line]| {
-                let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
-                let (keys, filled) = (distinct_keys(lines, mixed.as_ref(), &key), &filled);
+        for mut part in partition(lines, &key) {
+            visited.fill(Visited::default());
+            let ranges = windows.map(|windows| windows.ranges(&mut part.lines));
+            let mut of_range = |range: Range<usize>| {
+                let keys = distinct_keys(&part.lines[range.clone()], part.mixed.as_ref(), &key);
+                let results = self.aggregate(&part, range, &mut visited, EmptyInput::NoRow);
+                let filled = &filled;
                 keys.into_iter().map(move |key| self.group_line(set, filled, key, &results))
             };
-            let Some(windows) = windows else {
-                groups.extend(of_lines(&lines));
+            let Some((windows, ranges)) = windows.zip(ranges) else {
+                groups.extend(of_range(0..part.lines.len()));
                 continue;
             };
-            for same_lines in windows.ranges(&mut lines).chunk_by(|(_, a), (_, b)| a == b) {
+            for same_lines in ranges.chunk_by(|(_, a), (_, b)| a == b) {
                 let (_, range) = &same_lines[0];
-                for group in of_lines(&lines[range.clone()]) {
+                for group in of_range(range.clone()) {
                     let copies = std::iter::repeat_n(group, same_lines.len()).zip(same_lines);
                     groups.extend(
                         copies.map(|(copy, (cells, _))| self.in_window(copy, set, windows, cells)),
@@ -327,18 +329,21 @@ impl Grouping<'_> {
         windows.doubt_if_open(group, cells)
     }
 
+    /// `visited` has an entry for each aggregator, and belongs to the part.
     fn aggregate(
         &self,
-        lines: &[Line],
-        mixed: Option<&Origin>,
+        part: &Part,
+        range: Range<usize>,
+        visited: &mut [Visited],
         empty_input: EmptyInput,
     ) -> Vec<Cell> {
-        let result = |aggregator: &Aggregator| {
+        let (lines, mixed) = (&part.lines[range.clone()], part.mixed.as_ref());
+        let result = |(aggregator, last): (&Aggregator, &mut Visited)| {
             if self.context.is_static() && lines.iter().all(Line::is_certain) {
                 return aggregator.of_sequence(lines);
             }
             if mixed.is_none()
-                && let Some(result) = aggregator.of_exact(lines)
+                && let Some(result) = aggregator.of_exact(&part.lines, range.clone(), last)
             {
                 return result;
             }
@@ -357,7 +362,7 @@ impl Grouping<'_> {
             }
             fold.result()
         };
-        self.aggregators.iter().map(result).collect()
+        self.aggregators.iter().zip(visited).map(result).collect()
     }
 
     /// `key` has the cells of the keys in `filled`, a part of `set`. The other keys are null.

@@ -132,8 +132,9 @@ impl FixedWindows {
 
     /// Sorts lines with exact times. Returns the cells of each window with the range of its lines.
     pub(super) fn ranges(&self, lines: &mut [Line]) -> Vec<([Cell; 3], Range<usize>)> {
-        lines.sort_by_cached_key(|line| self.local_time(line));
-        let times = Vec::from_iter(lines.iter().filter_map(|line| self.local_time(line)));
+        let time_of = |line: &Line| self.local_time(line).expect("the time is exact");
+        lines.sort_by_cached_key(time_of);
+        let times = Vec::from_iter(lines.iter().map(time_of));
         let mut windows = BTreeSet::new();
         // The times before this one have no further window.
         let mut next_step = i64::MIN;
