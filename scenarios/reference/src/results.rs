@@ -101,6 +101,11 @@ impl SinkResults {
         let rows = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
         rows.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
     }
+    /// Returns each row with its multiplicity, not sorted.
+    pub fn rows(&self) -> impl Iterator<Item = (&Vec<Value>, i64)> {
+        self.rows.values().flatten().map(|(row, times)| (row, *times))
+    }
+
     /// Returns the multiplicity of each row.
     pub fn counts(&self) -> BTreeMap<Vec<Value>, i64> {
         self.rows.values().flatten().cloned().collect()

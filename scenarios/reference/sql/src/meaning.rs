@@ -191,6 +191,17 @@ impl Meaning {
         wrong
     }
 
+    /// Whether nothing is open, and the lines are these distinct rows with their copies. Unlike
+    /// [`Meaning::difference`], this needs no sorted table.
+    pub fn is_exactly<'r>(&self, found: impl Iterator<Item = (&'r Row, i64)>) -> bool {
+        if !self.is_exact() {
+            return false;
+        }
+        let (rows, copies): (Vec<&Row>, Vec<i64>) = found.unzip();
+        let assignment = Assignment::new(&self.lines, FoundRows::new(&rows, &self.types), copies);
+        assignment.missing.is_empty() && assignment.surplus.iter().all(|copies| *copies == 0)
+    }
+
     /// Returns one line for each key that none of the `rows` has.
     fn without_key_in<'a, 'r>(
         &self,

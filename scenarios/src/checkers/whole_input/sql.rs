@@ -161,6 +161,12 @@ impl<'a> SqlCheck<'a> {
             }
         }
         let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
+        // Only the search for causes needs a sorted copy of the table.
+        let is_plain = gap.is_none() && replayed.is_none() && !self.whole.can_replace_rows(oracle);
+        if is_plain && at_any_time.is_exactly(table.rows()) && at_any_time.open_cell_count() == 0 {
+            let (sink, cells) = (sink.name.to_string(), at_any_time.cell_count());
+            return Ok(ResultFacts { sink, cells, ..ResultFacts::default() });
+        }
         let timed =
             self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
         let meaning = timed.as_ref().unwrap_or(&at_any_time);

@@ -12,7 +12,7 @@ use stormglass_sql_functions::types::SqlType;
 use crate::cell::{Cell, Pick, Possible, hash_values};
 
 pub(super) struct FoundRows<'a> {
-    /// Distinct and sorted.
+    /// Distinct. Their order decides which of them an open line gets.
     rows: &'a [&'a Vec<Value>],
     /// Their indexes.
     by_hash: HashTable<usize>,

@@ -73,6 +73,7 @@ impl<'a> TableReader<'a> {
     ) -> Evaluated<Grid> {
         let (table, inputs) = (&context.database.tables[index], context.database.inputs);
         let is_plain = table.mode == ChangelogMode::Insert
+            && !table.format.has_changes()
             && context.moment == Moment::End
             && context.insert.is_some_and(|insert| !insert.settings.normalizes(table));
         let records = match inputs {

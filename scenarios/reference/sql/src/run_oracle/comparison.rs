@@ -450,6 +450,12 @@ impl<'a> InputComparison<'a> {
         InputComparison::new(self.oracle, self.topology, input, self.order)
     }
 
+    /// Whether [`Self::replaced_rows`] can find any for an exact meaning.
+    pub fn can_replace_rows(&self, sink: &SinkOracle) -> bool {
+        sink.hazard(HazardKind::SinkKey).is_some()
+            || self.broken_keys.iter().any(|keys| keys.kind.is_some() || keys.spans_shards)
+    }
+
     /// Returns the rows that a key of the sink or of a source has replaced, although they should
     /// exist beside the others, and those that a dropped update has left. The meaning allows both.
     pub fn replaced_rows(

@@ -93,11 +93,16 @@ fn run(planned: &PlannedJob, records: &[StepRecord], lead: i64) -> RowCounts {
 #[test]
 fn the_shortcut_for_exact_lines_changes_no_aggregate() {
     let calls = ["COUNT(*)", "COUNT(v)", "MIN(v)", "MAX(v)", "MAX(d)", "MIN(s)", "MAX(7)"];
-    for from in ["t", "best", "(SELECT id, k, v, s, d * (v - 2) * 0 AS d FROM t)"] {
+    let zeros = "CREATE VIEW zeros AS SELECT id, k, v, s, ts, d * (v - 2) * 0 AS d FROM t";
+    let lengths = "INTERVAL '1' SECOND, INTERVAL '6' SECOND";
+    let windows = [("HOP", "t"), ("HOP", "zeros"), ("CUMULATE", "t")]
+        .map(|(kind, table)| format!("TABLE({kind}(TABLE {table}, DESCRIPTOR(ts), {lengths}))"));
+    let windowed = windows.iter().map(|from| (from.as_str(), "k, window_start, window_end"));
+    for (from, key) in windowed.chain([("t", "k"), ("best", "k"), ("zeros", "k")]) {
         let plans = ["", " FILTER (WHERE id >= 0)"].map(|filter| {
             let calls = calls.iter().filter(|call| from != "best" || **call != "MAX(d)");
             let calls = Vec::from_iter(calls.map(|call| format!("{call}{filter}"))).join(", ");
-            plan(&format!("SELECT k, {calls} FROM {from} GROUP BY k"))
+            plan(&format!("{zeros}; SELECT {key}, {calls} FROM {from} GROUP BY {key}"))
         });
         for seed in 0..40 {
             let records = random_records(&mut Dice::new(seed, &[]), 3 + seed);
@@ -167,6 +172,19 @@ fn allows<const N: usize>(meaning: &Meaning, rows: &[[impl Into<Value> + Copy; N
     let mut table = RowCounts::new();
     rows.iter().for_each(|row| *table.entry(Row::from(row.map(Into::into))).or_default() += 1);
     meaning.difference(&table).is_empty()
+}
+
+#[test]
+fn only_the_right_copies_of_each_row_are_exactly_the_meaning() {
+    let meaning = of_three_rows("SELECT MOD(id, 2) FROM t").unwrap();
+    let rows = [0, 1, 2].map(|number| vec![Value::Int(number)]);
+    for number in 0..125 {
+        let copies = [1, 5, 25].map(|place| number / place % 5 - 1);
+        let found = rows.iter().zip(copies).filter(|(_, copies)| *copies != 0);
+        assert_eq!(meaning.is_exactly(found), copies == [1, 2, 0], "{copies:?}");
+    }
+    let open = of_three_rows("SELECT LAST_VALUE(id) FROM t").unwrap();
+    assert!(!open.is_exactly([(&rows[2], 1)].into_iter()));
 }
 
 #[test]
