@@ -443,12 +443,19 @@ fn prefetch_shared(items: &Arc<Vec<Value>>) {
 /// Prefetches consecutive values, up to where the CPU's own prefetching takes over.
 #[inline(always)]
 pub fn prefetch_values<T>(values: &[T]) {
-    let (last, mut offset) = (size_of_val(values).clamp(1, 2_048) - 1, 0);
+    prefetch_object(values);
+}
+
+/// As [`prefetch_values`], for the bytes of any object. Its pointers are not followed.
+#[inline(always)]
+pub fn prefetch_object<T: ?Sized>(object: &T) {
+    let start = core::ptr::from_ref(object).cast::<u8>();
+    let (last, mut offset) = (size_of_val(object).clamp(1, 2_048) - 1, 0);
     while offset < last {
-        prefetch(values.as_ptr().wrapping_byte_add(offset));
+        prefetch(start.wrapping_add(offset));
         offset += 64;
     }
-    prefetch(values.as_ptr().wrapping_byte_add(last));
+    prefetch(start.wrapping_add(last));
 }
 
 /// Short lists that are no longer used. Unlike new memory, they are likely in the CPU cache.
@@ -494,6 +501,12 @@ impl ListPool {
 /// The fingerprint of a row of values.
 #[inline(always)]
 pub fn fingerprint(values: &[Value]) -> u64 {
+    fingerprint_of(values.iter())
+}
+
+/// The [`fingerprint`] of the row that these values would form.
+#[inline(always)]
+pub(crate) fn fingerprint_of<'a>(values: impl Iterator<Item = &'a Value>) -> u64 {
     let mut hasher = QuickMixer::new(0);
     for value in values {
         value.hash_into(&mut hasher);

@@ -14,7 +14,10 @@ use stormglass_sim::hash::Mixer;
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
 use crate::topology::stream::DEFAULT_STREAM;
-use crate::value::{Value, clear_row, fingerprint, push_row};
+use crate::value::{Value, clear_row, fingerprint};
+
+/// Number of keys of a long list that are loaded into the CPU cache together.
+pub const PREFETCHED_KEYS: usize = 32;
 
 /// The keys that are audited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,6 +58,8 @@ pub struct AuditEvent {
 #[derive(Clone, Debug)]
 pub enum AuditEventKind {
     Call(Call),
+    /// The fingerprints of the keys of the next calls. They serve only to fill the CPU cache.
+    Upcoming(Vec<u64>),
     /// A spout has read a record. The intermediate tuples are its decoded rows.
     Read {
         root: Root,
@@ -158,8 +163,12 @@ pub enum Reading {
 #[derive(Clone, Debug, Default)]
 pub struct Effects {
     values: Vec<Value>,
-    /// The stream of each tuple, unless it is the default one, and its place in `values`.
-    emitted: Vec<(Option<SmolStr>, Range<usize>)>,
+    /// False only if none of the values needs its destructor.
+    may_own_memory: bool,
+    /// The place of each tuple in `values`.
+    emitted: Vec<Range<usize>>,
+    /// The stream of each emitted tuple, up to the last that is not on the default one.
+    streams: Vec<SmolStr>,
     intermediate: Vec<Range<usize>>,
     pub readings: Vec<Reading>,
     /// The reports of late tuples. Tuples on the stream for late ones need none.
@@ -170,14 +179,17 @@ impl Effects {
     /// The emitted tuples, each with the name of its stream.
     #[inline]
     pub fn emitted(&self) -> impl ExactSizeIterator<Item = (&str, &[Value])> + Clone {
-        self.emitted.iter().map(|(stream, place)| {
-            (stream.as_deref().unwrap_or(DEFAULT_STREAM), &self.values[place.clone()])
+        self.emitted.iter().enumerate().map(|(at, place)| {
+            (
+                self.streams.get(at).map_or(DEFAULT_STREAM, SmolStr::as_str),
+                &self.values[place.clone()],
+            )
         })
     }
 
     #[inline]
     pub fn emitted_at(&self, index: usize) -> Option<&[Value]> {
-        Some(&self.values[self.emitted.get(index)?.1.clone()])
+        Some(&self.values[self.emitted.get(index)?.clone()])
     }
 
     /// The tuples of [`Effects::push_intermediate`].
@@ -194,26 +206,50 @@ impl Effects {
     /// Records a tuple that an operator passes to the steps that are chained to it.
     pub fn push_intermediate(&mut self, kind: Value, row: &[Value]) {
         let start = self.values.len();
-        kind.push_to(&mut self.values);
-        push_row(&mut self.values, row);
+        self.push_values(core::slice::from_ref(&kind));
+        self.push_values(row);
         self.intermediate.push(start..self.values.len());
     }
 
+    #[inline]
     pub fn push_emitted(&mut self, stream: &str, values: &[Value]) {
         let start = self.values.len();
-        push_row(&mut self.values, values);
-        let stream = (stream != DEFAULT_STREAM).then(|| stream.into());
-        self.emitted.push((stream, start..self.values.len()));
+        self.push_values(values);
+        if stream != DEFAULT_STREAM {
+            self.name_next_streams(&[stream.into()]);
+        }
+        self.emitted.push(start..self.values.len());
+    }
+
+    fn name_next_streams(&mut self, streams: &[SmolStr]) {
+        self.streams.resize(self.emitted.len(), SmolStr::new_static(DEFAULT_STREAM));
+        self.streams.extend_from_slice(streams);
+    }
+
+    #[inline(always)]
+    fn push_values(&mut self, values: &[Value]) {
+        for value in values {
+            if value.push_inline(&mut self.values).is_none() {
+                self.push_slow(value);
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn push_slow(&mut self, value: &Value) {
+        self.may_own_memory |= value.owns_memory();
+        self.values.push(value.clone());
     }
 
     /// Adds the effects of a later call.
     pub fn append(&mut self, later: &Effects) {
         let offset = self.values.len();
         let moved = |place: &Range<usize>| offset + place.start..offset + place.end;
-        push_row(&mut self.values, &later.values);
-        for (stream, place) in &later.emitted {
-            self.emitted.push((stream.clone(), moved(place)));
+        self.push_values(&later.values);
+        if !later.streams.is_empty() {
+            self.name_next_streams(&later.streams);
         }
+        self.emitted.extend(later.emitted.iter().map(moved));
         self.intermediate.extend(later.intermediate.iter().map(moved));
         self.readings.extend_from_slice(&later.readings);
         self.late.extend_from_slice(&later.late);
@@ -230,10 +266,43 @@ impl Effects {
 
     #[inline]
     pub fn clear(&mut self) {
-        clear_row(&mut self.values);
+        match core::mem::take(&mut self.may_own_memory) {
+            true => clear_row(&mut self.values),
+            false => self.values.drain(..).for_each(core::mem::forget),
+        }
+        self.streams.clear();
         self.emitted.clear();
         self.intermediate.clear();
         self.readings.clear();
         self.late.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn appended_effects_keep_their_streams_and_release_their_values(
+            calls in prop::collection::vec(prop::collection::vec(any::<[bool; 2]>(), 0..4), 0..4),
+        ) {
+            let list = Arc::new(Vec::new());
+            let rows = [[Value::Int(1)], [Value::List(Arc::clone(&list))]];
+            let tuple = |&[is_named, is_list]: &[bool; 2]| {
+                (if is_named { "late" } else { DEFAULT_STREAM }, &rows[usize::from(is_list)][..])
+            };
+            let (mut all, mut last) = (Effects::default(), Effects::default());
+            for call in &calls {
+                call.iter().map(tuple).for_each(|(stream, row)| last.push_emitted(stream, row));
+                all.append(&last);
+                last.clear();
+            }
+            prop_assert!(all.emitted().eq(calls.iter().flatten().map(tuple)));
+            all.clear();
+            prop_assert_eq!(Arc::strong_count(&list), 2);
+        }
     }
 }

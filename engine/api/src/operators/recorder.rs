@@ -13,8 +13,8 @@ use crate::component::{
 use crate::grouping::java;
 use crate::ids::{CheckpointId, Root, TaskId};
 use crate::operators::audit::{
-    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeySample, Reading, SavedKey,
-    TupleOrigin,
+    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeySample, PREFETCHED_KEYS, Reading,
+    SavedKey, TupleOrigin,
 };
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
@@ -24,8 +24,13 @@ use crate::state_table::operator::OperatorState;
 use crate::time::{BEGINNING, LateKind, TimeDomain, Timer};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, Grouping};
-use crate::tuple::{MessageId, Tuple};
-use crate::value::{Value, fingerprint};
+use crate::tuple::{Head, MessageId, Tuple};
+use crate::value::{
+    Value, fingerprint, fingerprint_of, prefetch_header, prefetch_object, prefetch_values,
+};
+
+/// Number of a task's audited keys below which announcing them is not expected to save time.
+const MIN_ANNOUNCED_KEYS: usize = 16;
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug)]
@@ -148,6 +153,31 @@ impl Recorder {
         self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
     }
 
+    /// Reports the keys of the next tuples of an input, so that their cache misses overlap.
+    #[inline(never)]
+    pub fn announce<'a>(
+        &mut self,
+        grouping: &Grouping,
+        tuples: impl Iterator<Item = (&'a Head, &'a [Value])>,
+        host: &mut dyn RecordingHost,
+    ) {
+        let Grouping::Fields(fields) = grouping else { return };
+        if self.unsaved.len() + self.saved.len() < MIN_ANNOUNCED_KEYS {
+            return;
+        }
+        let mut hashes = Vec::with_capacity(tuples.size_hint().0);
+        for (_, values) in tuples.filter(|(head, _)| self.sample.contains(head.hash)) {
+            hashes.push(fingerprint_of(fields.iter().map(|at| &values[usize::from(*at)])));
+        }
+        if hashes.len() < 2 {
+            return;
+        }
+        for set in [&self.unsaved, &self.saved] {
+            hashes.iter().filter_map(|hash| set.iter_hash(*hash).next()).for_each(prefetch_object);
+        }
+        host.report_audit(&self.event(AuditEventKind::Upcoming(hashes)));
+    }
+
     /// Executes a tuple that it [wants](Recorder::wants).
     ///
     /// # Errors
@@ -203,11 +233,17 @@ impl Recorder {
     ) -> AuditEvent {
         let mut keys = Vec::with_capacity(self.unsaved.len());
         self.is_last_unsaved = false;
-        for key in self.unsaved.drain() {
-            // A remote backend may have dropped an unchanged row from its cache.
-            if let Some(cells) = state.cells(key.values()) {
+        // A remote backend may have dropped an unchanged row from its cache.
+        let rows = self.unsaved.iter().filter_map(|key| Some((key, state.cells(key.values())?)));
+        for chunk in Vec::from_iter(rows).chunks(PREFETCHED_KEYS) {
+            let cells = chunk.iter().flat_map(|(_, cells)| *cells);
+            cells.clone().for_each(prefetch_header);
+            cells.map(Value::items).filter(|items| !items.is_empty()).for_each(prefetch_values);
+            for &(key, cells) in chunk {
                 keys.push(SavedKey { key: key.clone(), state: fingerprint(cells) });
             }
+        }
+        for key in self.unsaved.drain() {
             self.saved.insert_unique(key.fingerprint(), key, AuditedKey::fingerprint);
         }
         self.event(AuditEventKind::Saved { checkpoint, keys })

@@ -24,7 +24,7 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
 use crate::hard_input::{HardInputCounts, HardInputProbe};
-use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+use crate::specification::{AppliedRule, Cause, KeyPart, Mismatch, Rule, Specification, Step};
 
 mod task;
 mod versions;
@@ -157,7 +157,7 @@ struct Instance {
     task: TaskId,
     process: Option<NodeId>,
     is_replaced: bool,
-    audit: TaskAudit,
+    audit: Box<TaskAudit>,
 }
 
 #[derive(Clone, Debug)]
@@ -406,6 +406,9 @@ impl OperatorAudit {
                     self.add_overdue(watermark, due);
                 }
             }
+            AuditEventKind::Upcoming(hashes) => {
+                task.prefetch_hashes(hashes.iter().copied(), KeyPart::NewestInputs);
+            }
             AuditEventKind::Read { root, effects } => {
                 let slot = task.find(&[]).unwrap_or_else(|| {
                     task.admit(&Call::default(), &*self.initial, &self.versions)
@@ -446,10 +449,14 @@ fn instance_of<'a>(
     }
     let at = instances.iter().position(is_reporter).unwrap_or_else(|| {
         instances.iter_mut().for_each(|other| other.is_replaced |= other.task == task);
-        instances.push(Instance { task, process, is_replaced: false, audit: TaskAudit::default() });
+        instances.push(Instance { task, process, is_replaced: false, audit: Box::default() });
         instances.len() - 1
     });
-    &mut instances[at].audit
+    // The next event is likely to come from the same task.
+    if at > 0 {
+        instances.swap(0, at);
+    }
+    &mut instances[0].audit
 }
 
 fn tuple_of<'a>(
@@ -490,7 +497,7 @@ fn check(
     if let Some(counts) = &mut rules.hard_inputs {
         arrived.add_to(counts);
     }
-    applied.into_iter().for_each(|rule| rules.add(rule, cause));
+    applied.iter().for_each(|rule| rules.add(*rule, cause));
     result.map_err(|mismatch| {
         let occasion = match cause {
             Cause::Tuple(tuple) => Occasion::Tuple(tuple.root),

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, rows_equal};
+use stormglass_api::value::{Value, prefetch_object, rows_equal};
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
-    AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
+    AppliedRule, Cause, KeyPart, KeyStatus, Mismatch, Rule, Specification, Step,
 };
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
@@ -129,6 +129,13 @@ impl Specification for BoltSpecification {
 
     fn status(&self) -> KeyStatus {
         self.key.status(&self.definition.operator)
+    }
+
+    fn prefetch(&self, part: KeyPart) {
+        match part {
+            KeyPart::Model => prefetch_object(&*self.key.model),
+            inputs => self.key.model.prefetch(inputs),
+        }
     }
 
     fn clear_cache(&mut self) {

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, push_row, rows_equal};
+use stormglass_api::value::{Value, clear_row, push_new, push_row, rows_equal, truncate_row};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
@@ -153,7 +153,10 @@ pub(crate) fn apply(
     emit: Consumer<'_>,
 ) -> Outcome {
     let Some((step, rest)) = steps.split_first() else { return emit(row) };
-    let next = &mut |row: &[Value]| apply(rest, row, environment, emit);
+    let next = &mut |row: &[Value]| match rest {
+        [] => emit(row),
+        _ => apply(rest, row, environment, emit),
+    };
     let eval = |expr: &Expression| expr.eval_in(row, environment);
     match step {
         Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
@@ -164,7 +167,7 @@ pub(crate) fn apply(
             for expr in exprs {
                 expr.eval_ref(row, environment, &mut None)?.push_to(&mut results);
             }
-            next(&results)
+            next(&results).map(|()| clear_row(&mut results))
         }
         Step::Extend(exprs) => {
             let mut row = copy(row, exprs.len());
@@ -179,12 +182,15 @@ pub(crate) fn apply(
                 note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
             }
             let (width, mut row) = (row.len(), copy(row, 3));
-            windows_around(shape, time).try_for_each(|window| {
-                let bounds = [window.start, window.end, window_time(shape, window.end)];
-                row.truncate(width);
-                row.extend(bounds.map(Value::Int));
-                next(&row)
-            })
+            for window in windows_around(shape, time) {
+                truncate_row(&mut row, width);
+                for bound in [window.start, window.end, window_time(shape, window.end)] {
+                    push_new(&mut row, || Value::Int(bound));
+                }
+                next(&row)?;
+            }
+            clear_row(&mut row);
+            Ok(())
         }
         Step::Repeat(times) => (0..eval(times)?.as_int().unwrap_or(0)).try_for_each(|_| next(row)),
         Step::Unnest(unnest) => {
@@ -243,6 +249,7 @@ pub(crate) fn satisfies(
 }
 
 /// Returns the local times of each window that contains an instant, the nearest start or end first.
+#[inline]
 pub(crate) fn windows_around(
     shape: &WindowAssigner,
     time: i64,

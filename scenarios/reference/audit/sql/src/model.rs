@@ -9,7 +9,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule, Step};
+use stormglass_audit::specification::{AppliedRule, Due, KeyPart, KeyStatus, Rule, Step};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_operators::bolt::InputChange;
@@ -48,6 +48,9 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     fn is_empty(&self) -> bool;
 
     fn clear_cache(&mut self) {}
+
+    /// Starts to load inputs into the CPU cache. Only the model itself is there already.
+    fn prefetch(&self, _: KeyPart) {}
 
     /// Whether rows wait that keep the key from expiring.
     fn defers_expiry(&self) -> bool {
@@ -103,6 +106,7 @@ pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
     fn clear(&mut self);
     fn defers_expiry(&self) -> bool;
     fn clear_cache(&mut self);
+    fn prefetch(&self, inputs: KeyPart);
     /// Copies the inputs of a model of the same type. The settings stay: they call this job's
     /// functions.
     fn adopt(&mut self, old: &dyn Any);
@@ -153,6 +157,9 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     }
     fn defers_expiry(&self) -> bool {
         self.model.defers_expiry()
+    }
+    fn prefetch(&self, inputs: KeyPart) {
+        self.model.prefetch(inputs);
     }
     fn clear(&mut self) {
         self.model = M::default();

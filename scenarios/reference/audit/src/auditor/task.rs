@@ -4,12 +4,14 @@ use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
-use stormglass_api::operators::audit::{AuditedKey, Call, Effects, SavedKey};
+use stormglass_api::operators::audit::{AuditedKey, Call, Effects, PREFETCHED_KEYS, SavedKey};
 use stormglass_api::time::TimeDomain;
-use stormglass_api::value::{Value, fingerprint, rows_equal};
+use stormglass_api::value::{Value, compare_keys, fingerprint, prefetch_object, rows_equal};
 
 use super::versions::{StateId, VersionId, Versions};
-use crate::specification::{AppliedRule, Due, KeyStatus, Mismatch, Rule, Specification, Step};
+use crate::specification::{
+    AppliedRule, Due, KeyPart, KeyStatus, Mismatch, Rule, Specification, Step, prefetch_keys,
+};
 
 /// Number of a task's last changelog transactions that can fail to commit.
 const OPEN_TRANSACTIONS: usize = 64;
@@ -73,6 +75,8 @@ pub(super) struct TaskAudit {
     last_admitted: Option<Slot>,
     /// The keys by the time at which they are due, in event time and in processing time.
     due: [BTreeSet<(i64, Slot)>; 2],
+    /// The first time of `due` in event time, which is read after each tuple.
+    first_due_watermark: Option<i64>,
     round: Round,
     /// The versions that the next saving replaces.
     replaced: Vec<VersionId>,
@@ -86,8 +90,25 @@ impl TaskAudit {
     }
 
     pub(super) fn first_due_watermark(&self) -> Option<i64> {
-        let [by_watermark, _] = &self.due;
-        by_watermark.first().map(|(time, _)| *time)
+        self.first_due_watermark
+    }
+
+    /// Loads the keys that are likely to have these fingerprints into the CPU cache.
+    #[inline(never)]
+    pub(super) fn prefetch_hashes(
+        &self,
+        hashes: impl ExactSizeIterator<Item = u64>,
+        inputs: KeyPart,
+    ) {
+        let mut slots: Vec<Slot> = Vec::with_capacity(hashes.len());
+        slots.extend(hashes.filter_map(|hash| self.slots.iter_hash(hash).next()));
+        self.prefetch_slots(&slots, inputs);
+    }
+
+    fn prefetch_slots(&self, slots: &[Slot], inputs: KeyPart) {
+        let keys = slots.iter().map(|slot| &self.keys[*slot]);
+        keys.clone().for_each(prefetch_object);
+        prefetch_keys(keys.filter_map(|live| live.specification.as_deref()), inputs);
     }
 
     #[inline(always)]
@@ -181,14 +202,20 @@ impl TaskAudit {
             return Ok(());
         }
         let mut round = std::mem::take(&mut self.round);
-        round.slots.sort_unstable_by_key(|slot| self.keys[*slot].key.values());
-        for slot in round.slots.drain(..) {
-            let live = &mut self.keys[slot];
-            let effects = &mut round.effects[live.fired.take().expect("it has joined the round")];
-            let key = live.key.clone();
-            check(self, slot, key.values(), effects)?;
-            effects.clear();
+        let key_of = |slot: &Slot| self.keys[*slot].key.values();
+        round.slots.sort_unstable_by(|a, b| compare_keys(key_of(a), key_of(b)));
+        for chunk in round.slots.chunks(PREFETCHED_KEYS) {
+            self.prefetch_slots(chunk, KeyPart::AllInputs);
+            for &slot in chunk {
+                let live = &mut self.keys[slot];
+                let effects =
+                    &mut round.effects[live.fired.take().expect("it has joined the round")];
+                let key = live.key.clone();
+                check(self, slot, key.values(), effects)?;
+                effects.clear();
+            }
         }
+        round.slots.clear();
         self.round = round;
         Ok(())
     }
@@ -229,6 +256,8 @@ impl TaskAudit {
         let due = due.filter(|_| !is_empty);
         if due != live.due {
             reschedule(&mut self.due, slot, std::mem::replace(&mut live.due, due), due);
+            let [by_watermark, _] = &self.due;
+            self.first_due_watermark = by_watermark.first().map(|(time, _)| *time);
         }
         if !live.has_state {
             self.replaced.extend(live.version.take());
@@ -247,13 +276,17 @@ impl TaskAudit {
         versions: &mut Versions,
     ) {
         let mut replaced = std::mem::take(&mut self.replaced);
-        for saved in keys {
-            let id = StateId { key: saved.key.fingerprint(), state: saved.state };
-            if let Some(slot) = self.find(saved.key.values())
-                && let live = &mut self.keys[slot]
-                && let Some(specification) = &live.specification
-            {
-                replaced.extend(live.version.replace(versions.save(id, &**specification)));
+        for chunk in keys.chunks(PREFETCHED_KEYS) {
+            let hashes = chunk.iter().map(|saved| saved.key.fingerprint());
+            self.prefetch_hashes(hashes, KeyPart::AllInputs);
+            for saved in chunk {
+                let id = StateId { key: saved.key.fingerprint(), state: saved.state };
+                if let Some(slot) = self.find(saved.key.values())
+                    && let live = &mut self.keys[slot]
+                    && let Some(specification) = &live.specification
+                {
+                    replaced.extend(live.version.replace(versions.save(id, &**specification)));
+                }
             }
         }
         if checkpoint.is_some() || !replaced.is_empty() {
@@ -272,8 +305,7 @@ impl TaskAudit {
     }
 
     fn forget_replaced(&mut self, saves: usize, versions: &mut Versions) {
-        let replaced = self.saves.drain(..saves).flat_map(|save| save.replaced);
-        replaced.for_each(|version| versions.forget(version));
+        self.saves.drain(..saves).for_each(|save| versions.forget(&save.replaced));
     }
 }
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
+use stormglass_api::operators::audit::PREFETCHED_KEYS;
 
-use crate::specification::Specification;
+use crate::specification::{KeyPart, Specification, prefetch_keys};
 
 /// The fingerprints of a key and of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,12 +73,20 @@ impl Versions {
         self.last_pinned = self.last_serial;
     }
 
-    /// Forgets a version, unless it is pinned or its state has been saved again.
-    pub(super) fn forget(&mut self, VersionId { state, serial }: VersionId) {
-        if serial > self.last_pinned
-            && let Ok(entry) = self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
-        {
-            entry.remove();
+    /// Forgets each version, unless it is pinned or its state has been saved again.
+    pub(super) fn forget(&mut self, versions: &[VersionId]) {
+        for chunk in versions.chunks(PREFETCHED_KEYS) {
+            let mut removed = Vec::with_capacity(chunk.len());
+            for &VersionId { state, serial } in chunk {
+                if serial > self.last_pinned
+                    && let Ok(entry) =
+                        self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
+                {
+                    removed.push(entry.remove().0.specification);
+                }
+            }
+            // Their destructors read them.
+            prefetch_keys(removed.iter().map(|key| &**key), KeyPart::AllInputs);
         }
     }
 

@@ -3,9 +3,9 @@
 use smallvec::SmallVec;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, remove_values};
+use stormglass_api::value::{Value, prefetch_values, remove_values};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::Due;
+use stormglass_audit::specification::{Due, KeyPart};
 use stormglass_sql_functions::cast;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::slices::SliceAggregate;
@@ -18,6 +18,8 @@ use crate::model::{Expectation, Incoming, Model};
 
 /// Number of slices up to which each window merges them anew.
 const MAX_MERGED: i64 = 32;
+/// Number of last results among which the slice of a new row is expected.
+const NEWEST_RESULTS: usize = 4;
 
 /// Whether [`ShortHop`] is a model of an operator.
 pub(crate) fn is_short(SliceAggregate { slicing, calls }: &SliceAggregate) -> bool {
@@ -69,12 +71,19 @@ impl Model for ShortHop {
         let (calls, end) = (&aggregate.calls.calls[..], first_end(aggregate, input.row));
         let Some(open) = first_open_end(aggregate, end, cx) else { return Ok(()) };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
-        let slice = self.ends.binary_search(&end).unwrap_or_else(|slice| {
+        let slice = self.ends.iter().rposition(|other| *other < end).map_or(0, |before| before + 1);
+        if self.ends.get(slice) != Some(&end) {
             let at = slice * calls.len();
             self.ends.insert(slice, end);
             self.results.splice(at..at, calls.iter().map(Summary::empty_result));
-            slice
-        });
+
+            fn prefetch(&self, inputs: KeyPart) {
+                let older = self.results.len().saturating_sub(NEWEST_RESULTS);
+                prefetch_values(
+                    &self.results[if inputs == KeyPart::AllInputs { 0 } else { older }..],
+                );
+            }
+        }
         Summary::add_to(&mut self.results[slice * calls.len()..], calls, input.row)
     }
 
