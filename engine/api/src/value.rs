@@ -214,7 +214,7 @@ impl Value {
             Value::Int(_) | Value::Float(_) => 9,
             Value::Str(_) => self.size(),
             Value::Bytes(b) => 5 + b.len() as u64,
-            Value::List(items) => 5 + items.iter().map(Value::size).sum::<u64>(),
+            Value::List(items) => 5 + size_of_items(items),
         }
     }
 
@@ -496,6 +496,16 @@ impl ListPool {
             self.0.push(list);
         }
     }
+}
+
+/// Counts runs of integers, which is cheaper than a decision among all kinds for each.
+fn size_of_items(mut items: &[Value]) -> u64 {
+    let mut size = 0;
+    while let Some(at) = items.iter().position(|item| !matches!(item, Value::Int(_))) {
+        size += 9 * at as u64 + items[at].size();
+        items = &items[at + 1..];
+    }
+    size + 9 * items.len() as u64
 }
 
 /// The fingerprint of a row of values.

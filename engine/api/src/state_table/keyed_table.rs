@@ -12,7 +12,7 @@ use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
 use super::prefetch::{FlatRows, ListPart, RowPrefetcher, has_many_lists};
-use super::row_sizes::RowSizes;
+use super::row_sizes::{RowSizes, UnweighedCell, WeightCache};
 use super::schema::Mapping;
 use super::splice::Splice;
 use crate::grouping::java;
@@ -25,10 +25,16 @@ const EMPTY: u32 = 0;
 const REMOVED: u32 = u32::MAX;
 /// Marks a row that has changed since the last encoding.
 const UNENCODED: u8 = 1;
-/// Marks a row that has changed or moved since weights were cached.
-const UNWEIGHED: u8 = 2;
+/// Marks the cells that have changed or moved since weights were cached: see [`unweighed_mark`].
+const UNWEIGHED: u8 = !UNENCODED;
 /// Number of rows for each changed one from which a [`Splice`] is cheaper than hashing all.
 const ROWS_PER_SPLICE: usize = 8;
+
+/// Returns the bit of a cell in [`UNWEIGHED`]. Cells from the seventh on share a bit.
+#[inline(always)]
+fn unweighed_mark(slot: usize) -> u8 {
+    2 << slot.min(6)
+}
 
 /// Keys and their rows.
 ///
@@ -39,8 +45,7 @@ pub(super) struct Table {
     entries: Vec<Entry>,
     /// By entry: [`UNENCODED`] and [`UNWEIGHED`].
     changed: Vec<u8>,
-    /// By entry, unless it is [`UNWEIGHED`]. Empty until weights are cached.
-    weights: Vec<u64>,
+    weights: WeightCache,
     /// The key of each entry followed by its row, padded with nulls to `width`.
     values: Vec<Value>,
     width: usize,
@@ -95,7 +100,7 @@ impl Table {
         Table {
             entries: Vec::new(),
             changed: Vec::new(),
-            weights: Vec::new(),
+            weights: WeightCache::default(),
             values: Vec::new(),
             width: 0,
             index: Vec::new(),
@@ -341,7 +346,7 @@ impl Table {
     #[inline(always)]
     pub(super) fn cell_mut(&mut self, position: usize, slot: u16) -> &mut Value {
         let at = self.row_start(position) + usize::from(slot);
-        self.changed[position] = UNENCODED | UNWEIGHED;
+        self.changed[position] |= UNENCODED | unweighed_mark(slot.into());
         &mut self.values[at]
     }
 
@@ -350,27 +355,30 @@ impl Table {
         (0..self.len()).map(|at| (self.group(at), self.key(at), self.row(at)))
     }
 
-    /// Returns the sum of the weights of all rows. Visits only those without a cached weight.
+    fn unweighed_cells(&self) -> impl Iterator<Item = UnweighedCell<'_>> {
+        let rows = self.changed.iter().enumerate().filter(|(_, marks)| **marks & UNWEIGHED != 0);
+        rows.flat_map(move |(at, marks)| {
+            let cells = self.row(at).iter().enumerate();
+            let cells = cells.filter(move |(slot, _)| marks & unweighed_mark(*slot) != 0);
+            cells.map(move |(slot, value)| UnweighedCell { index: at * self.cells + slot, slot, value })
+        })
+    }
+
+    /// Returns the sum of the weights of all rows. Visits only the cells without a cached weight.
     pub(super) fn weight(&self, sizes: &RowSizes) -> u64 {
-        let weight = |(at, marks): (usize, &u8)| match marks & UNWEIGHED {
-            0 => self.weights[at],
-            _ => sizes.weight(self.row(at)),
-        };
-        self.changed.iter().enumerate().map(weight).sum()
+        match sizes {
+            RowSizes::Key(bytes) => bytes * self.len() as u64,
+            _ => self.weights.total(sizes, self.len() * self.cells, self.unweighed_cells()),
+        }
     }
 
     pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
-        self.weights.resize(self.entries.len(), 0);
-        if has_many_lists(self.flat(), self.len()) {
-            let unweighed = (0..self.len()).filter(|at| self.changed[*at] & UNWEIGHED != 0);
-            self.prefetcher.start((&self.values, self.width), ListPart::All, unweighed);
-        }
-        for at in 0..self.len() {
-            if self.changed[at] & UNWEIGHED != 0 {
-                self.advance_prefetcher();
-                self.changed[at] &= !UNWEIGHED;
-                self.weights[at] = sizes.weight(self.row(at));
-            }
+        if !matches!(sizes, RowSizes::Key(_)) {
+            let (mut weights, mut cells) = (core::mem::take(&mut self.weights), Vec::new());
+            self.unweighed_cells().for_each(|cell| cells.push(cell));
+            weights.update(sizes, self.len() * self.cells, &cells);
+            self.weights = weights;
+            self.changed.iter_mut().for_each(|marks| *marks &= !UNWEIGHED);
         }
     }
 

@@ -1,9 +1,13 @@
 //! The simulated size of rows.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::state::cell::Cell;
-use crate::value::Value;
+use crate::value::{Value, prefetch, prefetch_header, prefetch_values};
+
+/// Number of cells between the loads of a cell, of the header of its list, and of the items.
+const PREFETCH_GAP: usize = 3;
 
 /// Rule for the simulated size of rows in snapshots.
 #[derive(Clone, Debug)]
@@ -28,6 +32,59 @@ impl RowSizes {
                 Some(cells.iter().zip(row).map(|(cell, value)| cell.size(value)).sum())
             }
             RowSizes::Key(bytes) => Some(*bytes),
+        }
+    }
+}
+
+/// A cell whose cached weight is missing or out of date.
+pub(super) struct UnweighedCell<'a> {
+    /// Position among the cells of all rows.
+    pub(super) index: usize,
+    pub(super) slot: usize,
+    pub(super) value: &'a Value,
+}
+
+impl UnweighedCell<'_> {
+    fn weight(&self, sizes: &RowSizes) -> u64 {
+        match sizes {
+            RowSizes::Encoded => self.value.size(),
+            RowSizes::Cells(cells) => cells.get(self.slot).map_or(0, |cell| cell.size(self.value)),
+            RowSizes::Key(_) => 0,
+        }
+    }
+}
+
+/// The weights that the cells of a table had at the last update, and their sum.
+#[derive(Clone, Debug, Default)]
+pub(super) struct WeightCache {
+    weights: Vec<u64>,
+    sum: u64,
+}
+
+impl WeightCache {
+    fn sum_of_first(&self, len: usize) -> u64 {
+        self.sum - self.weights.iter().skip(len).sum::<u64>()
+    }
+
+    /// Returns the weight of a table that now has `len` cells.
+    pub(super) fn total<'a>(&self, sizes: &RowSizes, len: usize, changed: impl Iterator<Item = UnweighedCell<'a>>) -> u64 {
+        changed.fold(self.sum_of_first(len), |sum, cell| {
+            sum + cell.weight(sizes) - self.weights.get(cell.index).unwrap_or(&0)
+        })
+    }
+
+    pub(super) fn update(&mut self, sizes: &RowSizes, len: usize, changed: &[UnweighedCell<'_>]) {
+        self.sum = self.sum_of_first(len);
+        self.weights.resize(len, 0);
+        for (at, cell) in changed.iter().enumerate() {
+            let ahead = |gaps: usize| changed.get(at + gaps * PREFETCH_GAP).unwrap_or(cell).value;
+            prefetch(core::ptr::from_ref(ahead(3)));
+            prefetch_header(ahead(2));
+            if let Value::List(items) = ahead(1) {
+                prefetch_values(&items[..]);
+            }
+            let weight = cell.weight(sizes);
+            self.sum = self.sum + weight - core::mem::replace(&mut self.weights[cell.index], weight);
         }
     }
 }

@@ -17,9 +17,9 @@ fn rows_come_and_go_without_a_change() {
 proptest::proptest! {
     #[test]
     fn cached_weights_equal_a_scan(
-        steps in proptest::collection::vec((0..7_u8, 0..6_i64, 0..9_usize), 0..60),
+        steps in proptest::collection::vec((0..9_u8, 0..6_i64, 0..9_usize), 0..60),
     ) {
-        let mut state = KeyedState::new(0..2, KeyGroups::plain(2), 1);
+        let mut state = KeyedState::new(0..2, KeyGroups::plain(2), 9);
         let mut saved = state.snapshot();
         for (action, key, len) in steps {
             match action {
@@ -27,7 +27,11 @@ proptest::proptest! {
                 1 => saved = state.snapshot(),
                 2 => assert!(saved.iter().all(|group| state.restore(group))),
                 3 => state.cache_weights(),
-                _ => state.load(&[Value::Int(key)], vec!["x".repeat(len).into()]),
+                4 | 5 if (key as usize) < state.rows.len() => {
+                    let list = Value::List(vec![Value::Int(0); action.into()].into());
+                    *state.rows.cell_mut(key as usize, len as u16) = list;
+                }
+                _ => state.load(&[Value::Int(key)], vec!["x".repeat(len).into(); 9]),
             }
             let scanned: u64 = state.all_rows().map(|(.., row)| state.weight(row)).sum();
             assert_eq!(state.weight_of_rows(), scanned);
