@@ -1,8 +1,8 @@
 //! The rows that sinks have made visible, and the table that they add up to.
 //!
 //! These are the rows that readers of the sink's target see, not those that the oracle computes: a
-//! row that was published twice appears twice. `recorder` collects them. A `filesystem` table shows
-//! them in `files`.
+//! row that was published twice appears twice. `recorder` collects them, with values from the
+//! `executed` tuples. A `filesystem` table shows them in `files`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sql::Script;
 use stormglass_sql_reference::sink_files::VisibleFile;
 
+mod executed;
 mod files;
 mod recorder;
 

@@ -25,14 +25,13 @@ use stormglass_sim::hash;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
+use super::executed::{ExecutedOutputs, OutputId};
 use super::files::CheckpointLog;
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
 use crate::protocol_state::transactions::take_part;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);
-/// Identifies an output: the fingerprint of its values, and the id of its tuple.
-type OutputId = (u64, Root, Child);
 
 /// All fields of an input, and the fields without the change kind if the input has one.
 type InputFields = (Arc<[RowField]>, Option<Arc<[RowField]>>);
@@ -113,7 +112,7 @@ struct SinkRecorder {
     /// Maximum number of changes that are kept.
     limit: usize,
     inputs: Vec<InputFields>,
-    executed: BTreeMap<OutputId, ExecutedTuple>,
+    executed: ExecutedOutputs<ExecutedTuple>,
     /// The checkpoint of each visible transaction, by the index of its first change.
     commits: BTreeMap<usize, CheckpointId>,
     /// For an aggregating sink: a template row (key and last field), by key.
@@ -400,7 +399,7 @@ impl SinkRecorder {
             target,
             limit,
             inputs,
-            executed: BTreeMap::new(),
+            executed: ExecutedOutputs::new(),
             commits: BTreeMap::new(),
             sums: BTreeMap::new(),
             earlier_sums: BTreeMap::new(),
@@ -441,7 +440,7 @@ impl SinkRecorder {
         if kind.is_none() && without_kind.is_some() && !self.rows.fields.contains(&all_fields[0]) {
             self.rows.fields.insert(0, all_fields[0].clone());
         }
-        self.executed.entry(id).or_insert_with(|| {
+        self.executed.insert_with(id, || {
             let key = self.delivery.is_keyed().then_some(key).or(self.upsert_key.as_deref());
             let key = key.map(|key| fingerprint(&project(values, key)));
             let (kind, values, fields) = match (kind, without_kind) {
@@ -474,12 +473,6 @@ impl SinkRecorder {
         }
     }
 
-    /// Returns an executed output with this value fingerprint, if there is one.
-    fn find_output(&self, values_hash: u64) -> Option<OutputId> {
-        let (id, _) = self.executed.range((values_hash, Root(0), Child(0))..).next()?;
-        Some(*id).filter(|(print, ..)| *print == values_hash)
-    }
-
     /// Makes an appended output visible. With changelogs, keyed sinks also report appends.
     fn append(&mut self, at: Instant, id @ (print, root, child): OutputId) {
         let stored = match self.target {
@@ -502,7 +495,7 @@ impl SinkRecorder {
 
     /// Makes an output visible. It replaces the row with the same key, if it has a key.
     fn write(&mut self, at: Instant, id: OutputId) {
-        let Some(ExecutedTuple { kind, key, row }) = self.executed.get(&id).cloned() else {
+        let Some(ExecutedTuple { kind, key, row }) = self.executed.get(id).cloned() else {
             return;
         };
         let kind = kind.unwrap_or_else(|| self.kind_of_write(key));
@@ -555,7 +548,7 @@ impl SinkRecorder {
             TableEvent::Acknowledged { key, timestamp, .. } => {
                 let encoding = self.pending_writes.remove(&(key, timestamp));
                 let print = encoding.and_then(|encoding| self.encodings.get(&encoding));
-                if let Some(id) = print.and_then(|print| self.find_output(*print))
+                if let Some(id) = print.and_then(|print| self.executed.find(*print))
                     && self.timestamps.get(&key).is_none_or(|latest| *latest < timestamp)
                 {
                     self.timestamps.insert(key, timestamp);
@@ -571,8 +564,8 @@ impl SinkRecorder {
         if self.delivery != Delivery::Idempotent {
             return self.on_found(at, StoredId::Row(values_hash));
         }
-        let Some(id) = self.find_output(values_hash) else { return };
-        let ExecutedTuple { kind, row, .. } = &self.executed[&id];
+        let Some(id) = self.executed.find(values_hash) else { return };
+        let Some(ExecutedTuple { kind, row, .. }) = self.executed.get(id) else { return };
         let is_same =
             |old: &VisibleChange| old.row == *row && kind.is_none_or(|kind| kind == old.kind);
         if !self.current(key).is_some_and(is_same) {
@@ -586,7 +579,7 @@ impl SinkRecorder {
         copies.found += 1;
         if copies.found > copies.visible {
             let print = copies.fingerprint;
-            self.find_output(print).into_iter().for_each(|id| self.write_copy(at, stored, id));
+            self.executed.find(print).into_iter().for_each(|id| self.write_copy(at, stored, id));
         }
     }
 }

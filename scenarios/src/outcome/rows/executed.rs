@@ -1,0 +1,85 @@
+//! The tuples that a sink has executed, by the ids that observations report.
+
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
+use stormglass_api::ids::{Child, Root};
+use stormglass_api::value::{Value, fingerprint};
+
+/// Identifies an output: the fingerprint of its values, and the id of its tuple.
+pub(super) type OutputId = (u64, Root, Child);
+
+#[derive(Clone, Debug)]
+pub(super) struct ExecutedOutputs<T> {
+    /// In the order of execution, which is mostly that of publication. The tables have indices.
+    outputs: Vec<(OutputId, T)>,
+    by_id: HashTable<usize>,
+    /// The lowest id of each fingerprint, among the first `searched` outputs. Few runs need it.
+    by_fingerprint: HashTable<usize>,
+    searched: usize,
+}
+
+fn hash((print, root, child): OutputId) -> u64 {
+    print ^ fingerprint(&[Value::Int(root.0 as i64), Value::Int(child.0.into())])
+}
+
+impl<T> ExecutedOutputs<T> {
+    pub(super) fn new() -> Self {
+        let (outputs, by_id, by_fingerprint) = Default::default();
+        ExecutedOutputs { outputs, by_id, by_fingerprint, searched: 0 }
+    }
+
+    /// Adds an output, unless its id is known.
+    pub(super) fn insert_with(&mut self, id: OutputId, output: impl FnOnce() -> T) {
+        let id_at = |at: &usize| self.outputs[*at].0;
+        let entry = self.by_id.entry(hash(id), |at| id_at(at) == id, |at| hash(id_at(at)));
+        if let Entry::Vacant(entry) = entry {
+            entry.insert(self.outputs.len());
+            self.outputs.push((id, output()));
+        }
+    }
+
+    pub(super) fn get(&self, id: OutputId) -> Option<&T> {
+        self.by_id.find(hash(id), |at| self.outputs[*at].0 == id).map(|at| &self.outputs[*at].1)
+    }
+
+    /// Returns the lowest id with this fingerprint of values.
+    pub(super) fn find(&mut self, print: u64) -> Option<OutputId> {
+        let Self { outputs, by_fingerprint, searched, .. } = self;
+        let print_at = |at: &usize| outputs[*at].0.0;
+        for new in std::mem::replace(searched, outputs.len())..outputs.len() {
+            let id = outputs[new].0;
+            let entry = by_fingerprint.entry(id.0, |at| print_at(at) == id.0, print_at);
+            let lowest = entry.or_insert(new).into_mut();
+            if id < outputs[*lowest].0 {
+                *lowest = new;
+            }
+        }
+        by_fingerprint.find(print, |at| print_at(at) == print).map(|at| outputs[*at].0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn outputs_are_found_as_in_a_sorted_map(
+            steps in proptest::collection::vec((0..3, 0..6_u64, 0..4_u64, 0..2_u32), 0..60),
+        ) {
+            let (mut outputs, mut map) = (ExecutedOutputs::new(), BTreeMap::<OutputId, _>::new());
+            for (number, (action, print, root, child)) in steps.into_iter().enumerate() {
+                let id = (print, Root(root), Child(child));
+                if action == 0 {
+                    assert_eq!(outputs.find(print), map.keys().copied().find(|id| id.0 == print));
+                } else {
+                    outputs.insert_with(id, || number);
+                    map.entry(id).or_insert(number);
+                }
+                assert_eq!(outputs.get(id), map.get(&id));
+            }
+        }
+    }
+}
