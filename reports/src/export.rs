@@ -4,6 +4,7 @@
 //! JSON lines are streamed during the run. Perfetto and ShiViz exports buffer the observations of
 //! their time window in memory.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -188,8 +189,10 @@ impl OutputArgs {
         if let Some(path) = &self.html {
             let mut output = Output::new(path);
             let window = self.window();
-            let mut outcome = report.outcome.clone();
-            outcome.control_events.retain(|(at, _)| window.contains(&at.time));
+            let mut outcome = Cow::Borrowed(report.outcome);
+            if outcome.control_events.iter().any(|(at, _)| !window.contains(&at.time)) {
+                outcome.to_mut().control_events.retain(|(at, _)| window.contains(&at.time));
+            }
             let terminal = report.terminal.verbose();
             output.write(html::page(&Report { outcome: &outcome, terminal, ..*report }).as_bytes());
             result.record_write_error(output.finish_and_report().map_err(diagnostic));

@@ -2,15 +2,15 @@
 //! about records. It is made only if [`RecordOptions::trace`](crate::run::RecordOptions::trace) is
 //! set, and has no effect on the run.
 //!
-//! In reading order: the types here and in `concern`; `recorder`, which fills them within a budget;
-//! [`difference`], which finds the first step or table that differs from the oracle's;
-//! [`gauges`], the load of components over time.
+//! In reading order: the types here, in `step` and in `concern`; `recorder`, which fills them
+//! within a budget; [`difference`], which finds the first step or table that differs from the
+//! oracle's; [`gauges`], the load of components over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::component::Record;
-use stormglass_api::ids::{Root, TaskId};
+use stormglass_api::ids::{ComponentId, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
@@ -23,10 +23,12 @@ mod concern;
 pub mod difference;
 pub mod gauges;
 pub(crate) mod recorder;
+mod step;
 
 pub use concern::Concern;
 use difference::StepDivergence;
 use gauges::GaugeSample;
+pub use step::{StepOutline, TracedStep};
 use stormglass_verdict::expectations::TableDifference;
 
 /// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
@@ -41,7 +43,9 @@ pub struct Trace {
     pub topology: Arc<Topology>,
     pub log: InputLog,
     /// In the order in which they happened. An index in this list identifies an entry.
-    pub entries: Vec<TraceEntry>,
+    pub entries: Arc<Vec<TraceEntry>>,
+    /// The keys of the steps, each once for its component.
+    pub keys: Vec<(ComponentId, Vec<Value>)>,
     /// The replies of services to sinks, in order. A long run has only the first ones.
     pub answers: Vec<ServiceAnswer>,
     /// Time at which the budget of memory was spent, or a brief trace had its rows. Later steps are
@@ -94,7 +98,7 @@ pub struct TraceEntry {
 #[derive(Clone, Debug, PartialEq)]
 pub enum TraceEvent {
     /// A step, and the index of the step that emitted its tuple.
-    Step(Arc<TaskStep>, Option<usize>),
+    Step(Arc<TracedStep>, Option<usize>),
     /// The error with which the previous step ended.
     Error(String),
     Observed(Observation),
@@ -112,14 +116,37 @@ pub struct Focus {
 
 impl Trace {
     pub fn step(&self, index: usize) -> Option<&TaskStep> {
+        self.traced(index).map(TracedStep::get)
+    }
+
+    /// Returns a step without decoding its values.
+    pub fn traced(&self, index: usize) -> Option<&TracedStep> {
         match &self.entries.get(index)?.event {
             TraceEvent::Step(step, _) => Some(step),
             _ => None,
         }
     }
 
+    pub fn traced_steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TracedStep)> {
+        (0..self.entries.len()).filter_map(|index| Some((index, self.traced(index)?)))
+    }
+
+    /// Decodes each step that it visits, unlike [`Trace::traced_steps`].
     pub fn steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TaskStep)> {
-        (0..self.entries.len()).filter_map(|index| Some((index, self.step(index)?)))
+        self.traced_steps().map(|(index, step)| (index, step.get()))
+    }
+
+    /// Returns the steps that read a record or act on a held tuple of it, sorted by record.
+    pub fn steps_by_record(&self) -> Vec<(Root, usize)> {
+        let mut steps = Vec::new();
+        for (index, step) in self.traced_steps() {
+            if step.has_held_tuples {
+                steps.extend(step.get().held_roots().map(|root| (root, index)));
+            }
+            steps.extend((step.outline == StepOutline::Read).then_some((step.root, index)));
+        }
+        steps.sort();
+        steps
     }
 
     pub fn record(&self, root: Root) -> Option<Record> {

@@ -10,7 +10,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Bound;
+use core::ops::{Bound, RangeInclusive};
 
 use smol_str::SmolStr;
 pub use stormglass_derive::{Decode, Encode};
@@ -282,6 +282,18 @@ impl<T: Decode> Decode for Bound<T> {
             2 => T::take(reader).map(Bound::Excluded),
             _ => None,
         }
+    }
+}
+
+impl<T: Encode> Encode for RangeInclusive<T> {
+    fn put(&self, to: &mut impl Sink) {
+        self.start().put(to);
+        self.end().put(to);
+    }
+}
+impl<T: Decode> Decode for RangeInclusive<T> {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(T::take(reader)?..=T::take(reader)?)
     }
 }
 

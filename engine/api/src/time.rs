@@ -44,6 +44,7 @@
 
 use stormglass_sim::time::Span;
 
+use crate::codec::{Decode, Encode};
 use crate::ids::StreamId;
 use crate::value::Value;
 
@@ -111,7 +112,7 @@ impl WatermarkStrategy {
 }
 
 /// Clock that a timer uses.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub enum TimeDomain {
     /// Event time: the watermark of the task.
     Event,
@@ -166,7 +167,7 @@ impl Timing {
 
 /// The effect of lateness on a tuple, see
 /// [`BoltContext::late`](crate::component::BoltContext::late).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum LateKind {
     /// The tuple was dropped, or emitted on the stream for late tuples.
     Dropped,

@@ -305,10 +305,10 @@ impl<'a> RowTables<'a> {
         let steps = self
             .writer
             .into_iter()
-            .flat_map(|writer| writer.trace.steps())
-            .filter(|(_, step)| step.late.is_some() && step.feeds.is_some());
+            .flat_map(|writer| writer.trace.traced_steps())
+            .filter(|(_, step)| step.is_late && step.get().feeds.is_some());
         let partial = BTreeSet::from_iter(
-            steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.root())),
+            steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.root)),
         );
         let rows = late.iter().take(MAX_LISTED).map(|late| {
             let fate = match late.dropped {

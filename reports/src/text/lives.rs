@@ -14,7 +14,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::trace::{Concern, Trace, TraceEvent, shown_key};
+use stormglass_scenarios::trace::{Concern, StepOutline, Trace, TraceEvent, shown_key};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::answers;
@@ -62,10 +62,11 @@ impl<'a> LifeWriter<'a> {
         let names = report.names();
         let finder = LifeFinder::new(report.outcome, names.places.clone())?;
         let trace = finder.lineage.trace;
-        let times = Vec::from_iter(trace.steps().filter_map(|(_, step)| match step.kind {
-            StepKind::Mark(Value::Int(at)) | StepKind::Timer { at, .. } => Some(at),
-            _ => None,
-        }));
+        let times =
+            Vec::from_iter(trace.traced_steps().filter_map(|(_, step)| match step.outline {
+                StepOutline::Watermark(at) | StepOutline::Timer(_, at) => Some(at),
+                _ => None,
+            }));
         let dates = times.iter().filter(|at| DATES.contains(*at));
         let ends = dates.clone().min().zip(dates.max());
         let event_times = ends.map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
@@ -80,7 +81,7 @@ impl<'a> LifeWriter<'a> {
             str::from_utf8(bytes).map_or_else(|_| plural(bytes.len() as u64, "byte"), shortened)
         };
         let value = record.value().map_or("a tombstone".to_string(), text);
-        record.key().map_or(value.clone(), |key| format!("key {}, {value}", text(key)))
+        record.key().map(|key| format!("key {}, {value}", text(key))).unwrap_or(value)
     }
 
     fn value(&self, value: &Value) -> String {
@@ -169,28 +170,28 @@ impl<'a> LifeWriter<'a> {
     /// Describes the occasion of a step. `index` is its place in the trace, if it has one.
     fn occasion(&self, step: &TaskStep, index: Option<usize>) -> String {
         let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
-        let record = topology.record_name(step.root());
+        let record = || topology.record_name(step.root());
         match &step.kind {
             StepKind::Read => {
                 let same_spout = |read: &usize| {
-                    self.trace.step(*read).is_some_and(|other| {
+                    self.trace.traced(*read).is_some_and(|other| {
                         topology.component_of(other.task).id == topology.component_of(step.task).id
                     })
                 };
                 let is_again =
                     lineage.readings(step.root()).filter(same_spout).any(|read| Some(read) < index);
-                format!("reads {record}{}", if is_again { " again" } else { "" })
+                ["reads ", &record(), if is_again { " again" } else { "" }].concat()
             }
             StepKind::Tuple { from, stream, values } => {
                 let is_sink = self.names.is_sink(topology.component_of(step.task).id);
                 let verb = if is_sink { "writes" } else { "executes" };
                 let first = index.and_then(|at| self.trace.step(lineage.path_to(at).last()?));
                 let origin = match first {
-                    Some(first) if first.kind == StepKind::Read => format!("of {record}"),
+                    Some(first) if first.kind == StepKind::Read => ["of ", &record()].concat(),
                     _ => format!("from {}", self.names.task(*from)),
                 };
                 let tuple = self.tuple(topology.component_of(*from), *stream, values, false);
-                format!("{verb} {tuple} {origin}")
+                [verb, &tuple, &origin].join(" ")
             }
             StepKind::Timer { domain, at } => {
                 let key = self.key(step, step.key.as_deref().unwrap_or_default());
@@ -431,7 +432,8 @@ impl<'a> LifeWriter<'a> {
             }
             LifeEvent::Entry(index) => match &self.trace.entries[index].event {
                 TraceEvent::Step(step, _) => {
-                    let (place, text) = (self.names.task(step.task), self.step(step, Some(index)));
+                    let (place, text) =
+                        (self.names.task(step.task), self.step(step.get(), Some(index)));
                     let divergence = self.trace.divergence.as_ref();
                     match divergence.is_some_and(|divergence| divergence.found == Some(index)) {
                         true => (LineKind::Wrong, (place, text + " ← the first difference")),

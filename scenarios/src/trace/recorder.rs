@@ -1,8 +1,10 @@
 //! Records the trace of a run.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hashbrown::HashTable;
 use smallvec::SmallVec;
 use stormglass_api::ids::{ComponentId, Generation, Root, TaskId};
 use stormglass_api::log::InputLog;
@@ -22,13 +24,20 @@ use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, wi
 
 use super::gauges::GaugeSampler;
 use super::{
-    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, TRACED_FILTERED, TRACED_ROWS, Trace,
-    TraceEntry, TraceEvent, difference, is_join,
+    Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, StepOutline, TRACED_FILTERED, TRACED_ROWS,
+    Trace, TraceEntry, TraceEvent, TracedStep, difference, is_join,
 };
 
 /// Number of records that are remembered for each key or window of a full trace.
 const RECENT_RECORDS: usize = 7;
 const MAX_ANSWERS: usize = 50_000;
+
+/// The task that has emitted a tuple, its record, and the fingerprint of its values.
+type TupleId = (TaskId, Root, u64);
+
+fn hash_of((task, root, values): TupleId) -> u64 {
+    values ^ fingerprint(&[Value::Int(task.0.into()), Value::Int(root.0 as i64)])
+}
 
 /// The steps of a task that have emitted equal tuples. Each subscriber gets them in order.
 #[derive(Clone, Debug, Default)]
@@ -61,8 +70,10 @@ pub(crate) struct TraceRecorder {
     /// Number of entries when the trace became full.
     whole_entries: usize,
     focus: Focus,
-    /// By task, record and fingerprint of a tuple.
-    emitters: BTreeMap<(TaskId, Root, u64), Emissions>,
+    emitters: HashTable<(TupleId, Emissions)>,
+    /// Indices in [`Trace::keys`], by the fingerprints of the keys.
+    key_indices: HashTable<u32>,
+    buffer: Vec<u8>,
     /// By component, fingerprint of the key and last timer: the latest records that were not kept.
     recent: BTreeMap<(ComponentId, u64, i64), Vec<Root>>,
     /// Keys whose state has a tuple in focus: the number of further results, and the last timer,
@@ -94,6 +105,7 @@ impl TraceRecorder {
                 topology: Arc::clone(topology),
                 log: log.clone(),
                 entries,
+                keys: Vec::new(),
                 answers: Vec::new(),
                 full_at,
                 filtered_until: None,
@@ -112,7 +124,9 @@ impl TraceRecorder {
             filtered: 0,
             shares_partitions: topology.spouts().any(|spout| readers(spout.partitions.start) > 1),
             has_late_steps: false,
-            emitters: BTreeMap::new(),
+            emitters: HashTable::new(),
+            key_indices: HashTable::new(),
+            buffer: Vec::new(),
             watched: BTreeMap::new(),
             recent: BTreeMap::new(),
             roots: focus.records.clone(),
@@ -122,7 +136,11 @@ impl TraceRecorder {
     }
 
     fn push(&mut self, at: Stamp, event: TraceEvent) {
-        self.trace.entries.push(TraceEntry { at: at.time, node: at.node, event });
+        Arc::make_mut(&mut self.trace.entries).push(TraceEntry {
+            at: at.time,
+            node: at.node,
+            event,
+        });
         if self.trace.full_at.is_none() {
             self.whole_entries += 1;
             self.trace.full_at = (self.bytes > STEP_BUDGET).then_some(at.time);
@@ -143,7 +161,7 @@ impl TraceRecorder {
             && topology.sinks().all(|sink| rows(sink.id) >= TRACED_ROWS)
         {
             self.trace.full_at.get_or_insert(now);
-            self.emitters.clear();
+            self.emitters = HashTable::new();
         }
     }
 
@@ -165,7 +183,8 @@ impl TraceRecorder {
         }
         self.filtered += 1;
         self.roots.insert(read.root());
-        self.push(at, TraceEvent::Step(Arc::new(read), None));
+        let key = self.key_index(&read);
+        self.push(at, TraceEvent::Step(Arc::new(TracedStep::whole(read, key)), None));
     }
 
     pub(crate) fn on_step(&mut self, at: Stamp, step: &TaskStep) {
@@ -175,7 +194,8 @@ impl TraceRecorder {
             StepKind::Tuple { from, values, .. } => {
                 let tuple = self.tuple(*from, step, values);
                 let subscriber = self.trace.topology.component_of(step.task).id;
-                self.emitters.get_mut(&tuple).and_then(|emissions| emissions.take(subscriber))
+                let found = self.emitters.find_mut(hash_of(tuple), |(id, _)| *id == tuple);
+                found.and_then(|(_, emissions)| emissions.take(subscriber))
             }
             _ => None,
         };
@@ -192,28 +212,58 @@ impl TraceRecorder {
             }
             return;
         }
-        let mut kept = within_budget(step.clone(), self.bytes);
-        self.bytes += step_bytes(&kept);
-        // An unchanged cell needs only one copy of its lists.
-        for (after, before) in kept.after.iter_mut().zip(&kept.before) {
-            if after == before {
-                after.clone_from(before);
-            }
-        }
-        self.roots.extend(step.held_roots().chain([step.root()]));
+        let parent = parent.map(|(index, _)| index);
+        let known = parent.and_then(|index| self.trace.traced(index)).map(|parent| parent.root);
+        self.roots
+            .extend(step.held_roots().chain([step.root()]).filter(|root| Some(*root) != known));
         for (_, values) in &step.emitted {
-            let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
+            let tuple = self.tuple(step.task, step, values);
+            let entry =
+                self.emitters.entry(hash_of(tuple), |(id, _)| *id == tuple, |(id, _)| hash_of(*id));
+            let (_, emissions) = entry.or_insert_with(|| (tuple, Emissions::default())).into_mut();
             if emissions.generation != step.generation {
                 *emissions = Emissions { generation: step.generation, ..Emissions::default() };
             }
             emissions.steps.push((self.trace.entries.len(), is_in_focus));
         }
-        step.key.iter().for_each(|key| add_values(&mut self.trace.values, key));
-        self.push(at, TraceEvent::Step(Arc::new(kept), parent.map(|(index, _)| index)));
+        let kept = self.store(step);
+        self.push(at, TraceEvent::Step(Arc::new(kept), parent));
+    }
+
+    /// Copies a step, and charges the budget with its decoded size.
+    fn store(&mut self, step: &TaskStep) -> TracedStep {
+        let key = self.key_index(step);
+        let step = match step.kind {
+            StepKind::Snapshot { .. } => Cow::Owned(within_budget(step.clone(), self.bytes)),
+            _ => Cow::Borrowed(step),
+        };
+        self.bytes += step_bytes(&step);
+        // Any other trace is compared with the oracle step by step.
+        match self.trace.is_brief {
+            true => TracedStep::encoded(&step, key, &mut self.buffer),
+            false => TracedStep::whole(step.into_owned(), key),
+        }
+    }
+
+    /// Returns the index of a step's key in [`Trace::keys`], and adds the key if it is new.
+    fn key_index(&mut self, step: &TaskStep) -> Option<u32> {
+        let Trace { topology, keys, values, .. } = &mut self.trace;
+        let (key, component) = (step.key.as_ref()?, topology.component_of(step.task).id);
+        let entry = self.key_indices.entry(
+            fingerprint(key),
+            |at| keys[*at as usize].0 == component && keys[*at as usize].1 == *key,
+            |at| fingerprint(&keys[*at as usize].1),
+        );
+        let entry = entry.or_insert_with(|| {
+            add_values(values, key);
+            keys.push((component, key.clone()));
+            keys.len() as u32 - 1
+        });
+        Some(*entry.get())
     }
 
     /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
-    fn tuple(&self, from: TaskId, step: &TaskStep, values: &[Value]) -> (TaskId, Root, u64) {
+    fn tuple(&self, from: TaskId, step: &TaskStep, values: &[Value]) -> TupleId {
         let root =
             if self.trace.topology.component_of(from).manual_ack { Root(0) } else { step.root() };
         (from, root, fingerprint(values))
@@ -347,23 +397,30 @@ impl TraceRecorder {
     /// Returns the trace so far, compared with the expectations of the checkers.
     pub(crate) fn finish(&self, expected: &Expectations) -> Trace {
         let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
-        let steps = self.trace.steps().take_while(|(index, _)| *index < self.whole_entries);
-        let steps = Vec::from_iter(steps);
+        let steps = self.trace.traced_steps().take_while(|(index, _)| *index < self.whole_entries);
+        // Without steps of the oracle, only snapshots can differ: from each other.
+        let steps = steps.filter(|(_, step)| {
+            !expected.steps.is_empty() || step.outline == StepOutline::Snapshot
+        });
+        let steps = Vec::from_iter(steps.map(|(index, step)| (index, step.get())));
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
             .or_else(|| difference::first_altered_restore(&steps))
             // The oracle repeats the answers of a host, and so knows no right step of it.
             .filter(|_| !topology.components().iter().any(|component| component.is_hosted()));
         trace.tables.extend(expected.sinks.iter().cloned());
-        let feeds_sink = |step: &&TaskStep| {
-            let mut subscribers = topology.subscribers(topology.component_of(step.task).id);
+        let feeds_sink = Vec::from_iter(topology.components().iter().map(|emitter| {
+            let mut subscribers = topology.subscribers(emitter.id);
             subscribers.any(|(component, _)| matches!(component.kind, ComponentKind::Sink(_)))
-        };
-        let all_steps = self.trace.steps().map(|(_, step)| step).chain(&expected.steps);
-        let emitted = all_steps.filter(feeds_sink).flat_map(|step| &step.emitted);
-        for values in emitted.map(|(_, values)| values).chain(&expected.outputs) {
-            add_values(&mut trace.values, values);
+        }));
+        let feeds_sink = |task| feeds_sink[usize::from(topology.component_of(task).id.0)];
+        let found =
+            self.trace.traced_steps().filter(|(_, step)| step.emits && feeds_sink(step.task));
+        let right = expected.steps.iter().filter(|step| feeds_sink(step.task));
+        for step in found.map(|(_, step)| step.peek()).chain(right.map(Cow::Borrowed)) {
+            step.emitted.iter().for_each(|(_, values)| add_values(&mut trace.values, values));
         }
+        expected.outputs.iter().for_each(|values| add_values(&mut trace.values, values));
         Trace { gauges: self.gauges.samples.clone(), ..trace }
     }
 }

@@ -1,6 +1,7 @@
 //! Follows records forward to their rows, and rows backward to their records.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::num::NonZeroUsize;
 
 use stormglass_api::ids::{CheckpointId, ComponentId, Root, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
@@ -10,7 +11,9 @@ use stormglass_cluster::observation::acking::{AckingEvent, StateVersionChange};
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
-use stormglass_scenarios::trace::{Concern, MAX_LATER_RESULTS, Trace, TraceEvent};
+use stormglass_scenarios::trace::{
+    Concern, MAX_LATER_RESULTS, StepOutline, Trace, TraceEvent, TracedStep,
+};
 
 mod state_links;
 
@@ -41,11 +44,14 @@ pub enum DropReason {
 #[derive(Debug)]
 pub struct Lineage<'a> {
     pub trace: &'a Trace,
-    /// The steps that read a record, or act on a held tuple of it.
-    by_record: BTreeMap<Root, Vec<usize>>,
-    /// By entry.
-    children: Vec<Vec<usize>>,
-    by_key: BTreeMap<(ComponentId, &'a [Value]), KeyHistory>,
+    /// The steps that read a record, or act on a held tuple of it. Sorted.
+    by_record: Vec<(Root, usize)>,
+    /// By entry: its first child, and the next child of its parent.
+    first_child: Vec<Option<NonZeroUsize>>,
+    next_sibling: Vec<Option<NonZeroUsize>>,
+    /// By index in [`Trace::keys`].
+    by_key: Vec<KeyHistory>,
+    key_indices: BTreeMap<(ComponentId, &'a [Value]), usize>,
     /// The steps of bolts that have only operator state.
     by_task: BTreeMap<TaskId, KeyHistory>,
     /// The steps that hold a tuple without an ack.
@@ -65,15 +71,33 @@ fn after(list: &[usize], index: usize) -> &[usize] {
 
 impl<'a> Lineage<'a> {
     pub fn new(trace: &'a Trace) -> Lineage<'a> {
-        let children = vec![Vec::new(); trace.entries.len()];
-        let (by_record, by_key, by_task, holding, observed, outputs) = Default::default();
-        let mut lineage =
-            Lineage { trace, by_record, children, by_key, by_task, holding, observed, outputs };
+        let keys = trace.keys.iter().map(|(component, key)| (*component, &key[..]));
+        let mut lineage = Lineage {
+            trace,
+            by_record: trace.steps_by_record(),
+            first_child: vec![None; trace.entries.len()],
+            next_sibling: vec![None; trace.entries.len()],
+            by_key: trace.keys.iter().map(|_| KeyHistory::default()).collect(),
+            key_indices: keys.zip(0..).collect(),
+            by_task: BTreeMap::new(),
+            holding: BTreeMap::new(),
+            observed: BTreeMap::new(),
+            outputs: BTreeMap::new(),
+        };
+        for (index, entry) in trace.entries.iter().enumerate().rev() {
+            let parent = match entry.event {
+                TraceEvent::Step(_, Some(parent)) => parent,
+                // An error directly follows the step that reported it.
+                TraceEvent::Error(_) => index - 1,
+                _ => continue,
+            };
+            lineage.next_sibling[index] = lineage.first_child[parent];
+            lineage.first_child[parent] = NonZeroUsize::new(index);
+        }
         for (index, entry) in trace.entries.iter().enumerate() {
             match &entry.event {
-                TraceEvent::Step(step, parent) => lineage.add_step(index, step, *parent),
-                // An error directly follows the step that reported it.
-                TraceEvent::Error(_) => lineage.children[index - 1].push(index),
+                TraceEvent::Step(step, _) => lineage.add_step(index, step),
+                TraceEvent::Error(_) => {}
                 TraceEvent::Observed(observation) => {
                     if let Some(concern) = Concern::of(observation) {
                         lineage.observed.entry(concern).or_default().push(index);
@@ -84,26 +108,19 @@ impl<'a> Lineage<'a> {
         lineage
     }
 
-    fn add_step(&mut self, index: usize, step: &'a TaskStep, parent: Option<usize>) {
-        let component = self.component(step);
-        let read = (step.kind == StepKind::Read).then_some(step.root());
-        for root in step.held_roots().chain(read) {
-            self.by_record.entry(root).or_default().push(index);
+    fn add_step(&mut self, index: usize, step: &'a TracedStep) {
+        let component = self.trace.topology.component_of(step.task);
+        if step.has_held_tuples && step.get().is_held {
+            self.holding.entry((step.task, step.root)).or_default().push(index);
         }
-        if step.is_held {
-            self.holding.entry((step.task, step.root())).or_default().push(index);
+        if step.changes_state && !component.is_keyed() {
+            self.by_task.entry(step.task).or_default().steps.push(index);
         }
-        if !component.is_keyed() && step.changes_state() {
-            self.by_task.entry(step.task).or_default().push(index, step);
+        if let Some(key) = step.key {
+            self.by_key[key as usize].steps.push(index);
         }
-        if let Some(parent) = parent {
-            self.children[parent].push(index);
-        }
-        if let Some(key) = &step.key {
-            self.by_key.entry((component.id, key)).or_default().push(index, step);
-        }
-        if let (ComponentKind::Sink(_), StepKind::Tuple { from, stream, values }) =
-            (&component.kind, &step.kind)
+        if matches!(component.kind, ComponentKind::Sink(_))
+            && let StepKind::Tuple { from, stream, values } = &step.get().kind
         {
             let fields =
                 &self.trace.topology.component_of(*from).streams[usize::from(stream.0)].fields;
@@ -116,19 +133,35 @@ impl<'a> Lineage<'a> {
         self.trace.topology.component_of(step.task)
     }
 
+    /// Returns the steps that execute the tuples of a step, and its error.
+    fn children(&self, index: usize) -> impl Iterator<Item = usize> {
+        std::iter::successors(self.first_child[index], |at| self.next_sibling[at.get()])
+            .map(NonZeroUsize::get)
+    }
+
+    fn steps_of_record(&self, root: Root) -> impl Iterator<Item = usize> {
+        let rest = &self.by_record[self.by_record.partition_point(|(other, _)| *other < root)..];
+        rest.iter().take_while(move |(other, _)| *other == root).map(|(_, at)| *at)
+    }
+
+    fn reading(&self, index: usize) -> Option<&'a TracedStep> {
+        self.trace.traced(index).filter(|step| step.outline == StepOutline::Read)
+    }
+
     pub fn readings(&self, root: Root) -> impl Iterator<Item = usize> {
-        let is_read =
-            |at: &usize| self.trace.step(*at).is_some_and(|step| step.kind == StepKind::Read);
-        listed(&self.by_record, &root).iter().copied().filter(is_read)
+        self.steps_of_record(root).filter(|at| self.reading(*at).is_some())
     }
 
     pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
-        self.by_key.get(&(component, key)).map(|history| history.steps.clone()).unwrap_or_default()
+        self.key_indices
+            .get(&(component, key))
+            .map(|at| self.by_key[*at].steps.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the steps of each key of each component.
     pub fn keys(&self) -> impl Iterator<Item = &[usize]> {
-        self.by_key.values().map(|history| &history.steps[..])
+        self.key_indices.values().map(|at| &self.by_key[*at].steps[..])
     }
 
     /// Whether a sink adds up its tuples by key.
@@ -151,7 +184,7 @@ impl<'a> Lineage<'a> {
 
     /// Whether a step has emitted a tuple for a subscriber, and no task has executed any.
     pub fn is_cut_off(&self, index: usize) -> bool {
-        self.children[index].is_empty()
+        self.first_child[index].is_none()
             && self.trace.full_at.is_none()
             && self.trace.step(index).is_some_and(|step| {
                 let mut readers = self.trace.topology.subscribers(self.component(step).id);
@@ -165,7 +198,8 @@ impl<'a> Lineage<'a> {
     pub fn dropped(&self) -> BTreeMap<Root, DropReason> {
         let mut dropped = BTreeMap::new();
         let mut previous = None::<Root>;
-        for root in self.by_record.keys().copied() {
+        for steps in self.by_record.chunk_by(|one, other| one.0 == other.0) {
+            let root = steps[0].0;
             if let Some(previous) = previous.replace(root)
                 && previous.partition() == root.partition()
                 && self.trace.full_at.is_none()
@@ -173,14 +207,14 @@ impl<'a> Lineage<'a> {
                 let between = (previous.0 + 1..root.0).map(Root);
                 dropped.extend(between.map(|skipped| (skipped, DropReason::Skipped)));
             }
-            let mut readings = self.readings(root).filter_map(|at| self.trace.step(at));
-            if readings.all(|step| step.emitted.is_empty()) {
+            let readings = || steps.iter().filter_map(|(_, at)| Some((*at, self.reading(*at)?)));
+            if readings().all(|(_, step)| !step.emits) {
                 dropped.insert(root, DropReason::NothingEmitted);
-            } else if self.readings(root).all(|at| self.is_cut_off(at)) {
+            } else if readings().all(|(at, _)| self.is_cut_off(at)) {
                 dropped.insert(root, DropReason::CutOff);
             }
         }
-        for entry in &self.trace.entries {
+        for entry in self.trace.entries.iter() {
             if let TraceEvent::Observed(Observation::Queue(event)) = entry.event
                 && let QueueBrokerEvent::Died { root, .. } = event
             {
@@ -219,7 +253,7 @@ impl<'a> Lineage<'a> {
         let mut visited = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
         while let Some(index) = open.pop_first() {
             visited.insert(index);
-            open.extend(&self.children[index]);
+            open.extend(self.children(index));
         }
         visited
     }
@@ -248,10 +282,9 @@ impl<'a> Lineage<'a> {
 
     /// Returns the steps of a bolt that share their state with a step.
     fn history(&self, index: usize) -> Option<&KeyHistory> {
-        let step = self.trace.step(index)?;
-        let component = self.component(step);
-        match step.key.as_deref().filter(|_| component.is_keyed()) {
-            Some(key) => self.by_key.get(&(component.id, key)),
+        let step = self.trace.traced(index)?;
+        match step.key.filter(|_| self.trace.topology.component_of(step.task).is_keyed()) {
+            Some(key) => self.by_key.get(key as usize),
             None => self.by_task.get(&step.task),
         }
     }
@@ -285,14 +318,18 @@ impl<'a> Lineage<'a> {
             })
     }
 
+    fn changes_state(&self, index: usize) -> bool {
+        self.trace.traced(index).is_some_and(|step| step.changes_state)
+    }
+
     pub fn is_saved(&self, step: &TaskStep) -> bool {
         !self.observations(Concern::Saves(step.task)).is_empty()
     }
 
     /// Returns the steps that follow from records.
     pub fn descendants(&self, records: impl IntoIterator<Item = Root>) -> BTreeSet<usize> {
-        let first = records.into_iter().flat_map(|root| listed(&self.by_record, &root));
-        self.consequences(first.copied().collect())
+        let first = records.into_iter().flat_map(|root| self.steps_of_record(root));
+        self.consequences(first.collect())
     }
 
     /// Returns these steps and those that follow from them.
@@ -303,18 +340,18 @@ impl<'a> Lineage<'a> {
             let Some(step) = self.trace.step(index) else { continue };
             // A step that releases held tuples emits those of other records, too.
             let is_followed = |root| self.readings(root).any(|at| visited.contains(&at));
-            let is_own = |at: &&usize| {
-                self.trace.step(**at).is_none_or(|child| {
+            let is_own = |at: &usize| {
+                self.trace.step(*at).is_none_or(|child| {
                     step.held_roots().all(|root| root != child.root()) || is_followed(child.root())
                 })
             };
-            open.extend(self.children[index].iter().filter(is_own));
+            open.extend(self.children(index).filter(is_own));
             let Some(history) = self.history(index) else { continue };
             for later in history.results_of(self.trace, index) {
-                let results = &self.children[later];
-                let includes_tuple = |at: &&usize| history.is_in(self.trace, index, later, **at);
-                let own = Vec::from_iter(results.iter().take(MAX_RESULTS).filter(includes_tuple));
-                if results.is_empty() || !own.is_empty() {
+                let results = self.children(later);
+                let includes_tuple = |at: &usize| history.is_in(self.trace, index, later, *at);
+                let own = Vec::from_iter(results.take(MAX_RESULTS).filter(includes_tuple));
+                if self.first_child[later].is_none() || !own.is_empty() {
                     visited.insert(later);
                 }
                 open.extend(own);
@@ -376,13 +413,12 @@ impl<'a> Lineage<'a> {
         let place =
             |at: &usize| self.trace.step(*at).map(|step| (self.component(step).id, &step.key));
         let places = BTreeSet::from_iter(steps.iter().map(place));
-        let children = steps.iter().flat_map(|at| &self.children[*at]);
-        steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at))).copied()));
+        let children = steps.iter().flat_map(|at| self.children(*at));
+        steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at)))));
     }
 
     pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
-        let steps = steps.iter().filter_map(|at| self.trace.step(*at));
-        steps.filter(|step| step.kind == StepKind::Read).map(TaskStep::root).collect()
+        steps.iter().filter_map(|at| Some(self.reading(*at)?.root)).collect()
     }
 
     /// Adds the observations about `records` and about the steps among `entries`: deliveries,
@@ -397,7 +433,7 @@ impl<'a> Lineage<'a> {
             if step.kind == StepKind::Read {
                 self.add_offsets(step.root(), index, entries);
             }
-            if is_sink || step.changes_state() {
+            if is_sink || self.changes_state(index) {
                 self.add_saves(index, step, entries);
             }
         }
@@ -461,7 +497,7 @@ impl<'a> Lineage<'a> {
                     break;
                 }
                 Observation::InFlight { .. } => continue,
-                Observation::Cut { .. } if !step.changes_state() => break,
+                Observation::Cut { .. } if !self.changes_state(index) => break,
                 Observation::Cut { checkpoint, .. } => self.add_checkpoint(checkpoint, at, entries),
                 Observation::Acking(AckingEvent::Versioned { version: Some(version), .. }) => {
                     self.add_checkpoint(version, at, entries);

@@ -360,7 +360,11 @@ impl Table {
         rows.flat_map(move |(at, marks)| {
             let cells = self.row(at).iter().enumerate();
             let cells = cells.filter(move |(slot, _)| marks & unweighed_mark(*slot) != 0);
-            cells.map(move |(slot, value)| UnweighedCell { index: at * self.cells + slot, slot, value })
+            cells.map(move |(slot, value)| UnweighedCell {
+                index: at * self.cells + slot,
+                slot,
+                value,
+            })
         })
     }
 

@@ -67,7 +67,12 @@ impl WeightCache {
     }
 
     /// Returns the weight of a table that now has `len` cells.
-    pub(super) fn total<'a>(&self, sizes: &RowSizes, len: usize, changed: impl Iterator<Item = UnweighedCell<'a>>) -> u64 {
+    pub(super) fn total<'a>(
+        &self,
+        sizes: &RowSizes,
+        len: usize,
+        changed: impl Iterator<Item = UnweighedCell<'a>>,
+    ) -> u64 {
         changed.fold(self.sum_of_first(len), |sum, cell| {
             sum + cell.weight(sizes) - self.weights.get(cell.index).unwrap_or(&0)
         })
@@ -84,7 +89,8 @@ impl WeightCache {
                 prefetch_values(&items[..]);
             }
             let weight = cell.weight(sizes);
-            self.sum = self.sum + weight - core::mem::replace(&mut self.weights[cell.index], weight);
+            self.sum =
+                self.sum + weight - core::mem::replace(&mut self.weights[cell.index], weight);
         }
     }
 }

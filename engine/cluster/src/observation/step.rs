@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId};
 use stormglass_api::time::{BEGINNING, LateKind, TimeDomain};
 use stormglass_api::topology::{Component, Grouping};
@@ -19,7 +20,7 @@ const MAX_SNAPSHOT_KEYS: usize = 1_024;
 /// A key, and a value for each keyed cell.
 pub type KeyAndState = (Vec<Value>, Vec<Value>);
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum StepKind {
     Read,
     /// A bolt or a sink executes a tuple.
@@ -48,7 +49,7 @@ pub enum StepKind {
 }
 
 /// The rows that the step of a snapshot lists.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum SnapshotScope {
     /// All rows, as they are saved.
     Saved,
@@ -58,7 +59,7 @@ pub enum SnapshotScope {
     Restored,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TaskStep {
     pub task: TaskId,
     pub generation: Generation,
@@ -98,7 +99,7 @@ pub struct CountedStep {
 }
 
 /// An act on a tuple that a bolt has held.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum HeldUse {
     Anchored,
     Acked,
@@ -140,11 +141,7 @@ impl TaskStep {
 
     /// Whether the step has changed a cell. A write counts if the copies are too short to tell.
     pub fn changes_cell(&self, at: usize) -> bool {
-        let is_cut_short = || {
-            let mut budget = MAX_CELL_VALUES;
-            abridged(&self.after[at], &mut budget);
-            budget == 0
-        };
+        let is_cut_short = || count_values(&self.after[at]) >= MAX_CELL_VALUES;
         let is_written = self.written >> at.min(63) & 1 == 1;
         self.before[at] != self.after[at] || is_written && is_cut_short()
     }
@@ -211,12 +208,26 @@ pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> V
     keyed.chain(others).map(copy).collect()
 }
 
+/// Counts a value and all that are nested in it.
+fn count_values(value: &Value) -> usize {
+    1 + value.items().iter().map(count_values).sum::<usize>()
+}
+
 /// Copies lists instead of sharing them: the task would copy a shared list for its next change.
 fn abridged(value: &Value, budget: &mut usize) -> Value {
     *budget = budget.saturating_sub(1);
     let Value::List(items) = value else { return value.clone() };
     let mut copy = Vec::with_capacity(items.len().min(*budget + 1));
-    copy.extend(items.iter().map_while(|item| (*budget > 0).then(|| abridged(item, budget))));
+    for item in items.iter() {
+        match item {
+            _ if *budget == 0 => break,
+            Value::List(_) => copy.push(abridged(item, budget)),
+            _ => {
+                *budget -= 1;
+                item.push_to(&mut copy);
+            }
+        }
+    }
     if copy.len() < items.len() {
         copy.push(format!("{} more", items.len() - copy.len()).into());
     }

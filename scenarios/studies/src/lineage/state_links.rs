@@ -4,6 +4,7 @@
 //! a join is linked to the tuples of each input that share the most values with it. Any other
 //! result counts as coming from all tuples that have changed the state since it was last empty.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -12,7 +13,7 @@ use stormglass_api::time::{END, TimeDomain};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_scenarios::trace::difference::shown_values;
-use stormglass_scenarios::trace::{MAX_LATER_RESULTS, Trace, is_join};
+use stormglass_scenarios::trace::{MAX_LATER_RESULTS, StepOutline, Trace, is_join};
 
 /// Maximum number of later matches that a tuple in a join is followed to.
 const MAX_LATER_MATCHES: usize = 50;
@@ -23,6 +24,12 @@ const MAX_SEARCHED: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct KeyHistory {
     pub(super) steps: Vec<usize>,
+    /// Built on first use, because most keys are never followed.
+    times: OnceCell<StepsByTime>,
+}
+
+#[derive(Debug)]
+struct StepsByTime {
     /// Time and step of each event-time timer that had an effect.
     timers: BTreeSet<(i64, usize)>,
     /// For each tuple that names its timers: the time of the first timer, and the step.
@@ -70,14 +77,26 @@ fn shared_values(trace: &Trace, steps: [usize; 2]) -> usize {
 }
 
 impl KeyHistory {
-    pub(super) fn push(&mut self, index: usize, step: &TaskStep) {
-        self.steps.push(index);
-        self.feeders.extend(step.feeds.as_ref().map(|times| (*times.start(), index)));
-        if let StepKind::Timer { domain: TimeDomain::Event, at } = step.kind
-            && (!step.emitted.is_empty() || step.changes_state())
-        {
-            self.timers.insert((at, index));
-        }
+    fn times(&self, trace: &Trace) -> &StepsByTime {
+        self.times.get_or_init(|| {
+            let (mut timers, mut feeders) = (Vec::new(), Vec::new());
+            for (index, step) in self.steps.iter().filter_map(|at| Some((*at, trace.traced(*at)?)))
+            {
+                match step.outline {
+                    StepOutline::Feeder(first) => feeders.push((first, index)),
+                    StepOutline::Timer(TimeDomain::Event, at)
+                        if step.emits || step.changes_state =>
+                    {
+                        timers.push((at, index));
+                    }
+                    _ => {}
+                }
+            }
+            StepsByTime {
+                timers: BTreeSet::from_iter(timers),
+                feeders: BTreeSet::from_iter(feeders),
+            }
+        })
     }
 
     /// Returns the later steps whose results can include the tuple of a step.
@@ -85,7 +104,7 @@ impl KeyHistory {
         let Some(step) = trace.step(index) else { return Vec::new() };
         let Some(input) = input_of(trace, step) else { return Vec::new() };
         if let Some(times) = &step.feeds {
-            return self.timers_fed(times, index);
+            return self.timers_fed(trace, times, index);
         }
         let is_join = is_join(trace, step);
         if !step.changes_state() || !is_join && !step.emitted.is_empty() {
@@ -111,8 +130,9 @@ impl KeyHistory {
 
     /// Returns the steps after `index` in which timers of these times fire. A range without an end
     /// stands for its first timer.
-    fn timers_fed(&self, times: &RangeInclusive<i64>, index: usize) -> Vec<usize> {
-        let later = self.timers.range((*times.start(), 0)..).filter(|(_, at)| *at > index);
+    fn timers_fed(&self, trace: &Trace, times: &RangeInclusive<i64>, index: usize) -> Vec<usize> {
+        let later =
+            self.times(trace).timers.range((*times.start(), 0)..).filter(|(_, at)| *at > index);
         let last = match *times.end() {
             END => later.clone().next().map_or(END, |(time, _)| *time),
             end => end,
@@ -145,7 +165,9 @@ impl KeyHistory {
             return Vec::new();
         };
         match (&step.kind, &step.feeds) {
-            (StepKind::Timer { domain: TimeDomain::Event, at }, _) if !self.feeders.is_empty() => {
+            (StepKind::Timer { domain: TimeDomain::Event, at }, _)
+                if !self.times(trace).feeders.is_empty() =>
+            {
                 return self.feeders_of(trace, *at, index, limit);
             }
             // A late tuple fires its window again.
@@ -182,12 +204,13 @@ impl KeyHistory {
 
     /// Returns at most `limit` steps before `index` whose tuples feed the timer of `time`.
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
-        let previous_timer = self.timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
+        let StepsByTime { timers, feeders } = self.times(trace);
+        let previous_timer = timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
         let feeds_timer = |(first, at): &&(i64, usize)| {
             let last = trace.step(*at).and_then(|step| Some(*step.feeds.as_ref()?.end()));
             if last == Some(END) { Some(*first) > previous_timer } else { last >= Some(time) }
         };
-        let earlier = self.feeders.range(..=(time, usize::MAX)).rev().filter(|(_, at)| *at < index);
+        let earlier = feeders.range(..=(time, usize::MAX)).rev().filter(|(_, at)| *at < index);
         earlier.take_while(feeds_timer).take(limit).map(|(_, at)| *at).collect()
     }
 }

@@ -576,7 +576,7 @@ impl<'a> LifeFinder<'a> {
             return Lives::default();
         };
         // A tuple or a state that a failure has lost has no later event.
-        let is_unsaved = |step: &TaskStep| step.changes_state() && !lineage.is_saved(step);
+        let is_unsaved = |step: &TaskStep| !lineage.is_saved(step) && step.changes_state();
         let is_cut_off = entries
             .iter()
             .any(|index| lineage.is_cut_off(*index) || trace.step(*index).is_some_and(is_unsaved));
@@ -608,7 +608,6 @@ impl<'a> LifeFinder<'a> {
             let TraceEvent::Observed(observation) = entry.event else { return false };
             let is_after_restart = first_restart.is_some_and(|first| first.decided() <= entry.at);
             match observation {
-                _ if !span.contains(&entry.at) => false,
                 Observation::Restored { .. } => false,
                 Observation::Granted { .. } => is_after_restart,
                 Observation::Acking(_) => {
@@ -628,7 +627,11 @@ impl<'a> LifeFinder<'a> {
         let tasks =
             BTreeSet::from_iter(entries.iter().filter_map(|index| Some(trace.step(*index)?.task)));
         let concerns = tasks.into_iter().map(Concern::Restores).chain([Concern::Job]);
-        let observed = concerns.flat_map(|concern| lineage.observations(concern));
+        let observed = concerns.flat_map(|concern| {
+            let all = lineage.observations(concern);
+            let first = all.partition_point(|index| trace.entries[*index].at < *span.start());
+            all[first..].iter().take_while(|index| trace.entries[**index].at <= *span.end())
+        });
         observed.copied().filter(is_relevant).collect()
     }
 
