@@ -76,13 +76,6 @@ impl Model for ShortHop {
             let at = slice * calls.len();
             self.ends.insert(slice, end);
             self.results.splice(at..at, calls.iter().map(Summary::empty_result));
-
-            fn prefetch(&self, inputs: KeyPart) {
-                let older = self.results.len().saturating_sub(NEWEST_RESULTS);
-                prefetch_values(
-                    &self.results[if inputs == KeyPart::AllInputs { 0 } else { older }..],
-                );
-            }
         }
         Summary::add_to(&mut self.results[slice * calls.len()..], calls, input.row)
     }
@@ -117,5 +110,10 @@ impl Model for ShortHop {
 
     fn is_empty(&self) -> bool {
         self.ends.is_empty()
+    }
+
+    fn prefetch(&self, inputs: KeyPart) {
+        let older = self.results.len().saturating_sub(NEWEST_RESULTS);
+        prefetch_values(&self.results[if inputs == KeyPart::AllInputs { 0 } else { older }..]);
     }
 }
