@@ -44,7 +44,7 @@
 
 use stormglass_sim::time::Span;
 
-use crate::codec::{Decode, Encode};
+use crate::codec::{Decode, Encode, Reader, Sink};
 use crate::ids::StreamId;
 use crate::value::Value;
 
@@ -167,7 +167,7 @@ impl Timing {
 
 /// The effect of lateness on a tuple, see
 /// [`BoltContext::late`](crate::component::BoltContext::late).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LateKind {
     /// The tuple was dropped, or emitted on the stream for late tuples.
     Dropped,
@@ -184,6 +184,29 @@ impl LateKind {
     /// Whether the report counts as a late tuple.
     pub fn is_late_tuple(self) -> bool {
         matches!(self, LateKind::Dropped | LateKind::Processed)
+    }
+}
+
+/// Implemented by hand, because only strings of `u8` have a codec.
+impl Encode for LateKind {
+    fn put(&self, to: &mut impl Sink) {
+        let number = match self {
+            LateKind::Dropped => 0,
+            LateKind::Processed => 1,
+            LateKind::Note => 2,
+            LateKind::ExpiredState(input) => 3 + u16::from(*input),
+        };
+        number.put(to);
+    }
+}
+impl Decode for LateKind {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(match u16::take(reader)? {
+            0 => LateKind::Dropped,
+            1 => LateKind::Processed,
+            2 => LateKind::Note,
+            number => LateKind::ExpiredState(u8::try_from(number - 3).ok()?),
+        })
     }
 }
 

@@ -112,7 +112,7 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
     use stormglass_api::ids::{CheckpointId, Child, Generation, StreamId};
-    use stormglass_api::time::LateKind;
+    use stormglass_api::time::LateKind::{Dropped, ExpiredState, Note, Processed};
     use stormglass_api::value::Value;
     use stormglass_cluster::observation::step::{HeldUse, SnapshotScope};
 
@@ -135,6 +135,7 @@ mod tests {
             row in values(),
             after in values(),
             time in any::<Option<i64>>(),
+            late in proptest::sample::select(vec![Dropped, Processed, Note, ExpiredState(255)]),
         ) {
             let (from, stream) = (TaskId(1), StreamId(2));
             let rows = time.map(|_| vec![(row.clone(), after.clone())]);
@@ -153,7 +154,7 @@ mod tests {
                     after: after.clone(),
                     emitted: vec![(stream, after.clone())],
                     feeds: time.map(|time| time..=i64::MAX),
-                    late: time.map(|time| (LateKind::Processed, time)),
+                    late: time.map(|time| (late, time)),
                     looked_up: time.map(|_| row[1].clone()),
                     held: vec![(Root(4), HeldUse::Acked)],
                     ..TaskStep::new(TaskId(5), Generation(6), (Root(7), Child(8)), kind)
