@@ -17,7 +17,7 @@ use super::names::{Grouped, Names, as_call, function_name, is_aggregate, outputs
 use super::partitions::{Part, distinct_keys, partition};
 use super::sums::{Rounding, Traffic};
 use super::windows::{FixedWindows, Windowed};
-use crate::cell::{Cell, NULL, OpenCause, Origin};
+use crate::cell::{Cell, NULL, OpenCause};
 use crate::line::{Line, Truth};
 
 const GROUP_WINDOWS: [&str; 3] = ["TUMBLE", "HOP", "SESSION"];
