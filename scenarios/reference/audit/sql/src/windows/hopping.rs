@@ -71,12 +71,12 @@ impl Model for ShortHop {
         let (calls, end) = (&aggregate.calls.calls[..], first_end(aggregate, input.row));
         let Some(open) = first_open_end(aggregate, end, cx) else { return Ok(()) };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
-        let slice = self.ends.iter().rposition(|other| *other < end).map_or(0, |before| before + 1);
-        if self.ends.get(slice) != Some(&end) {
+        let slice = self.ends.binary_search(&end).unwrap_or_else(|slice| {
             let at = slice * calls.len();
             self.ends.insert(slice, end);
             self.results.splice(at..at, calls.iter().map(Summary::empty_result));
-        }
+            slice
+        });
         Summary::add_to(&mut self.results[slice * calls.len()..], calls, input.row)
     }
 
