@@ -1,7 +1,9 @@
 //! A step as a trace stores it.
 //!
-//! A page shows few of the steps of a brief trace. These are therefore kept as bytes and decoded on
+//! A page shows few of the steps of a brief trace. All are therefore kept as bytes and decoded on
 //! first use. The facts by which steps are indexed and searched need no decoding.
+
+#![expect(clippy::disallowed_types, reason = "a cache of a pure function: no run can observe it")]
 
 use std::borrow::Cow;
 use std::sync::OnceLock;

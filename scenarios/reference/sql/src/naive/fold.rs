@@ -31,7 +31,7 @@ pub(super) struct Aggregator {
     origin: Origin,
 }
 
-/// What [`Aggregator::of_exact`] has found in the last range of a list of lines.
+/// The result of [`Aggregator::of_exact`] for the last range of a list of lines.
 #[derive(Clone, Default)]
 pub(super) struct Visited {
     range: Range<usize>,
