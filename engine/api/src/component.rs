@@ -49,6 +49,14 @@ impl ComponentError {
     pub fn failed() -> ComponentError {
         ComponentError("it failed the tuple".into())
     }
+
+    /// Returns the error for a record that has `found` in the field of its event time.
+    #[cold]
+    pub fn no_event_time(field: &str, found: &Value) -> ComponentError {
+        ComponentError(alloc::format!(
+            "the record has no event time: `{field}` is {found}; give it a time, or leave it out"
+        ))
+    }
 }
 
 impl fmt::Display for ComponentError {

@@ -348,9 +348,7 @@ impl Component {
         let field = self.timing.source.map_or("", |WatermarkSource { stream, field, .. }| {
             &self.streams[usize::from(stream.0)].fields.0[usize::from(field)]
         });
-        ComponentError(alloc::format!(
-            "the record has no event time: `{field}` is {found}; give it a time, or leave it out"
-        ))
+        ComponentError::no_event_time(field, found)
     }
     pub fn stream_id(&self, name: &str) -> Option<StreamId> {
         self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use stormglass_api::component::csv::RecordLayout;
-use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use stormglass_api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
@@ -41,6 +41,17 @@ pub struct TableSpout {
 impl TableSpout {
     fn has_steps(&self) -> bool {
         !self.definition.steps.is_empty()
+    }
+
+    /// Refuses a row without an event time, which a window would drop before the task sees it.
+    #[inline]
+    fn check_event_time(&self, row: &[Value]) -> Outcome {
+        match self.table.watermark {
+            Some((time, _)) if self.has_steps() && row[time].as_int().is_none() => {
+                Err(ComponentError::no_event_time(&self.fields[1 + time], &row[time]))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether a planted bug drops the rows of the current record.
@@ -102,6 +113,7 @@ impl Spout for TableSpout {
             && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {
             let mut tuples = tuples.chunks(1 + self.table.columns.len());
+            tuples.clone().try_for_each(|tuple| self.check_event_time(&tuple[1..]))?;
             if let Some(effects) = out.audited() {
                 for tuple in tuples.clone() {
                     effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
@@ -113,6 +125,8 @@ impl Spout for TableSpout {
             return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
         }
         self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
+        let timed = self.rows.iter().try_for_each(|(_, row)| self.check_event_time(row));
+        timed.inspect_err(|_| self.rows.clear())?;
         if self.splits_key_changes
             && let [(first, before), (second, after)] = &mut self.rows[..]
             && *first == RowKind::UpdateBefore

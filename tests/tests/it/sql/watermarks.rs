@@ -63,3 +63,14 @@ fn a_mini_batch_has_one_watermark() {
     assert_eq!(run(OVER, &seconds, &[]).flow.late, 5);
     assert_eq!(run(&batched, &seconds, &[]).flow.late, 2);
 }
+
+#[test]
+fn a_source_that_assigns_windows_refuses_a_row_without_a_time() {
+    let text = include_str!("../../../cases/sql-late-rows.toml");
+    let scenario = Arc::new(Scenario::parse_with(text, "job.toml", &["input.rate=5/s"]).unwrap());
+    let load = |_: &str| Ok(InputFile::from_text("id,ts\na,2026-01-01 00:00:01\nb,\n".to_string()));
+    let setup = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap();
+    assert!(setup.topology.find("rows").is_none());
+    let verdict = format!("{:?}", setup.run().verdict);
+    assert!(verdict.contains("no event time: `ts` is null"), "{verdict}");
+}

@@ -1,7 +1,6 @@
 //! Adds bolts to the topology, and subscribes them to their inputs.
 
 use stormglass_api::topology::stream::DEFAULT_STREAM;
-use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
@@ -83,6 +82,11 @@ impl PhysicalPlanner<'_> {
         if self.is_single { 1 } else { self.insert.settings.parallelism.unwrap_or(PARALLELISM) }
     }
 
+    /// Whether a table has one of Flink's connectors.
+    pub(super) fn is_script(&self) -> bool {
+        self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario)
+    }
+
     /// Returns `name`, with a numeric suffix if a component or table already has it.
     pub(super) fn unique_name(&self, name: &str) -> String {
         free_name(name, &|name| {
@@ -112,9 +116,7 @@ impl PhysicalPlanner<'_> {
             types: columns.iter().map(|column| column.ty).collect(),
             steps: steps.to_vec(),
         };
-        let is_flink_table =
-            |table: &Table| table.description.connector != TableConnector::Scenario;
-        let is_script = self.tables.iter().any(is_flink_table);
+        let is_script = self.is_script();
         let is_keyed = inputs.iter().any(|input| !input.keys.is_empty());
         // Changes without a key stay in order only in a single task. So do the rows of a script,
         // because Flink chains such steps to their source.

@@ -8,7 +8,7 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
@@ -37,6 +37,16 @@ pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool
             let table = &tables[*at];
             table.mode == ChangelogMode::All && table.format.has_changes() && !table.key.is_empty()
         }
+        _ => false,
+    }
+}
+
+/// Whether a step only appends columns, and neither drops nor fails on a row that has an event time
+/// in the column `time`.
+fn keeps_event_times(step: &Step, time: usize) -> bool {
+    match step {
+        Step::Windows(column, windows) => *column == time && windows.size >= windows.step,
+        Step::Extend(more) => more.iter().all(|expr| !matches!(expr.node, Node::Call(..))),
         _ => false,
     }
 }
@@ -136,8 +146,12 @@ impl PhysicalPlanner<'_> {
         };
         let scans =
             self.job.inserts.iter().map(|insert| count_scans(&insert.relation, table_index));
-        // Other scans, and the watermarks, need the rows of the spout as they are.
-        let can_chain = scans.sum::<usize>() == 1 && table.watermark.is_none();
+        // Other scans need the rows of the spout as they are, and watermarks need their times. In a
+        // script, the bolt of the steps puts the rows and watermarks of all partitions in order.
+        let keeps_watermarks = table.watermark.is_none_or(|(time, _)| {
+            !self.is_script() && steps.iter().all(|step| keeps_event_times(step, time))
+        });
+        let can_chain = scans.sum::<usize>() == 1 && keeps_watermarks;
         let name = if self.needs_constant_time(table_index) {
             let spout = self.add_spout(table_index, &constant_key());
             let rows = Stream::new(spout, changes.clone(), &constant_key());
@@ -195,8 +209,10 @@ impl PhysicalPlanner<'_> {
             return name;
         }
         let mut fields = output_fields_after(table.columns.len(), steps);
+        if steps.is_empty() || table.watermark.is_some() {
+            fields.splice(1..=table.columns.len(), field_names(&table.columns));
+        }
         if steps.is_empty() {
-            fields.splice(1.., field_names(&table.columns));
             self.add_emitter(&name, &Relation::scan(table, table_index), &[]);
         }
         let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
