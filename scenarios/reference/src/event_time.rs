@@ -407,13 +407,29 @@ pub(crate) fn decode_timer(value: &Value) -> (TimeDomain, i64) {
 }
 
 /// Searches a timer in a cell, like `binary_search`.
-#[inline]
+#[inline(always)]
 pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize, usize> {
     match timers_in(cell) {
         [next, ..] if decode_timer(next) == timer => Ok(0),
         all @ [.., last] if decode_timer(last) < timer => Err(all.len()),
-        all => all.binary_search_by_key(&timer, decode_timer),
+        [] => Err(0),
+        all => search_timer(all, timer),
     }
+}
+
+/// Tries the last few timers first, because most new ones belong among them.
+#[inline(never)]
+fn search_timer(mut timers: &[Value], timer: (TimeDomain, i64)) -> Result<usize, usize> {
+    for _ in 0..8 {
+        let ([earlier @ .., Value::Int(last)], (TimeDomain::Event, at)) = (timers, timer) else {
+            break;
+        };
+        if *last <= at {
+            return if *last == at { Ok(earlier.len()) } else { Err(timers.len()) };
+        }
+        timers = earlier;
+    }
+    timers.binary_search_by_key(&timer, decode_timer)
 }
 
 fn encode_timer(domain: TimeDomain, time: i64) -> Value {

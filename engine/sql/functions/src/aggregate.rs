@@ -645,7 +645,11 @@ impl Accumulators {
                 let values = rows.clone().filter_map(|row| row[column].as_int());
                 let (count, sum) =
                     values.fold((0, 0), |(count, sum), new| (count + 1, new.wrapping_add(sum)));
-                call.total(count, &call.sum_type().wrap(sum).into()).push_to(row);
+                let sum = call.sum_type().wrap(sum);
+                match call.function {
+                    Aggregate::Sum if count > 0 => Value::Int(sum).push_to(row),
+                    _ => call.total(count, &sum.into()).push_to(row),
+                }
                 continue;
             }
             let mut state = Value::Null;

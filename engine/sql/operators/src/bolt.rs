@@ -196,10 +196,10 @@ impl OperatorContext<'_> {
         work: impl FnOnce(&mut Self, &mut Vec<Value>) -> Outcome,
     ) -> Outcome {
         let mut buffer = std::mem::take(self.buffer);
-        let outcome = work(self, &mut buffer);
-        clear_row(&mut buffer);
+        work(self, &mut buffer)?;
         *self.buffer = buffer;
-        outcome
+        clear_row(self.buffer);
+        Ok(())
     }
     /// Lends `len` values that are left from the last call. For results of a fixed length, it is
     /// cheaper to overwrite them than to fill and clear a buffer.
@@ -270,6 +270,22 @@ impl OperatorContext<'_> {
             }
         });
         result.expect("an update calls its change once")
+    }
+    /// As `update_list`, for a change that can fail. Only an error is moved: the copy of a whole
+    /// outcome would wait for all writes to the list.
+    #[inline(always)]
+    pub(crate) fn try_update_list(
+        &mut self,
+        cell: &Cell,
+        change: impl FnOnce(&mut Vec<Value>) -> Outcome,
+    ) -> Outcome {
+        let mut failure = None;
+        self.update_list(cell, |items| {
+            if let Err(error) = change(items) {
+                failure = Some(error);
+            }
+        });
+        failure.map_or(Ok(()), Err)
     }
     /// Removes and returns the list in the current key's state; empty if there is none.
     pub(crate) fn take_list(&mut self, cell: &Cell) -> Vec<Value> {

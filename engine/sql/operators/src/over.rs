@@ -85,7 +85,7 @@ impl OverTime {
 
     /// Emits the `rows` that share the time `at`, each with its results. Reuses their vector.
     fn emit_peers(&self, at: i64, rows: &mut Vec<Value>, cx: &mut OperatorContext<'_>) -> Outcome {
-        cx.update_list(&PARTITION, |partition| self.add_peers(at, rows, partition))?;
+        cx.try_update_list(&PARTITION, |partition| self.add_peers(at, rows, partition))?;
         cx.insert_all(rows, self.width + self.calls.calls.len())
     }
 
@@ -141,8 +141,9 @@ impl OverTime {
                     self.calls.push_results(unpack_row(states), rows);
                 }
                 Some(before) if by_rows => {
-                    let frame = peer.saturating_sub(before as usize)..peer + 1;
-                    self.calls.push_results_over(frame.map(row), rows)?;
+                    let first = peer.saturating_sub(before as usize);
+                    let frame = history[first * stride..(peer + 1) * stride].chunks_exact(stride);
+                    self.calls.push_results_over(frame.map(|timed| &timed[1..]), rows)?;
                 }
                 Some(_) => {
                     self.calls.push_results_over((0..total).filter(is_in_range).map(row), rows)?

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use stormglass_api::value::Value;
 use stormglass_sim::hash;
 
-use super::{KeyRow, OracleTable};
+use super::{KeyRow, OracleTable, TimeDomain, decode_timer, find_timer};
 use crate::dataflow::{KeyGroupAssigner, floor_mod, java_hash, owned_groups, owner};
 
 const GROUPS: u16 = 3;
@@ -115,6 +115,20 @@ fn a_task_owns_the_groups_of_which_it_is_the_owner() {
             for task in 0..tasks {
                 assert_eq!(owned_groups(task, tasks, groups).contains(&group), task == index);
             }
+        }
+    }
+}
+
+#[test]
+fn a_timer_is_found_as_by_binary_search() {
+    for (events, clocks) in (0..12).flat_map(|events| [(events, 0), (events, 2)]) {
+        let clocks = (0..clocks).map(|at: i32| Value::Float(f64::from(2 * at)));
+        let timers = Vec::from_iter((0..events).map(|at| Value::Int(2 * at)).chain(clocks));
+        let cell = Value::List(timers.into());
+        for timer in (-1..24).flat_map(|at| [(TimeDomain::Event, at), (TimeDomain::Processing, at)])
+        {
+            let expected = cell.items().binary_search_by_key(&timer, decode_timer);
+            assert_eq!(find_timer(&cell, timer), expected);
         }
     }
 }

@@ -3,12 +3,12 @@
 //! The sets are chunked bitmaps in which full chunks use no memory. Few chunks are partially filled
 //! at any time, so a clone simply copies them.
 
-use std::collections::BTreeMap;
-
+use hashbrown::HashTable;
 use smallvec::SmallVec;
 use stormglass_api::ids::{Child, Partition, Root};
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::hash::QuickMixer;
 
 use crate::outcome::DuplicateFacts;
 
@@ -186,11 +186,18 @@ struct PartitionTuples {
     /// with the same number.
     first: Option<(Child, OffsetSet)>,
     /// All other offsets, by child number and layer.
-    others: BTreeMap<(Child, u32), OffsetSet>,
+    others: HashTable<((Child, u32), OffsetSet)>,
+}
+
+#[inline]
+fn hash_layer((child, layer): (Child, u32)) -> u64 {
+    let mut mixer = QuickMixer::new(0);
+    mixer.add(layer.into(), child.0.into());
+    mixer.finish()
 }
 
 impl PartitionTuples {
-    /// Returns layer 0 of each child number.
+    /// Returns layer 0 of each child number, in no particular order.
     fn children(&self) -> impl Iterator<Item = (Child, &OffsetSet)> {
         let others = self.others.iter().filter(|((_, layer), _)| *layer == 0);
         let first = self.first.iter().map(|(child, offsets)| (*child, offsets));
@@ -215,7 +222,11 @@ impl TupleSet {
         };
         let offsets = match &tuples.first {
             Some((first, offsets)) if *first == child => Some(offsets),
-            _ => tuples.others.get(&(child, 0)),
+            _ => {
+                let found =
+                    tuples.others.find(hash_layer((child, 0)), |(key, _)| *key == (child, 0));
+                found.map(|(_, offsets)| offsets)
+            }
         };
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
@@ -265,8 +276,12 @@ impl TupleSet {
             return true;
         }
         // Layer 0 of the first child is not in `others`, and has just been tried.
-        (u32::from(is_first)..=self.allowed_repeats)
-            .any(|layer| others.entry((child, layer)).or_default().insert(root.offset()))
+        (u32::from(is_first)..=self.allowed_repeats).any(|layer| {
+            let key = (child, layer);
+            let entry = others.entry(hash_layer(key), |old| old.0 == key, |old| hash_layer(old.0));
+            let (_, offsets) = entry.or_insert_with(|| (key, OffsetSet::default())).into_mut();
+            offsets.insert(root.offset())
+        })
     }
 }
 

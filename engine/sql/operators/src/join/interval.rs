@@ -5,7 +5,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, push_row, truncate_row};
+use stormglass_api::value::{Value, push_new, push_row, truncate_row};
 use stormglass_sim::sorted::ColdSort;
 
 use super::{JoinSpec, JoinType};
@@ -115,7 +115,7 @@ impl IntervalJoin {
         }
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
         cx.with_buffer(|cx, output| {
-            cx.update_list(&ROWS[side], |buffered| -> Outcome {
+            cx.try_update_list(&ROWS[side], |buffered| {
                 let (mut kept_end, mut start) = (0, 0);
                 while let (before, rest) = buffered.split_at_mut(start)
                     && let Some([Value::Int(time), Value::Bool(has_matched), row @ ..]) =
@@ -205,7 +205,8 @@ impl StreamOperator for IntervalJoin {
             let has_match = has_match && !cx.bolt.bug(bugs::EARLIER_PARTNER_FORGOTTEN);
             let is_first = cx.update_list(&ROWS[side], |buffered| {
                 buffered.reserve(PREFIX + row.len());
-                buffered.extend([time.into(), has_match.into()]);
+                push_new(buffered, || Value::Int(time));
+                push_new(buffered, || Value::Bool(has_match));
                 push_row(buffered, row);
                 buffered.len() == PREFIX + row.len()
             });
@@ -231,7 +232,7 @@ impl StreamOperator for IntervalJoin {
             match self.sweep(side, expired, cx, |_, _, _| Ok(false))? {
                 Some(earliest) => self.schedule_cleanup(side, earliest, cx),
                 None => {
-                    cx.bolt.update(timer, &mut |time| *time = Value::Null);
+                    cx.bolt.update(timer, &mut |time| time.set(Value::Null));
                     if cx.bolt.cell(&BUCKETS[side]).is_some() {
                         cx.bolt.update(&BUCKETS[side], &mut |size| *size = Value::Null);
                     }

@@ -3,7 +3,7 @@
 //! The cell is a list of pages. A page is a list with the values of consecutive rows, and is never
 //! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
 
-use stormglass_api::value::{Value, push_row};
+use stormglass_api::value::{Value, push_row, remove_values};
 use stormglass_sql_functions::aggregate::list_mut;
 
 use crate::bolt::{pack_row, unpack_row};
@@ -137,7 +137,9 @@ impl PagedRows<'_> {
         }
         let page = list_mut(&mut self.pages[at.page]);
         push_row(page, row);
-        page[at.start..].rotate_right(self.width);
+        if at.start + self.width < page.len() {
+            page[at.start..].rotate_right(self.width);
+        }
         if page.len() > PAGE_ROWS * self.width {
             let upper = page.split_off(PAGE_ROWS / 2 * self.width);
             self.pages.insert(at.page + 1, Value::List(upper.into()));
@@ -147,7 +149,14 @@ impl PagedRows<'_> {
     /// Moves the row at a position to the end of `removed`.
     pub fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
         let page = list_mut(&mut self.pages[at.page]);
-        removed.extend(page.drain(at.start..at.start + self.width));
+        let row = at.start..at.start + self.width;
+        // `extend` would move each value in overlapping pieces, which stalls the processor.
+        for value in &mut page[row.clone()] {
+            if value.push_inline(removed).is_none() {
+                removed.push(std::mem::replace(value, Value::Null));
+            }
+        }
+        remove_values(page, row);
         if page.is_empty() {
             self.pages.remove(at.page);
         } else if 4 * page.len() + 16 * self.width < page.capacity() {
