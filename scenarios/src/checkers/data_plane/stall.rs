@@ -2,8 +2,8 @@
 //!
 //! * A task that has input, room for its output and an idle thread executes something, unless it is
 //!   aligning barriers or affected by a fault.
-//! * A source may wait for a broker or store that knows no generation, but only while a fault
-//!   affects any coordinator, and until broken connections have timed out.
+//! * A source may wait for a broker or store that knows no generation, but only while faults leave
+//!   no healthy leader with a healthy majority, and until broken connections have timed out.
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
 //!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.
@@ -26,6 +26,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use crate::checkers::checker::{
     Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription, RunnableTask,
 };
+use crate::checkers::serving_leader::ServingLeader;
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
 /// time for one batch.
@@ -61,6 +62,7 @@ pub(crate) struct StallChecker {
     disconnected_at: Option<Instant>,
     /// Time of the first fence of each process since its last start.
     fenced_at: SortedMap<NodeId, Instant>,
+    leader: ServingLeader,
 }
 
 impl Checker for StallChecker {
@@ -90,6 +92,7 @@ impl Checker for StallChecker {
             is_disconnected: false,
             disconnected_at: None,
             fenced_at: SortedMap::new(),
+            leader: ServingLeader::default(),
         }
     }
 
@@ -106,6 +109,7 @@ impl Checker for StallChecker {
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        self.leader.on_observation(event);
         match event.observation {
             Observation::Running { .. } => {
                 self.running = Some(**event);
@@ -175,7 +179,12 @@ impl StallChecker {
 
     /// Returns the time from which no missing fence explains that a task is idle.
     fn admitted_since(&self, task: &RunnableTask, snapshot: &ClusterSnapshot<'_>) -> Instant {
-        let due = snapshot.coordinators_healthy_since + self.connection_timeout;
+        // A leader confirms the generation with a majority before it sends a fence.
+        let led_since = self.leader.current().map_or(snapshot.now, |(leader, since)| {
+            since.max(snapshot.healthy_since(leader)).max(snapshot.quorum_since)
+        });
+        // Without a fault, the lack of a leader is no excuse.
+        let due = led_since.min(snapshot.coordinators_healthy_since) + self.connection_timeout;
         let admits_at = |node: &NodeId| self.fenced_at.get(node).map_or(due, |at| due.min(*at));
         task.suppliers.iter().map(admits_at).fold(Instant::ZERO, Ord::max)
     }

@@ -116,6 +116,11 @@ fn heartbeat() -> O {
     O::Heard { node: WORKER, generation: Generation(1), dismissed: Generation(0) }
 }
 
+fn idle_source(suppliers: Vec<NodeId>) -> RunnableTask {
+    let healthy_since = Instant::ZERO;
+    RunnableTask { task: TaskId(1), node: WORKER, executed: 0, suppliers, healthy_since }
+}
+
 fn read_request(number: u32) -> O {
     O::Invoked { operation: OperationId { client: CLIENT, number }, key: 1, call: RegisterOp::Read }
 }
@@ -393,13 +398,7 @@ fn a_source_waits_only_for_a_fence_that_cannot_come() {
             if is_leader_cut_off {
                 look.coordinators_healthy_since = look.now;
             }
-            look.runnable = vec![RunnableTask {
-                task: TaskId(0),
-                node: WORKER,
-                executed: 0,
-                suppliers: vec![STORE],
-                healthy_since: Instant::ZERO,
-            }];
+            look.runnable = vec![idle_source(vec![STORE])];
         });
         history.violated().contains(&Invariant::NoStall)
     };
@@ -407,6 +406,36 @@ fn a_source_waits_only_for_a_fence_that_cannot_come() {
     assert!(!stalls(&[fenced, returned], true));
     assert!(stalls(&[fenced, returned], false));
     assert!(stalls(&[fenced, returned, fenced], true));
+}
+
+#[test]
+fn a_healthy_leader_with_a_majority_owes_the_fence() {
+    let leads = |term| O::Leads { term: Term(term) };
+    let follower = NodeId::new(1, 9);
+    let with_fault_at = |node| {
+        let mut history = start();
+        history.observe(LEADER, leads(1)).observe(LEADER, O::Running { generation: Generation(1) });
+        history.disturbed.insert(node, Instant::ZERO + Span::secs(1_000));
+        history
+    };
+    let stalls = |history: &mut History, seconds| {
+        history.inspect_for(seconds, |look| look.runnable = vec![idle_source(vec![STORE])]);
+        history.violated().contains(&Invariant::NoStall)
+    };
+    assert!(stalls(&mut with_fault_at(follower), 60));
+
+    let mut no_majority = with_fault_at(follower);
+    no_majority.quorum_since = Instant::ZERO + Span::secs(60);
+    assert!(!stalls(&mut no_majority, 62));
+    assert!(stalls(&mut no_majority, 60));
+
+    let stepped_down = O::Raft(RaftPoint::SteppedDown { term: Term(1) });
+    assert!(!stalls(with_fault_at(follower).observe(LEADER, stepped_down), 60));
+
+    let mut replaced = with_fault_at(LEADER);
+    assert!(!stalls(&mut replaced, 60));
+    assert!(!stalls(replaced.observe(follower, leads(2)), 2), "a new leader connects first");
+    assert!(stalls(&mut replaced, 60));
 }
 
 #[test]
