@@ -602,6 +602,9 @@ impl Worker {
         let region = &mut self.regions[index];
         if region.generation < current && core::mem::take(&mut region.is_running) {
             if region.is_spared() {
+                for task in region.tasks.iter().map(|task| task.runtime.id) {
+                    cx.detail(&Detail::SparedTaskLost { generation: region.generation, task });
+                }
                 self.report_spared_lost(self.generation(), cx);
             }
             self.register(cx);

@@ -4,6 +4,7 @@
 //!   aligning barriers or affected by a fault.
 //! * A source may wait for a broker or store that knows no generation, but only while faults leave
 //!   no healthy leader with a healthy majority, and until broken connections have timed out.
+//! * Spared tasks that a service has refused may be idle until the leader's next monitor tick.
 //! * While tasks wait for credit and no fault is active, some task executes something, at the
 //!   latest when broken connections have timed out. A rollback of stateful bolts drops the remote
 //!   rows that batches wait for, so that time starts again. `progress` judges endless rollbacks.
@@ -18,7 +19,7 @@ use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -56,10 +57,12 @@ pub(crate) struct StallChecker {
     last_progress: (u64, Instant),
     /// Generations under which current tasks report, each with the newest one that has kept them.
     deployed: SortedMap<Generation, Generation>,
-    /// Whether current tasks have lost a connection or their state since the last grant.
+    /// Whether current tasks have reported a loss to the leader since the last grant.
     is_disconnected: bool,
     /// Time of the first snapshot after that loss.
     disconnected_at: Option<Instant>,
+    /// Spared tasks that have stopped since the last grant.
+    lost_tasks: SortedSet<TaskId>,
     /// Time of the first fence of each process since its last start.
     fenced_at: SortedMap<NodeId, Instant>,
     leader: ServingLeader,
@@ -91,6 +94,7 @@ impl Checker for StallChecker {
             deployed: SortedMap::new(),
             is_disconnected: false,
             disconnected_at: None,
+            lost_tasks: SortedSet::new(),
             fenced_at: SortedMap::new(),
             leader: ServingLeader::default(),
         }
@@ -101,10 +105,17 @@ impl Checker for StallChecker {
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
-        if let Detail::TasksDisconnected { generation } | Detail::StateUnreadable { generation } =
-            detail
-        {
-            self.is_disconnected |= self.deployed.contains_key(generation);
+        match detail {
+            Detail::TasksDisconnected { generation } | Detail::StateUnreadable { generation } => {
+                self.is_disconnected |= self.deployed.contains_key(generation);
+            }
+            Detail::SparedTaskLost { generation, task }
+                if self.deployed.contains_key(generation) =>
+            {
+                self.is_disconnected = true;
+                self.lost_tasks.insert(*task);
+            }
+            _ => {}
         }
     }
 
@@ -120,6 +131,7 @@ impl Checker for StallChecker {
                 self.deployed.retain(|_, kept_by| *kept_by >= generation);
                 self.deployed.insert(generation, generation);
                 (self.is_disconnected, self.disconnected_at) = (false, None);
+                self.lost_tasks.clear();
             }
             Observation::Spared { generation, since, .. } => {
                 self.deployed.insert(since, generation);
@@ -160,7 +172,9 @@ impl Checker for StallChecker {
         let (_, progressed_at) = self.last_progress;
         let since = progressed_at.max(running.at).max(snapshot.all_healthy_since);
         let waited = snapshot.now.since(since);
-        if waited > self.max_job_idle && !self.awaits_monitor_tick(snapshot) {
+        if waited > self.max_job_idle
+            && !self.awaits_monitor_tick(snapshot.all_healthy_since, snapshot.now)
+        {
             let finding = ClusterFinding::NothingExecuted { tasks: snapshot.stalled_tasks, waited };
             findings.report(Subject::Cluster, finding.for_process(running.node), [running]);
         }
@@ -170,9 +184,9 @@ impl Checker for StallChecker {
 impl StallChecker {
     /// Whether the tick at which the leader acts on a lost connection may still be ahead. A fault
     /// can delay the worker's report.
-    fn awaits_monitor_tick(&self, snapshot: &ClusterSnapshot<'_>) -> bool {
+    fn awaits_monitor_tick(&self, healthy_since: Instant, now: Instant) -> bool {
         self.disconnected_at.is_some_and(|at| {
-            let waited = snapshot.now.since(at.max(snapshot.all_healthy_since));
+            let waited = now.since(at.max(healthy_since));
             waited <= self.clocks.longest(self.monitor_interval) + MAX_REPORT_DELAY
         })
     }
@@ -206,7 +220,9 @@ impl StallChecker {
             self.runnable.insert(runnable.task, (runnable.executed, since));
             let free_since = runnable.healthy_since.max(self.admitted_since(runnable, snapshot));
             let waited = snapshot.now.since(since.max(running.at).max(free_since));
-            if waited >= self.max_task_idle {
+            let awaits_restart = self.lost_tasks.contains(&runnable.task)
+                && self.awaits_monitor_tick(runnable.healthy_since, snapshot.now);
+            if waited >= self.max_task_idle && !awaits_restart {
                 let finding = ClusterFinding::TaskIdle { task: runnable.task, waited };
                 findings.report(Subject::Cluster, finding.for_process(runnable.node), [running]);
             }

@@ -47,6 +47,29 @@ fn only_the_failed_region_restarts() {
     assert!(region.flow.max_lag < full.flow.max_lag);
 }
 
+/// A broker learns the generation from a new sink, and refuses the spared ones during the
+/// deployment. Their sources stop until the leader's monitor tick, which `no-stall` must expect.
+#[test]
+fn refused_spared_tasks_restart_at_the_monitor_tick() {
+    let settings = [
+        "checkpoint.interval=700ms",
+        "cluster.brokers=3",
+        "cluster.coordinators=1",
+        "cluster.monitor-interval=30s",
+        "cluster.spares=1",
+        "network.keepalive=3s",
+        "network.patience=3s",
+        "services.east={ kind = 'kafka', nodes = 3 }",
+        "topology.services.clean-sink=east",
+        "topology.sinks.clean-sink=transactional",
+        "fault=[{ at = '13s', crash.who = 'worker-3' }, \
+         { at = '13s', cut = { from = 'east-1', to = 'coordinator', for = '2s' } }]",
+    ];
+    let outcome = setup(&regions(&[&ONE_KILL[..], &settings].concat()), 1).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.restarts.len(), 2);
+}
+
 #[test]
 fn spared_tasks_stay_exactly_once_under_random_faults() {
     let scenario = regions(&[]);
