@@ -19,7 +19,7 @@ pub(super) const MAX_RESIDENT_BYTES: u64 = 1_000_000;
 /// Number of segments that stay loaded, besides those that a reader still holds.
 const CACHED_SEGMENTS: usize = 16;
 const LOADS_PER_SWEEP: u64 = 8;
-/// Minimum size of a write. The kernel takes less time for each byte of a large one.
+/// Writes are multiples of this size, so that the page cache can use a few large blocks.
 const WRITE_BYTES: usize = 128 << 10;
 
 #[derive(Debug)]
@@ -30,7 +30,7 @@ struct Segments {
     file: File,
     /// Length of the file.
     written: u64,
-    /// The segments that follow those in the file.
+    /// The bytes that follow those in the file. A segment can have some of both.
     unwritten: Vec<u8>,
     /// By segment: its bytes in the file.
     places: Vec<Range<u64>>,
@@ -68,10 +68,11 @@ impl SegmentStore for SpillFile {
     fn put(&self, records: &[Record]) -> Option<usize> {
         let Segments { file, written, unwritten, places, .. } = &mut *self.0.lock().ok()?;
         if unwritten.len() >= WRITE_BYTES {
-            let done = file.seek(SeekFrom::Start(*written)).and_then(|_| file.write_all(unwritten));
+            let blocks = &unwritten[..unwritten.len() / WRITE_BYTES * WRITE_BYTES];
+            let done = file.seek(SeekFrom::Start(*written)).and_then(|_| file.write_all(blocks));
             done.inspect_err(note_failure).ok()?;
-            *written += unwritten.len() as u64;
-            unwritten.clear();
+            *written += blocks.len() as u64;
+            unwritten.drain(..blocks.len());
         }
         let start = *written + unwritten.len() as u64;
         Record::encode_all(records, unwritten);
@@ -95,16 +96,11 @@ impl SegmentStore for SpillFile {
             });
         }
         let Range { start, end } = places[segment];
-        let length = (end - start) as usize;
-        let bytes = match start.checked_sub(*written) {
-            Some(start) => Ok(&unwritten[start as usize..][..length]),
-            None => {
-                buffer.resize(length, 0);
-                let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
-                read.map(|()| &buffer[..])
-            }
-        };
-        let records = bytes.ok().and_then(|bytes| Record::decode_all(bytes, arrivals));
+        let [from, to] = [start, end].map(|at| at.saturating_sub(*written) as usize);
+        buffer.resize((end - start) as usize - (to - from), 0);
+        let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
+        buffer.extend_from_slice(&unwritten[from..to]);
+        let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
         let records = records.expect("the temporary copy of the input is readable");
         loaded.push_front((segment, records.into()));
         Arc::clone(&loaded[0].1)
