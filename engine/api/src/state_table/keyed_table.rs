@@ -290,6 +290,7 @@ impl Table {
             let members = groups.flat_map(|group| &self.groups[usize::from(group)].members);
             let positions = members.map(|member| member.position as usize);
             let changed = positions.filter(|at| self.changed[*at] & UNENCODED != 0);
+            let changed = changed.inspect(|at| prefetch(self.entries.as_ptr().wrapping_add(*at)));
             self.prefetcher.start((&self.values, self.width), ListPart::All, changed);
         }
     }

@@ -103,18 +103,23 @@ impl RowPrefetcher {
     ) {
         self.upcoming.clear();
         self.recent.resize(ROUND, 0);
-        let (mut visit, round) = (0, self.rounds + 1);
+        // A short loop of its own, so that the cache misses of many positions overlap.
         positions.for_each(|at| {
+            self.upcoming.push(UpcomingRow { start: at as u32, lists: 0, due: 0 });
+        });
+        let (upcoming, recent) = (&mut self.upcoming[..], &mut self.recent[..ROUND]);
+        let (visits, round, mut kept) = (upcoming.len(), self.rounds + 1, 0);
+        for visit in 0..visits {
+            let at = upcoming[visit].start as usize;
             let mark = ((round + visit / ROUND).wrapping_mul(0x9e37) ^ (at / ROUND)) as u16;
-            let is_repeated = core::mem::replace(&mut self.recent[at % ROUND], mark) == mark;
+            let is_repeated = core::mem::replace(&mut recent[at % ROUND], mark) == mark;
             let (start, due) = (at.wrapping_mul(rows.1) as u32, (visit - visit % BURST) as u32);
             // Without a branch, because the CPU cannot predict which rows repeat.
-            let len = self.upcoming.len() + usize::from(!is_repeated);
-            self.upcoming.push(UpcomingRow { start, lists: 0, due });
-            self.upcoming.truncate(len);
-            visit += 1;
-        });
-        (self.part, self.visits, self.loaded, self.rounds) = (part, 0, 0, round + visit / ROUND);
+            upcoming[kept] = UpcomingRow { start, lists: 0, due };
+            kept += usize::from(!is_repeated);
+        }
+        self.upcoming.truncate(kept);
+        (self.part, self.visits, self.loaded, self.rounds) = (part, 0, 0, round + visits / ROUND);
         self.fill(rows);
     }
 

@@ -10,7 +10,7 @@ use stormglass_api::log::{InputLog, RecordRange};
 use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, clear_row, fingerprint};
+use stormglass_api::value::{Value, clear_row, fingerprint, prefetch};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
@@ -887,6 +887,9 @@ impl EpochReplay<'_> {
         let OracleChannel { sent, next, .. } = &mut channels[channel];
         let (at, expected) = (*next, &sent[*next..]);
         let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
+            // Both lists were written long ago, and the next runs continue them.
+            prefetch(std::ptr::from_ref::<ExecutionEntry>(entry).wrapping_add(32));
+            prefetch(std::ptr::from_ref::<SentTuple>(sent).wrapping_add(32));
             entry.from == first.from
                 && sent.input == expected[0].input
                 && entry.tuple() == sent.tuple()
