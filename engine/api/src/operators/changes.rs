@@ -54,6 +54,7 @@ mod tests;
 /// Kind of change to a row, as Flink's `RowKind`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a kind of change", plural = "kinds of changes")]
+#[repr(u32)] // A byte is often loaded as a word, which stalls if it was just stored.
 pub enum RowKind {
     /// A row is inserted.
     #[name = "+I"]

@@ -325,9 +325,21 @@ pub fn scan_timestamp(text: &[u8], separator: u8) -> Option<(i64, usize)> {
         }
         _ => (0, 19),
     };
-    let date = Date::new(i16::from(century) * 100 + i16::from(year), month as i8, day as i8);
+    let days = plain_days(u32::from(century) * 100 + u32::from(year), month, day)?;
     let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
-    Some(((date.ok()?.duration_since(EPOCH).as_secs() + seconds) * 1_000 + millis, length))
+    Some((days * DAY + seconds * 1_000 + millis, length))
+}
+
+/// As [`days_from_civil`] for a year of four digits, but mostly without a call.
+#[inline(always)]
+fn plain_days(year: u32, month: u8, day: u8) -> Option<i64> {
+    const MONTH_STARTS: [u16; 13] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365];
+    let &[start, end] = MONTH_STARTS.get(usize::from(month).checked_sub(1)?..)?.first_chunk()?;
+    if !(1970..2100).contains(&year) || !(1..=end - start).contains(&u16::from(day)) {
+        return days_from_civil(year.into(), month as i8, day as i8);
+    }
+    let leap_days = (year - 1969 + u32::from(month > 2)) / 4;
+    Some(((year - 1970) * 365 + leap_days + u32::from(start) + u32::from(day) - 1).into())
 }
 
 #[inline]

@@ -243,3 +243,16 @@ fn arithmetic_on_floats_needs_no_interpreter() {
     let sum = Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Double);
     assert_eq!(CompiledExpression::new(sum).word(&[0.5.into()]), Some(3.5_f64.to_bits() as i64));
 }
+
+#[test]
+fn scanned_dates_equal_parsed_ones() {
+    use stormglass_sql_functions::datetime::{parse_timestamp, scan_timestamp};
+
+    for year in (1968..2102).chain([0, 9999]) {
+        for (month, day) in (0..14).flat_map(|month| (0..33).map(move |day| (month, day))) {
+            let text = format!("{year:04}-{month:02}-{day:02} 23:59:58.123");
+            let expected = parse_timestamp(&text).map(|time| (time, text.len()));
+            assert_eq!(scan_timestamp(text.as_bytes(), b' '), expected, "{text}");
+        }
+    }
+}

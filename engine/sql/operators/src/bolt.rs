@@ -30,8 +30,12 @@ pub(crate) fn encode_kind(kind: RowKind) -> Value {
 /// Decodes the first value of a tuple between operators.
 #[inline]
 pub fn decode_kind(value: &Value) -> RowKind {
-    let at = value.as_int().and_then(|at| usize::try_from(at).ok()).unwrap_or(0);
-    RowKind::ALL.get(at).copied().unwrap_or(RowKind::Insert)
+    match value {
+        Value::Int(1) => RowKind::UpdateBefore,
+        Value::Int(2) => RowKind::UpdateAfter,
+        Value::Int(3) => RowKind::Delete,
+        _ => RowKind::Insert,
+    }
 }
 
 /// A change that arrives at an operator.
