@@ -153,6 +153,12 @@ impl Recorder {
         self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
     }
 
+    /// Whether to [announce](Recorder::announce) a batch. A sample has too few keys in each.
+    #[inline]
+    pub fn has_many_keys(&self) -> bool {
+        self.sample == KeySample::All && self.unsaved.len() + self.saved.len() >= MIN_ANNOUNCED_KEYS
+    }
+
     /// Reports the keys of the next tuples of an input, so that their cache misses overlap.
     #[inline(never)]
     pub fn announce<'a>(
@@ -162,11 +168,8 @@ impl Recorder {
         host: &mut dyn RecordingHost,
     ) {
         let Grouping::Fields(fields) = grouping else { return };
-        if self.unsaved.len() + self.saved.len() < MIN_ANNOUNCED_KEYS {
-            return;
-        }
         let mut hashes = Vec::with_capacity(tuples.size_hint().0);
-        for (_, values) in tuples.filter(|(head, _)| self.sample.contains(head.hash)) {
+        for (_, values) in tuples {
             hashes.push(fingerprint_of(fields.iter().map(|at| &values[usize::from(*at)])));
         }
         if hashes.len() < 2 {
