@@ -264,7 +264,9 @@ impl BoltTask {
             }
             cx.prefetch(tuples.clone().map(|(head, _)| head.hash));
             let grouping = &component.inputs[input].grouping;
-            if let Some(recorder) = recorder && recorder.has_many_keys() {
+            if let Some(recorder) = recorder
+                && recorder.has_many_keys()
+            {
                 recorder.announce(grouping, tuples.clone(), &mut cx);
             }
             let broadcast = matches!(grouping, Grouping::All);

@@ -18,7 +18,7 @@ use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlO
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
-use crate::model::{AnyModel, Expectation, Model, OutputOrder, configured};
+use crate::model::{AnyModel, Comparison, Expectation, Model, OutputOrder, configured};
 use crate::retention::RetainedKey;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
@@ -86,11 +86,13 @@ impl Specification for BoltSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let BoltDefinition { operator, sides, types, steps } = &*self.definition;
         let Step { watermark, clock, effects, probe, .. } = *step;
+        let is_direct = operator.batch.is_none() && operator.ttl.is_none();
         let mut cx = Expectation {
             step,
             watermark,
             clock,
             changes: Vec::new(),
+            comparison: if is_direct { Comparison::Immediate } else { Comparison::Deferred },
             late: Vec::new(),
             rules,
             chain: ChainReplay::new(steps, effects, clock, probe),
@@ -100,7 +102,8 @@ impl Specification for BoltSpecification {
                 let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
                 // A change that must pass as it is, and did, needs no copy.
                 if matches!(operator.kind, SqlOperator::PassThrough(_))
-                    && (operator.batch.is_none() && operator.ttl.is_none() && probe.is_none())
+                    && is_direct
+                    && probe.is_none()
                     && effects.intermediate().len() == 1
                     && intermediate_changes(effects)
                         .all(|(kind, passed)| kind == change && rows_equal(passed, row))
@@ -117,7 +120,11 @@ impl Specification for BoltSpecification {
         if outcome.is_ok() && effects.is_empty() && cx.is_empty() {
             return Ok(());
         }
-        if outcome.is_err() || !agree(&cx.changes, effects, &*self.key.model) {
+        let agrees = match cx.comparison {
+            Comparison::Passed => cx.changes.is_empty(),
+            _ => agree(&cx.changes, effects, &*self.key.model),
+        };
+        if outcome.is_err() || !agrees {
             let tuple =
                 |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
             let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());

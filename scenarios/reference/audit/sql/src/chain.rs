@@ -152,6 +152,7 @@ pub(crate) fn apply(
     environment: &RecordedEnvironment<'_>,
     emit: Consumer<'_>,
 ) -> Outcome {
+    let (steps, row) = apply_cuts(steps, row);
     let Some((step, rest)) = steps.split_first() else { return emit(row) };
     let next = &mut |row: &[Value]| match rest {
         [] => emit(row),
@@ -161,7 +162,6 @@ pub(crate) fn apply(
     match step {
         Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
         Step::Filter(_) | Step::DropUpdateBefore => next(row),
-        Step::Project(exprs) if let Some(columns) = adjacent_columns(exprs) => next(&row[columns]),
         Step::Project(exprs) => {
             let mut results = Vec::with_capacity(exprs.len());
             for expr in exprs {
@@ -208,17 +208,31 @@ pub(crate) fn apply(
             environment.dropped.update(|dropped| dropped + usize::from(row.is_none()));
             row.map_or(Ok(()), |row| next(&row))
         }
-        Step::Format(columns, _)
-            if columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text()) =>
-        {
-            next(&row[..columns.len()])
-        }
         Step::Format(columns, _) => {
             let mut row = copy(&row[..columns.len()], 0);
             format_row(&mut row, columns);
             next(&row)
         }
     }
+}
+
+/// Applies the first steps that only pass on a part of the row. Returns the others and that part.
+#[inline]
+fn apply_cuts<'a>(mut steps: &'a [Step], mut row: &'a [Value]) -> (&'a [Step], &'a [Value]) {
+    while let Some((step, rest)) = steps.split_first() {
+        row = match step {
+            Step::DropUpdateBefore => row,
+            Step::Project(exprs) if let Some(columns) = adjacent_columns(exprs) => &row[columns],
+            Step::Format(columns, _)
+                if columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text()) =>
+            {
+                &row[..columns.len()]
+            }
+            _ => break,
+        };
+        steps = rest;
+    }
+    (steps, row)
 }
 
 /// Returns the columns of a projection that only cuts a part out of its row.

@@ -51,7 +51,7 @@ impl Model for LastRow {
         }
         let exists =
             input.change.adds() && satisfies(input.row, keep.filter.as_ref(), &FixedEnvironment)?;
-        let new = exists.then(|| Row::from(input.row));
+        let new = exists.then_some(input.row);
         let replaces = match (&self.row, &new, keep.time) {
             (Some(old), Some(new), Some(time)) => new[time] >= old[time],
             (Some(old), Some(new), None) => {
@@ -62,7 +62,16 @@ impl Model for LastRow {
         };
         if replaces {
             self.repeats = keep.repeats_after_update && self.row.is_some();
-            cx.replace(std::mem::replace(&mut self.row, new.clone()), new);
+            if let (Some(old), Some(new)) = (&mut self.row, new) {
+                cx.emit_only_update(old, new, &[]);
+                match Row::get_mut(old) {
+                    Some(values) if values.len() == new.len() => values.clone_from_slice(new),
+                    _ => *old = new.into(),
+                }
+            } else {
+                let new = new.map(Row::from);
+                cx.replace(std::mem::replace(&mut self.row, new.clone()), new);
+            }
         }
         Ok(())
     }

@@ -67,9 +67,13 @@ fn scanned_key(top: &TopN) -> Option<&[usize]> {
     (top.to <= MAX_SCANNED && top.ttl.is_none()).then_some(&key[..])
 }
 
-fn with_number(top: &TopN, row: &[Value], index: usize) -> Row {
+fn row_number(top: &TopN, index: usize) -> Value {
     let is_known = top.needs_row_number || top.to == 1;
-    concat(row, &[if is_known { Value::Int(index as i64 + 1) } else { Value::Null }])
+    if is_known { Value::Int(index as i64 + 1) } else { Value::Null }
+}
+
+fn with_number(top: &TopN, row: &[Value], index: usize) -> Row {
+    concat(row, &[row_number(top, index)])
 }
 
 /// Returns the number of rows before the first one that is emitted.
@@ -112,8 +116,7 @@ impl Ranking {
         let arrival = self.next_arrival(top);
         let entry = Arc::make_mut(&mut self.first[index]);
         if index >= offset(top) {
-            cx.emit(RowKind::UpdateBefore, with_number(top, &entry.row, index));
-            cx.emit(RowKind::UpdateAfter, with_number(top, row, index));
+            cx.emit_only_update(&entry.row, row, &[row_number(top, index)]);
         }
         entry.row.clone_from_slice(row);
         entry.arrival = arrival;

@@ -27,7 +27,7 @@ use crate::aggregates::{Calls, Group};
 use crate::bolt::BoltSpecification;
 use crate::chain::ChainReplay;
 use crate::changes::{compare, project};
-use crate::model::{Expectation, configured};
+use crate::model::{Comparison, Expectation, configured};
 use crate::windows::Overlapping;
 use crate::windows::hopping::{ShortHop, is_short};
 
@@ -88,6 +88,43 @@ fn tuple(kind: i64, row: &[Value]) -> Vec<Value> {
 }
 
 proptest! {
+    #[test]
+    fn an_update_passes_at_once_only_if_its_copies_would(
+        (before, after, tail) in (rows(), rows(), rows()),
+        (damage, at, column) in (0..6, 0..2_usize, 0..6_usize),
+    ) {
+        let right = [(RowKind::UpdateBefore, &before), (RowKind::UpdateAfter, &after)]
+            .map(|(kind, row)| (kind, [&row[..], &tail[..]].concat()));
+        let mut actual = right.to_vec();
+        match damage {
+            0 => actual[at].0 = RowKind::Insert,
+            1 => actual[at].1[column] = Value::Int(9),
+            2 => actual[at].1.truncate(column),
+            3 => actual.truncate(at),
+            4 => actual.push(right[at].clone()),
+            _ => {}
+        }
+        let mut effects = Effects::default();
+        for (kind, row) in &actual {
+            let code = RowKind::ALL.iter().position(|other| other == kind).unwrap();
+            effects.push_intermediate(Value::Int(code as i64), row);
+        }
+        let mut cx = Expectation {
+            step: &step_with(&effects),
+            watermark: 0,
+            clock: 0,
+            changes: Vec::new(),
+            comparison: Comparison::Immediate,
+            late: Vec::new(),
+            rules: &mut Vec::new(),
+            chain: ChainReplay::new(&[], &effects, 0, None),
+        };
+        cx.emit_only_update(&before, &after, &tail);
+        prop_assert_eq!(cx.comparison == Comparison::Passed, actual == right);
+        let copies = cx.changes.iter().map(|change| (change.kind, change.row.to_vec()));
+        prop_assert!(actual == right || copies.eq(right));
+    }
+
     /// An event without a row moves the watermark, also backwards as a restart does.
     #[test]
     fn summaries_of_slices_give_the_windows_of_their_rows(
@@ -107,6 +144,7 @@ proptest! {
             }
             let answers = Vec::from_iter(models.iter_mut().map(|model| {
                 let mut cx = Expectation {
+                    comparison: Comparison::Deferred,
                     step: &step_with(&effects),
                     watermark,
                     clock: 0,
