@@ -255,7 +255,11 @@ impl Source {
             }
         }
         if let Some(time) = &mut self.time {
-            time.align(&mut from, self.task, env);
+            time.report(self.task, env);
+            // A replay does not advance event time, and the slowest partition waits behind it.
+            if !self.tracker.as_ref().is_some_and(|tracker| tracker.is_replaying()) {
+                time.align(&mut from);
+            }
             if from.is_empty() {
                 return self.set_poll_timer(env);
             }

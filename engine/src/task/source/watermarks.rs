@@ -59,18 +59,24 @@ impl SourceTime {
         Some(AlignedPartition { next, watermark, drift: self.strategy.drift? })
     }
 
+    /// Sends the task's event time to the coordinator, if watermarks are aligned and it is due.
+    pub(super) fn report(&mut self, task: TaskId, env: &mut Env) {
+        if self.is_aligned()
+            && self.last_report_at.is_none_or(|last| env.cx.now().since(last) >= ALIGNMENT_INTERVAL)
+        {
+            self.last_report_at = Some(env.cx.now());
+            let time = self.progress.min_watermark(self.strategy.disorder.as_millis());
+            let (generation, from) = (env.generation, ControlSender::Task(task));
+            env.send_to_coordinator(Message::SourceTime { generation, from, time });
+        }
+    }
+
     /// Removes from `from` the partitions that are too far ahead of the slowest one, local or
     /// remote.
-    pub(super) fn align(&mut self, from: &mut Vec<Root>, task: TaskId, env: &mut Env) {
+    pub(super) fn align(&self, from: &mut Vec<Root>) {
         let Some(drift) = self.strategy.drift else { return };
         let disorder = self.strategy.disorder.as_millis();
         let local_slowest = self.progress.min_watermark(disorder);
-        if self.last_report_at.is_none_or(|last| env.cx.now().since(last) >= ALIGNMENT_INTERVAL) {
-            self.last_report_at = Some(env.cx.now());
-            let (generation, time) = (env.generation, local_slowest);
-            let sender = ControlSender::Task(task);
-            env.send_to_coordinator(Message::SourceTime { generation, from: sender, time });
-        }
         let latest = local_slowest.min(self.slowest).saturating_add(drift.as_millis());
         from.retain(|next| !self.progress.is_ahead_of(next.partition(), latest, disorder));
     }
