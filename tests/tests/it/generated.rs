@@ -223,6 +223,19 @@ fn a_calm_job_outlasts_a_backlog_of_conditional_updates() {
 }
 
 #[test]
+fn a_calm_script_outlasts_a_burst_of_rows_before_a_slow_bolt() {
+    let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
+        "job" => name == "script",
+        "run" => name == "long and calm",
+        "recovery" => name == "acking",
+        "flow" => name == "backpressure",
+        _ => true,
+    });
+    let text = job.text();
+    assert!(text.contains("acking.message-timeout = '5m'"), "{text}");
+}
+
+#[test]
 fn a_start_from_offsets_emits_literal_rows_again() {
     assert_eq!(run_saved("values-from-offsets", 1, None).published["t"], 4);
 }

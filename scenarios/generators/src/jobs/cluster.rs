@@ -166,14 +166,24 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if is_calm(draft) && has_burst && draft.sets("acking.message-timeout") {
         draft.set("acking.message-timeout", "'30s'");
     }
-    if is_calm(draft) && draft.sets("topology.settings.updates") {
+    if is_calm(draft) && may_fall_behind(draft) {
         outlast_backlog(draft);
     }
     draft.validate(draft.overrides)
 }
 
-/// Lets records wait for minutes. Conditional updates of a frequent word contend for one row, so
-/// that a task makes at most some 20 a second, and can fall behind at any rate that is drawn.
+/// Whether a task can fall behind at any rate that is drawn.
+///
+/// Conditional updates of a frequent word contend for one row, so that a task makes at most some 20
+/// a second. In SQL, one record or watermark can release thousands of joined rows, each of which
+/// waits for a slow bolt or for a credit.
+fn may_fall_behind(draft: &Draft<'_>) -> bool {
+    let is_sql = draft.has(("job", "script")) || draft.has(("job", "query"));
+    let is_slowed = draft.sets("topology.cpu") || draft.sets("flow.credits");
+    draft.sets("topology.settings.updates") || is_sql && is_slowed
+}
+
+/// Lets records wait for minutes.
 fn outlast_backlog(draft: &mut Draft<'_>) {
     const PATIENCE: &str = "'5m'";
     if draft.accepted().recovery.takes_checkpoints() {
