@@ -3,7 +3,7 @@
 //!
 //! Queries run on the main thread between executions, so they see all changes of a tuple or none. A
 //! worker cannot know whether it is still the owner; the client checks that with the coordinators.
-//! A row that is only in the stores is fetched, so that it is available when the client retries.
+//! A row that is only in the stores is fetched, and kept in memory until the client retries.
 
 use alloc::sync::Arc;
 
@@ -28,13 +28,16 @@ impl Worker {
         let row = self.row_of(query);
         if row.is_none() {
             self.with_task(query.task, query.generation, cx, |task, env| {
-                task.runtime.fetch_row(&query.key, env);
+                task.runtime.fetch_row(&query.key, client, env);
                 Ok(())
             });
         }
         if let Some(row) = &row {
             let operation = OperationId { client, number: query.number };
             let (hash, key) = (java::deep_hash_code(query.key.iter()), &query.key);
+            if let Some((index, at)) = self.task_index(query.task, query.generation) {
+                self.regions[index].tasks[at].runtime.release_row(hash, key, client);
+            }
             cx.observe(Observation::Queried {
                 operation,
                 task: query.task,

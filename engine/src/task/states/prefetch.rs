@@ -13,6 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::lookup::LookupResponse;
 use stormglass_cluster::probes::Probe;
+use stormglass_sim::node::NodeId;
 
 use crate::task::bolt::BoltTask;
 use crate::task::bugs;
@@ -135,15 +136,24 @@ impl TaskRuntime {
         }
     }
 
-    /// Requests the row of a key, if it must be fetched from the stores.
-    pub(crate) fn fetch_row(&mut self, key: &[Value], env: &mut Env) {
+    /// Requests the row of a key for a query of `client`, if it must be fetched from the stores.
+    pub(crate) fn fetch_row(&mut self, key: &[Value], client: NodeId, env: &mut Env) {
         let hash = java::deep_hash_code(key.iter());
         if let Role::Bolt(bolt) = &mut self.role
             && bolt.needs_fetch(hash, key)
             && let Some((remote, state)) = bolt.states.remote_mut()
         {
-            remote.lookups.enqueue(&(state.group_of(hash), key.to_vec()));
+            remote.reserve((state.group_of(hash), key.to_vec()), client, env.cx.now());
             remote.send_lookups(&self.uploads, env);
+        }
+    }
+
+    /// Stops keeping a row in memory for `client`, which has read it.
+    pub(crate) fn release_row(&mut self, hash: i32, key: &[Value], client: NodeId) {
+        if let Role::Bolt(bolt) = &mut self.role
+            && let Some((remote, state)) = bolt.states.remote_mut()
+        {
+            remote.release(&(state.group_of(hash), key.to_vec()), client);
         }
     }
 

@@ -31,7 +31,9 @@ use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::probes::Probe;
+use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::task::bugs;
 use crate::task::inputs::Inputs;
@@ -46,6 +48,8 @@ use merges::Merges;
 
 /// Maximum number of rows evicted after one batch.
 const MAX_EVICTIONS: usize = 1_000;
+/// Time without a retry after which a refused query counts as abandoned.
+const QUERY_PATIENCE: Span = Span::secs(10);
 
 /// Remote state backend of a task: tracks which rows are cached, dirty or requested.
 #[derive(Clone, Debug)]
@@ -57,6 +61,9 @@ pub(crate) struct RemoteState {
     evictable: BTreeMap<u64, GroupedKey>,
     /// Last sequence number used in `evictable`.
     eviction_sequence: u64,
+    /// Rows that are kept for refused queries: for which clients, and until when. Otherwise a busy
+    /// task would evict such a row before each retry.
+    reserved: BTreeMap<GroupedKey, BTreeMap<NodeId, Instant>>,
     /// Whether the stores may have rows that are not cached.
     is_partial: bool,
     /// Whether a completed checkpoint has this task's rows. Until then nothing is evicted: a
@@ -137,6 +144,7 @@ impl RemoteState {
             cached: BTreeMap::new(),
             evictable: BTreeMap::new(),
             eviction_sequence: 0,
+            reserved: BTreeMap::new(),
             is_partial,
             has_base: origin.is_some(),
             batches: SortedMap::new(),
@@ -187,6 +195,18 @@ impl RemoteState {
     /// Whether the key is not cached and the stores may have a row for it.
     pub(crate) fn needs_fetch(&self, key: &GroupedKey) -> bool {
         self.is_partial && !self.cached.contains_key(key)
+    }
+
+    /// Queues the lookup of a row, which then stays in memory until `client` has read it.
+    pub(crate) fn reserve(&mut self, key: GroupedKey, client: NodeId, now: Instant) {
+        self.lookups.enqueue(&key);
+        self.reserved.entry(key).or_default().insert(client, now + QUERY_PATIENCE);
+    }
+
+    pub(crate) fn release(&mut self, key: &GroupedKey, client: NodeId) {
+        if let Some(clients) = self.reserved.get_mut(key) {
+            clients.remove(&client);
+        }
     }
 
     pub(crate) fn send_lookups(&mut self, uploads: &SnapshotUploads, env: &mut Env) {
@@ -267,6 +287,7 @@ impl RemoteState {
     /// Marks the rows that a batch changed as dirty, and evicts rows beyond the cache limit.
     pub(crate) fn after_batch(&mut self, state: &mut KeyedState, env: &mut Env) {
         self.mark_dirty(state.take_changes());
+        self.reserved.retain(|_, clients| clients.values().any(|until| env.cx.now() < *until));
         let Some(cache) = env.cluster.state.cache else { return };
         if !self.has_base || self.lookups.uses_files(&[]) {
             return;
@@ -279,7 +300,7 @@ impl RemoteState {
                 }
                 return;
             };
-            if state.unload(&key.1) {
+            if !self.reserved.contains_key(&key) && state.unload(&key.1) {
                 self.cached.remove(&key);
                 self.is_partial = true;
             } else if let Some(entry) = self.cached.get_mut(&key) {
