@@ -20,6 +20,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::pending::{Obstacle, Pending};
 
+use super::inspect::load::store_bytes;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{Run, baseline};
@@ -243,7 +244,8 @@ impl TopologyRun {
 
     /// Continues a copy of this stuck run with a longer checkpoint timeout. It must need that time,
     /// and for work: in no checkpoint may idle time exceed busy time by the old timeout. Lost
-    /// messages cause many waits, so on a lossy network that limit is for each of them.
+    /// messages cause many waits, so on a lossy network that limit is for each of them. Moving
+    /// state to or from a store is work.
     fn works_off_backlog(&self, fork: u64) -> bool {
         let (timeout, mut copy) = (self.cluster.setup.scenario.checkpoint.timeout, self.clone());
         copy.cluster.world = copy.cluster.world.fork(fork);
@@ -256,7 +258,8 @@ impl TopologyRun {
         let mut run = resume_for_trial(copy);
         let workers = self.cluster.layout.machines_of(Role::Worker);
         let done = |run: &Run| {
-            (run.observer().metrics.work_done(), run.observer().metrics.completed_checkpoints())
+            let metrics = &run.observer().metrics;
+            (metrics.work_done() + store_bytes(&run.first.cluster), metrics.completed_checkpoints())
         };
         let is_lossy = self.cluster.setup.scenario.network.loss.0 > 0;
         let mut idle = Span::ZERO;
@@ -264,6 +267,10 @@ impl TopologyRun {
             let (work_before, completed_before) = done(&run);
             if idle > timeout || !run.advance(run.now() + SAMPLE_INTERVAL) {
                 return false;
+            }
+            if let Some(at) = run.first.resources.long_transfer_at {
+                let TopologyRun { progress, faults, .. } = &mut run.first;
+                progress.on_busy(at, faults);
             }
             let (work, completed) = done(&run);
             let is_between = run.observer().phases(run.now()).contains(Phase::BetweenCheckpoints);
@@ -292,9 +299,9 @@ impl TopologyRun {
         restarts.filter(|it| it.reason.is_failure()).map(|it| it.decided()).collect()
     }
 
-    /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy or waits
-    /// for replays. Returns the overload if it finishes, or advances after the time at which this
-    /// run has ended.
+    /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy, moves
+    /// state or waits for replays. Returns the overload if it finishes, or advances after the time
+    /// at which this run has ended.
     fn overload_with_longer_timeouts(&self, stuck: Overload) -> Option<Overload> {
         let (ended, lull) = (self.cluster.world.now(), self.progress.lull);
         let mut patient = start_without_faults(with_longer_timeouts(&self.cluster.setup));
@@ -307,6 +314,10 @@ impl TopologyRun {
                 return Some(run.shortfall().map(severe).map_or(stuck, Overload::FallsBehind));
             }
             let is_busy = std::mem::take(&mut run.resources.while_stuck).bottleneck().is_some()
+                || run
+                    .resources
+                    .long_transfer_at
+                    .is_some_and(|at| at + lull > run.cluster.world.now())
                 || run.progress.advanced_at + lull > run.cluster.world.now();
             let restarts = run.cluster.restarts();
             let has_failed = restarts.iter().any(|restart| restart.reason.is_failure());

@@ -73,6 +73,20 @@ fn a_backlog_that_needs_a_longer_checkpoint_timeout_is_named() {
     }
 }
 
+/// Lost packets make an upload outlast the lull, while no resource is saturated.
+#[test]
+fn a_trial_waits_for_a_checkpoint_that_moves_state() {
+    let text = "name = 'lossy'
+        topology.name = 'documents'
+        input = { rate = '100/s', words.count = 30 }
+        network.loss = '2%'
+        store = { nodes = 2, replication = 2, packet = '1KiB' }";
+    let outcome = run(text, &[]);
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);
+    assert_holds(&run(text, &["checkpoint.timeout=1000s"]));
+}
+
 /// The pause makes the first deployment look overloaded, but only the second one is.
 #[test]
 fn each_deployment_has_its_own_trial_of_overload() {
