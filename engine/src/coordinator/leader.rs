@@ -364,6 +364,11 @@ impl Leader {
             // The status may have changed while the worker was disconnected.
             env.send(Some(conn), Message::Activate { generation: current, active });
         }
+        if let Some(time) = self.alignment.slowest(current).filter(|_| runs_generation) {
+            // Only changes are broadcast, and the last may be lost with the old connection.
+            let from = ControlSender::Coordinator;
+            env.send(Some(conn), Message::SourceTime { generation: current, from, time });
+        }
         if env.metadata().is_killed() || env.metadata().has_failed() {
             let spared = env.job.survivors.healthy.clone();
             env.send(Some(conn), Message::Cancel { generation: current, spared });

@@ -15,6 +15,11 @@ pub(crate) struct WatermarkAlignment {
 }
 
 impl WatermarkAlignment {
+    /// Returns the minimum that was broadcast last in this generation.
+    pub(crate) fn slowest(&self, generation: Generation) -> Option<i64> {
+        self.slowest.filter(|_| generation == self.generation)
+    }
+
     /// Records a source task's event time. Returns the minimum if it has changed and all aligned
     /// source tasks have reported.
     pub(crate) fn on_source_time(
