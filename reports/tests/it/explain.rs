@@ -191,6 +191,7 @@ topology.sql = """
 CREATE TABLE rides (zone STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
 SELECT zone, window_start, COUNT(*) AS n
 FROM TABLE(TUMBLE(TABLE rides, DESCRIPTOR(ts), INTERVAL '10' SECOND))
+WHERE zone <> '' -- A filter gets the bolt `rows`, which has a watermark to forget.
 GROUP BY zone, window_start, window_end"""
 "#;
 

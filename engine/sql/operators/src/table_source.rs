@@ -20,6 +20,7 @@ use crate::bolt::encode_kind;
 use crate::bugs;
 use crate::definition::SpoutDefinition;
 use crate::segment_cache::{ParsedSegment, RowCache};
+use crate::stateless::Step;
 use crate::stateless::chain::Chain;
 
 /// Spout that parses the records of a table and applies `steps` to each row.
@@ -46,8 +47,9 @@ impl TableSpout {
     /// Refuses a row without an event time, which a window would drop before the task sees it.
     #[inline]
     fn check_event_time(&self, row: &[Value]) -> Outcome {
+        let has_windows = || self.definition.steps.iter().any(|it| matches!(it, Step::Windows(..)));
         match self.table.watermark {
-            Some((time, _)) if self.has_steps() && row[time].as_int().is_none() => {
+            Some((time, _)) if row[time].as_int().is_none() && has_windows() => {
                 Err(ComponentError::no_event_time(&self.fields[1 + time], &row[time]))
             }
             _ => Ok(()),

@@ -20,7 +20,7 @@ use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
 use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
-use super::bolts::{constant_key, field_names, output_fields_after};
+use super::bolts::{constant_key, field_names, free_name, output_fields_after};
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::create_table::datagen::is_bounded;
 use crate::relation::changelog_mode::ChangelogTraits;
@@ -41,11 +41,12 @@ pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool
     }
 }
 
-/// Whether a step only appends columns, and neither drops nor fails on a row that has an event time
-/// in the column `time`.
+/// Whether a step only appends columns, and emits exactly one row for each that has an event time
+/// in the column `time`. Warnings count a spout's tuples as records, and after an idle time the
+/// check of replays cannot tell adjacent tuples of one record apart.
 fn keeps_event_times(step: &Step, time: usize) -> bool {
     match step {
-        Step::Windows(column, windows) => *column == time && windows.size >= windows.step,
+        Step::Windows(column, windows) => *column == time && windows.size == windows.step,
         Step::Extend(more) => more.iter().all(|expr| !matches!(expr.node, Node::Call(..))),
         _ => false,
     }
@@ -211,6 +212,10 @@ impl PhysicalPlanner<'_> {
         let mut fields = output_fields_after(table.columns.len(), steps);
         if steps.is_empty() || table.watermark.is_some() {
             fields.splice(1..=table.columns.len(), field_names(&table.columns));
+            for at in 1 + table.columns.len()..fields.len() {
+                let unique = free_name(&fields[at], &|name| fields[..at].contains(name));
+                fields[at] = unique;
+            }
         }
         if steps.is_empty() {
             self.add_emitter(&name, &Relation::scan(table, table_index), &[]);
