@@ -171,8 +171,8 @@ impl Store {
                 self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
             }
             // The next store of a pipeline knows a newer generation.
-            Message::StaleGeneration { generation } => {
-                self.raise_fence(generation, &SparedTasks::default(), cx)
+            Message::StaleGeneration { generation, spared } => {
+                self.raise_fence(generation, &spared, cx)
             }
             Message::Put(put) => {
                 // The input belongs to no generation.
@@ -239,7 +239,7 @@ impl Store {
 
     /// Raises the fence, and aborts the writes and copies of older generations.
     fn raise_fence(&mut self, generation: Generation, spared: &SparedTasks, cx: &mut Cx) {
-        if self.fence.raise(generation, cx) {
+        if self.fence.raise(generation, spared, cx) {
             self.abort_writes_before(generation, spared, cx);
         }
         self.copies.abort_before(generation, &mut self.replies, cx);

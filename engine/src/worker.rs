@@ -322,9 +322,9 @@ impl Worker {
                     self.on_reply(peer, &reply, cx);
                 }
             }
-            Event::Received { conn, message: Message::StaleGeneration { generation }, .. } => {
-                self.on_stale(conn, generation, cx)
-            }
+            Event::Received {
+                conn, message: Message::StaleGeneration { generation, .. }, ..
+            } => self.on_stale(conn, generation, cx),
             Event::Received { conn, message: Message::SlowDown(request), .. } => {
                 if let Some(at) = self.region_answered_on(conn) {
                     let region = &mut self.regions[at];

@@ -214,6 +214,8 @@ pub enum Message {
     StaleGeneration {
         /// Newest generation that the service knows.
         generation: Generation,
+        /// Tasks that it has spared. The previous store of a pipeline adopts the whole fence.
+        spared: SparedTasks,
     },
     /// Task to task.
     #[to(worker)]

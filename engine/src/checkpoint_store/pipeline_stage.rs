@@ -301,7 +301,8 @@ impl Store {
             let is_spared =
                 name.0.writer().is_some_and(|(task, since)| spared.get(task) == Some(since));
             if !is_spared && let Some(write) = self.abort_write(name, cx) {
-                self.replies.write(write.upstream, Message::StaleGeneration { generation }, cx);
+                let stale = Message::StaleGeneration { generation, spared: spared.clone() };
+                self.replies.write(write.upstream, stale, cx);
             }
         }
     }

@@ -38,10 +38,10 @@ impl Fence {
     }
 
     /// Raises the fence to a generation. Returns true if it is newer than the known one.
-    pub fn raise(&mut self, generation: Generation, cx: &mut Cx) -> bool {
+    pub fn raise(&mut self, generation: Generation, spared: &SparedTasks, cx: &mut Cx) -> bool {
         let is_newer = generation > self.newest;
         if is_newer {
-            (self.newest, self.spared) = (generation, SparedTasks::default());
+            (self.newest, self.spared) = (generation, spared.clone());
             let (resource, node) = (self.resource, cx.me());
             cx.observe(Observation::Fenced { resource, node, generation });
         }
@@ -55,7 +55,7 @@ impl Fence {
         spared: SparedTasks,
         cx: &mut Cx,
     ) -> Message {
-        self.raise(generation, cx);
+        self.raise(generation, &spared, cx);
         if generation == self.newest {
             self.spared = spared;
         }
@@ -80,7 +80,8 @@ impl Fence {
         }
         cx.probe(Probe::ZombieRefused);
         cx.observe(Observation::Refused { resource, generation, task });
-        let _ = cx.write(conn, Message::StaleGeneration { generation: self.newest });
+        let spared = self.spared.clone();
+        let _ = cx.write(conn, Message::StaleGeneration { generation: self.newest, spared });
         false
     }
 }

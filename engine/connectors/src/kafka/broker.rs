@@ -327,7 +327,8 @@ impl Broker {
             // The coordinator of the job waits for only one of several brokers to raise its fence.
             let implied = if self.replicas.is_some() { generation } else { Generation(0) };
             // A deposed coordinator may have sent a restarted broker an older generation.
-            self.fence.raise(requests.newest_generation(&self.logs).max(implied), cx);
+            let generation = requests.newest_generation(&self.logs).max(implied);
+            self.fence.raise(generation, &Default::default(), cx);
         }
         if self.fence.admits(generation, task, conn, cx) {
             requests.on_request(conn, request, &mut self.logs, &mut self.replies, cx);

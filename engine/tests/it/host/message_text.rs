@@ -391,7 +391,9 @@ pub(crate) fn parse(
         }
         "fence" => Message::Fence { generation: words.generation(), spared: Default::default() },
         "raised" => Message::FenceRaised { generation: words.generation() },
-        "stale" => Message::StaleGeneration { generation: words.generation() },
+        "stale" => {
+            Message::StaleGeneration { generation: words.generation(), spared: Default::default() }
+        }
         "data" => Message::Data(Arc::new(parse_data(words, offset))),
         "credit" => {
             let generation = words.generation();

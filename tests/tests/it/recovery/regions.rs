@@ -70,6 +70,25 @@ fn refused_spared_tasks_restart_at_the_monitor_tick() {
     assert_eq!(outcome.restarts.len(), 2);
 }
 
+/// The crash interrupts a checkpoint, and store-2 learns the generation from the next store of a
+/// pipeline before the coordinator's fence arrives.
+#[test]
+fn a_store_that_is_fenced_by_its_peer_serves_spared_tasks() {
+    let settings = [
+        "checkpoint.interval=700ms",
+        "cluster.brokers=3",
+        "cluster.coordinators=1",
+        "cluster.spares=1",
+        "topology.sinks.clean-sink=transactional",
+        "fault=[{ at = '13s', crash.who = 'worker-3' }, \
+         { at = '13s', cut = { from = 'coordinator', to = 'store-2', for = '100ms' } }]",
+    ];
+    let outcome = setup(&regions(&[&ONE_KILL[..], &settings].concat()), 1).run();
+    assert_holds(&outcome);
+    assert_eq!(outcome.restarts.len(), 1);
+    assert_eq!(outcome.restarts[0].spared.map_or(0, u16::from), 15);
+}
+
 #[test]
 fn spared_tasks_stay_exactly_once_under_random_faults() {
     let scenario = regions(&[]);
