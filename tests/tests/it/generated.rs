@@ -236,6 +236,25 @@ fn a_calm_script_outlasts_a_burst_of_rows_before_a_slow_bolt() {
 }
 
 #[test]
+fn a_calm_job_outlasts_a_file_in_one_micro_batch() {
+    let outcome = run_saved("file-in-one-batch", 9_851_429, None);
+    assert!(outcome.checkpoints.duration.max.as_millis() > 10_000);
+    for (medium, waits) in [("stored files", true), ("local files", true), ("as it is", false)] {
+        let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
+            "job" => name == "shipped",
+            "shipped topology" => name == "checked-words",
+            "run" => name == "long and calm",
+            "recovery" => name == "micro-batches",
+            "medium" => name == medium,
+            "flow" => name == "backpressure",
+            _ => true,
+        });
+        let text = job.text();
+        assert_eq!(text.contains("checkpoint.timeout = '5m'"), waits, "{text}");
+    }
+}
+
+#[test]
 fn a_start_from_offsets_emits_literal_rows_again() {
     assert_eq!(run_saved("values-from-offsets", 1, None).published["t"], 4);
 }

@@ -2,7 +2,7 @@
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::StateBackend;
+use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
 
 use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
@@ -159,11 +159,7 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }
-    // A file arrives at once, so its last tuples and the next barrier wait for all the others.
-    let has_burst = draft.has(("medium", "stored files"))
-        || draft.has(("medium", "local files"))
-        || draft.has(("medium of the second topic", "stored files"));
-    if is_calm(draft) && has_burst && draft.sets("acking.message-timeout") {
+    if is_calm(draft) && reads_whole_files(draft) && draft.sets("acking.message-timeout") {
         draft.set("acking.message-timeout", "'30s'");
     }
     if is_calm(draft) && may_fall_behind(draft) {
@@ -172,15 +168,24 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     draft.validate(draft.overrides)
 }
 
+/// Whether a file arrives at once, so that its last tuples wait for all the others.
+fn reads_whole_files(draft: &Draft<'_>) -> bool {
+    draft.has(("medium", "stored files"))
+        || draft.has(("medium", "local files"))
+        || draft.has(("medium of the second topic", "stored files"))
+}
+
 /// Whether a task can fall behind at any rate that is drawn.
 ///
 /// Conditional updates of a frequent word contend for one row, so that a task makes at most some 20
 /// a second. In SQL, one record or watermark can release thousands of joined rows, each of which
-/// waits for a slow bolt or for a credit.
+/// waits for a slow bolt or for a credit. So do the records of a file, which form one micro-batch.
 fn may_fall_behind(draft: &Draft<'_>) -> bool {
     let is_sql = draft.has(("job", "script")) || draft.has(("job", "query"));
     let is_slowed = draft.sets("topology.cpu") || draft.sets("flow.credits");
-    draft.sets("topology.settings.updates") || is_sql && is_slowed
+    let has_large_batch =
+        reads_whole_files(draft) && draft.accepted().recovery == RecoveryMechanism::MicroBatches;
+    draft.sets("topology.settings.updates") || (is_sql || has_large_batch) && is_slowed
 }
 
 /// Lets records wait for minutes.
