@@ -236,6 +236,24 @@ fn a_calm_script_outlasts_a_burst_of_rows_before_a_slow_bolt() {
 }
 
 #[test]
+fn large_state_crosses_a_slow_network_in_large_packets() {
+    let outcome = run_saved("large-state-with-loss", 9_853_912, None);
+    assert!(outcome.checkpoints.duration.max.as_millis() < 2_000);
+    for seed in 0..6 {
+        let job = GeneratedJob::draw_among(seed, &|(dimension, name)| match dimension {
+            "job" => name == "shipped",
+            "shipped topology" => name == "documents",
+            "recovery" => name == "stateful bolts",
+            "storage" => name == "replicated",
+            "flow" => name == "slow network",
+            _ => true,
+        });
+        let text = job.text();
+        assert!(text.contains("store.packet = '32KiB'"), "{text}");
+    }
+}
+
+#[test]
 fn a_calm_job_outlasts_a_file_in_one_micro_batch() {
     let outcome = run_saved("file-in-one-batch", 9_851_429, None);
     assert!(outcome.checkpoints.duration.max.as_millis() > 10_000);

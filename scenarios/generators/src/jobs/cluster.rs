@@ -159,6 +159,11 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }
+    // A writer has 16 packets in flight, so small ones need seconds for a large checkpoint.
+    let has_slow_round_trips = draft.sets("network.loss") || draft.sets("network.latency");
+    if has_slow_round_trips && draft.sets("state.bytes-per-key") && draft.sets("store.packet") {
+        draft.set("store.packet", "'32KiB'");
+    }
     if is_calm(draft) && reads_whole_files(draft) && draft.sets("acking.message-timeout") {
         draft.set("acking.message-timeout", "'30s'");
     }
