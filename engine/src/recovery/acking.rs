@@ -1,7 +1,7 @@
 //! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
 //! checkpoint tuples.
 
-use stormglass_api::ids::{CheckpointId, Root};
+use stormglass_api::ids::{CheckpointId, Root, Tree};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::acking::{Ack, Offsets, OffsetsRequest};
@@ -263,6 +263,8 @@ impl TaskRecovery for AckingTask {
             && env.cluster.recovery.tracks_tuples()
         {
             sink.request_confirmation(steps.on_written(data), env);
+        } else if let Some(steps) = &mut self.steps {
+            steps.note_ticks(data, env);
         }
     }
 
@@ -334,10 +336,14 @@ fn commit_offsets(runtime: &mut TaskRuntime, env: &mut Env) {
     }
 }
 
-/// Passes acks and failures to a source's acker.
+/// Passes acks and failures to a source's acker. A failure without a tree is that of a tick.
 fn on_acks(acks: &[Ack], runtime: &mut TaskRuntime, env: &mut Env) {
     let Role::Source(source) = &mut runtime.role else { return };
     for ack in acks {
+        if ack.tree == Tree::NONE {
+            source.repeat_ticks(&mut runtime.outbox, env);
+            continue;
+        }
         let Some(tracker) = &mut source.tracker else { return };
         let (root, attempt) = (ack.root, ack.tree.number());
         let verdict = match ack.edges {

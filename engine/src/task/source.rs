@@ -727,6 +727,15 @@ impl Source {
         env.flush_observations();
     }
 
+    /// Sends the last marks that belong to no record again, after a rollback has undone them.
+    pub(crate) fn repeat_ticks(&self, outbox: &mut Outbox, env: &mut Env) {
+        let Some(time) = &self.time else { return };
+        let component = env.component(self.task);
+        time.repeat_ticks(&mut Emitter::new(self.task, component, None, None, outbox, env));
+        env.flush_observations();
+        outbox.flush_now(env);
+    }
+
     /// Takes the source's snapshot for a checkpoint, and reports its positions.
     pub(crate) fn take_snapshot(&mut self, barrier: Barrier, env: &mut Env) -> Snapshot {
         let checkpoint = barrier.checkpoint;

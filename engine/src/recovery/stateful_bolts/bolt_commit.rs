@@ -14,7 +14,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Addressee, CheckpointId, ControlSender, TaskId, Tree, Txid};
+use stormglass_api::ids::{Addressee, CheckpointId, ControlSender, Root, TaskId, Tree, Txid};
 use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_api::tuple::Head;
 use stormglass_cluster::message::acking::{Ack, Acks, CheckpointTuple, Emission};
@@ -59,6 +59,17 @@ pub(crate) struct StepExecutor {
     /// A sink's writes that are not visible yet, each with the acks to send when it is.
     pending_writes: VecDeque<(u32, Vec<Ack>)>,
     write_count: u32,
+    /// By source task: its last tick whose marks are in no committed state.
+    ticks: SortedMap<TaskId, UncommittedTick>,
+}
+
+/// Marks that a source has sent without a record, so that no replay repeats them.
+#[derive(Clone, Copy, Debug)]
+struct UncommittedTick {
+    root: Root,
+    /// The last transaction that does not include them.
+    after: Txid,
+    is_undone: bool,
 }
 
 impl StepExecutor {
@@ -79,6 +90,7 @@ impl StepExecutor {
             versions: None,
             pending_writes: VecDeque::new(),
             write_count: 0,
+            ticks: SortedMap::new(),
         }
     }
 
@@ -132,6 +144,41 @@ impl StepExecutor {
         }
     }
 
+    /// Remembers a source's tick in an executed batch, if a rollback can undo it.
+    pub(crate) fn note_ticks(&mut self, data: &Data, env: &Env) {
+        let timing = &env.component(data.from).timing;
+        let is_tick = |head: &Head| head.tree == Tree::NONE && Some(head.stream) == timing.stream;
+        if self.versions.is_some()
+            && timing.source.is_some()
+            && let Some((head, _)) = data.batch.heads().rfind(|(head, _)| is_tick(head))
+        {
+            let is_undone = self.ticks.get(&data.from).is_some_and(|tick| tick.is_undone);
+            let tick = UncommittedTick { root: head.root, after: self.last_txid, is_undone };
+            self.ticks.insert(data.from, tick);
+        }
+    }
+
+    /// Fails the ticks that a rollback has undone, so that their sources repeat them. This waits
+    /// for the next step, because until then a task downstream could undo their results again.
+    fn settle_ticks(&mut self, step: &CheckpointTuple, env: &mut Env) {
+        let mut failed = Vec::new();
+        self.ticks.retain(|source, tick| match step.action {
+            CheckpointAction::Rollback => {
+                tick.is_undone = true;
+                true
+            }
+            _ if tick.is_undone => {
+                failed.push((*source, Ack { root: tick.root, tree: Tree::NONE, edges: None }));
+                false
+            }
+            CheckpointAction::Commit => tick.after >= step.txid,
+            CheckpointAction::Prepare | CheckpointAction::InitState => true,
+        });
+        for (source, ack) in failed {
+            self.send_acks(source, Vec::from([ack]), env);
+        }
+    }
+
     /// Holds the acks for a batch that a sink has written until the receiver confirms it. Returns
     /// the number under which to request the confirmation.
     pub(crate) fn on_written(&mut self, data: &Data) -> CheckpointId {
@@ -168,10 +215,13 @@ impl StepExecutor {
     pub(crate) fn flush(&mut self, env: &mut Env) {
         self.timer_set = false;
         for (to, acks) in self.outgoing.take() {
-            let (generation, lane) = (env.generation, env.lane(to));
-            let message = Message::Acks(Arc::new(Acks { generation, to, lane, acks }));
-            self.send(to, message, env);
+            self.send_acks(to, acks, env);
         }
+    }
+
+    fn send_acks(&self, to: TaskId, acks: Vec<Ack>, env: &mut Env) {
+        let (generation, lane) = (env.generation, env.lane(to));
+        self.send(to, Message::Acks(Arc::new(Acks { generation, to, lane, acks })), env);
     }
 
     /// Handles one copy of a checkpoint tuple. Returns true if this unblocks the execution of
@@ -206,6 +256,7 @@ impl StepExecutor {
             }
             Some(states) => self.execute_step(step, states, uploads, outbox, env),
         }
+        self.settle_ticks(&step, env);
         self.last_txid = match step.action {
             CheckpointAction::Rollback if !env.cx.bug(bugs::ROLLBACK_KEEPS_TXID) => {
                 Txid(step.txid.0 - 1)

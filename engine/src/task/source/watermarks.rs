@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::time::source_watermarks::{AlignedPartition, SourceProgress};
+use stormglass_api::time::task_watermark::WatermarkEvent;
 use stormglass_api::time::{END, WatermarkStrategy};
 use stormglass_api::topology::Component;
 use stormglass_cluster::message::Message;
@@ -26,6 +27,26 @@ pub(super) struct SourceTime {
     /// Event time of the slowest source task, as the coordinator last sent it.
     pub(super) slowest: i64,
     last_report_at: Option<Instant>,
+    /// The ticks that have sent marks since a record last did.
+    last_ticks: Vec<Tick>,
+}
+
+/// An execution of a source that reads no record.
+#[derive(Clone, Copy, Debug)]
+struct Tick {
+    next: Root,
+    id: Child,
+    marks: [Option<WatermarkEvent>; 3],
+}
+
+impl Tick {
+    fn emit(&self, cx: &mut Emitter) {
+        cx.begin(self.next, self.id, false);
+        cx.observe_executed(Sender::BROKER, None);
+        // No record is read, so no acker expects these marks.
+        cx.outbox.begin_tree(Tree::NONE);
+        self.marks.iter().flatten().for_each(|mark| cx.emit_mark(*mark));
+    }
 }
 
 /// Interval at which a source reports its event time for watermark alignment. Flink's
@@ -43,6 +64,7 @@ impl SourceTime {
             last_record_at: Vec::new(),
             slowest: END,
             last_report_at: None,
+            last_ticks: Vec::new(),
         }))
     }
 
@@ -133,9 +155,13 @@ impl SourceTime {
 
     /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
     pub(super) fn tick(&mut self, next: Root, cx: &mut Emitter) {
-        self.begin_tick(next, Child::tick, cx);
         self.progress.mark_idle(next.partition());
-        self.emit_marks(cx);
+        self.emit_tick(next, Child::tick, None, cx);
+    }
+
+    /// Emits the last ticks again. They keep their ids, and so do the outputs that they repeat.
+    pub(super) fn repeat_ticks(&self, cx: &mut Emitter) {
+        self.last_ticks.iter().for_each(|tick| tick.emit(cx));
     }
 
     /// Ends the partitions whose last records a queue has removed, each with a tick.
@@ -181,24 +207,32 @@ impl SourceTime {
     }
 
     fn end_partition(&mut self, next: Root, cx: &mut Emitter) {
-        self.begin_tick(next, Child::end_tick, cx);
-        self.before_record(next, cx);
+        let active = self.progress.mark_active(next.partition());
         self.progress.on_record(next.partition(), None, true);
-        self.emit_marks(cx);
+        self.emit_tick(next, Child::end_tick, active, cx);
     }
 
-    fn begin_tick(&mut self, next: Root, id: fn(u32) -> Child, cx: &mut Emitter) {
+    fn emit_tick(
+        &mut self,
+        next: Root,
+        id: fn(u32) -> Child,
+        active: Option<WatermarkEvent>,
+        cx: &mut Emitter,
+    ) {
         self.progress.ticks += 1;
-        cx.begin(next, id(self.progress.ticks), false);
-        cx.observe_executed(Sender::BROKER, None);
-        // No record is read, so no acker expects these marks.
-        cx.outbox.begin_tree(Tree::NONE);
+        let [watermark, idle] = self.progress.poll_events(&self.strategy, |bug| cx.is_planted(bug));
+        let tick = Tick { next, id: id(self.progress.ticks), marks: [active, watermark, idle] };
+        tick.emit(cx);
+        if tick.marks.iter().any(Option::is_some) {
+            self.last_ticks.push(tick);
+        }
     }
 
     /// Reactivates the record's partition if it was idle.
     #[inline]
     pub(super) fn before_record(&mut self, record: Root, cx: &mut Emitter) {
         if let Some(mark) = self.progress.mark_active(record.partition()) {
+            self.last_ticks.clear();
             cx.emit_mark(mark);
         }
     }
@@ -209,12 +243,10 @@ impl SourceTime {
         let next = Root::new(record.partition(), record.offset() + 1);
         let is_last = self.is_end(next) && !cx.is_planted(bugs::END_OF_INPUT_MISSED);
         self.progress.on_record(record.partition(), cx.take_max_time(), is_last);
-        self.emit_marks(cx);
-    }
-
-    #[inline(always)]
-    fn emit_marks(&mut self, cx: &mut Emitter) {
         let marks = self.progress.poll_events(&self.strategy, |bug| cx.is_planted(bug));
-        marks.iter().flatten().for_each(|mark| cx.emit_mark(*mark));
+        for mark in marks.iter().flatten() {
+            self.last_ticks.clear();
+            cx.emit_mark(*mark);
+        }
     }
 }
