@@ -218,6 +218,7 @@ fn take_rescale(
         return Ok(None);
     }
     let topology = scenario.initial_topology(registry, None)?;
+    scenario.keep_topic_places();
     let before = std::mem::take(&mut scenario.rescaled_from);
     // The key for all chains of a jar is no component.
     let is_for_all = before.keys().any(|name| topology.find(name).is_none());

@@ -273,6 +273,11 @@ fn a_calm_job_outlasts_a_file_in_one_micro_batch() {
 }
 
 #[test]
+fn no_deployment_reads_literal_rows_from_a_queue() {
+    assert_eq!(run_saved("values-after-two-upgrades", 1, None).published["t"], 4);
+}
+
+#[test]
 fn a_start_from_offsets_emits_literal_rows_again() {
     assert_eq!(run_saved("values-from-offsets", 1, None).published["t"], 4);
 }

@@ -128,7 +128,9 @@ impl Scenario {
 
     /// Returns the scenario of the job that an upgrade starts.
     fn after(&self, upgrade: &Operation, plan: &Planner<'_>) -> Result<Scenario, Diagnostic> {
-        let mut new = Scenario { operations: Vec::new(), ..self.clone() };
+        let mut new = self.clone();
+        new.keep_topic_places();
+        new.operations.clear();
         let Operation::Upgrade { name, settings, sql, query, parallelism, .. } = upgrade else {
             return Ok(new);
         };

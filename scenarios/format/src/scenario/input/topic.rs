@@ -53,12 +53,31 @@ impl Scenario {
         })
     }
 
+    /// Writes the places into the settings of the topics, so that they stay when the upgrades are
+    /// removed. Only the place of the record that starts `VALUES` depends on these.
+    pub fn keep_topic_places(&mut self) {
+        let is_moved = |place: TopicPlace<'_>| {
+            self.starts_literal_rows(&place)
+                && place.settings.medium.or(self.input.medium) == Some(Medium::Queue)
+        };
+        if !self.topic_places().any(is_moved) {
+            return;
+        }
+        let places = self.topic_places().map(|it| (it.medium, it.service.map(str::to_string)));
+        let places = Vec::from_iter(places);
+        let topics = [&mut self.input].into_iter().chain(self.topics.values_mut());
+        for (topic, place) in topics.zip(places) {
+            (topic.medium, topic.service) = place;
+        }
+    }
+
     /// Whether a queue could remove the record that starts the rows of a script's `VALUES`.
     fn could_lose_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
         let service = place.service.and_then(|name| self.cluster.services.get(name));
         let may_remove = service.is_some_and(|service| service.kind == RabbitMqSettings::KIND)
             || place.medium == Some(Medium::Queue)
                 && (self.queue != QueueSettings::default()
+                    || !self.rescaled_from.is_empty()
                     || self.operations.iter().any(|spec| spec.operation.is_upgrade()));
         may_remove && self.starts_literal_rows(place)
     }
