@@ -448,6 +448,7 @@ pub fn prefetch_values<T>(values: &[T]) {
 
 /// As [`prefetch_values`], for the bytes of any object. Its pointers are not followed.
 #[inline(always)]
+#[expect(clippy::disallowed_methods, reason = "the address is only a hint for the cache")]
 pub fn prefetch_object<T: ?Sized>(object: &T) {
     let start = core::ptr::from_ref(object).cast::<u8>();
     let (last, mut offset) = (size_of_val(object).clamp(1, 2_048) - 1, 0);

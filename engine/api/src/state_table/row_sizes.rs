@@ -78,6 +78,7 @@ impl WeightCache {
         })
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the address is only a hint for the cache")]
     pub(super) fn update(&mut self, sizes: &RowSizes, len: usize, changed: &[UnweighedCell<'_>]) {
         self.sum = self.sum_of_first(len);
         self.weights.resize(len, 0);

@@ -886,6 +886,7 @@ impl EpochReplay<'_> {
         };
         let OracleChannel { sent, next, .. } = &mut channels[channel];
         let (at, expected) = (*next, &sent[*next..]);
+        #[expect(clippy::disallowed_methods, reason = "the address is only a hint for the cache")]
         let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
             // Both lists were written long ago, and the next runs continue them.
             prefetch(std::ptr::from_ref::<ExecutionEntry>(entry).wrapping_add(32));
