@@ -29,7 +29,7 @@ pub enum ListPart {
 /// The keys and cells of a table, and their number in each row.
 pub type FlatRows<'a> = (&'a [Value], usize);
 
-/// Whether a table has so many values in lists that a [`RowPrefetcher`] saves time.
+/// Whether a table has enough values in lists for a [`RowPrefetcher`] to save time.
 pub fn has_many_lists((values, width): FlatRows<'_>, rows: usize) -> bool {
     let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
     let mut samples = (1..5).map(|nth| &values[rows * nth / 5 * width..][..width]);

@@ -190,7 +190,7 @@ pub(crate) enum Comparison {
     Deferred,
     /// As soon as all are known.
     Immediate,
-    /// They were equal, and so were not copied.
+    /// The changes were equal, and needed no copy.
     Passed,
 }
 
