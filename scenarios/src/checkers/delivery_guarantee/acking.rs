@@ -107,6 +107,9 @@ pub(crate) struct AckingChecker {
     pending: Vec<u64>,
     max_pending: u32,
     required: RequiredTuples,
+    /// Tasks of replaced generations that have filtered a record, each with its unused streams.
+    /// They count once the tree is acked, because the record need not be read again then.
+    stale_filters: BTreeMap<(Generation, Root), Vec<(TaskId, u16)>>,
     /// Task and record of the latest execution, to which the following `Answered` belong.
     last_execution: Option<(TaskId, Root)>,
     /// By component: see [`required_tuples::deterministic_components`].
@@ -231,6 +234,7 @@ impl AckingChecker {
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
             required: RequiredTuples::default(),
+            stale_filters: BTreeMap::new(),
             last_execution: None,
             is_deterministic: required_tuples::deterministic_components(&dataflow.topology),
             id_shifts: required_tuples::id_shifts(&dataflow.topology),
@@ -271,6 +275,9 @@ impl AckingChecker {
                     self.restarted_records.remove(&record);
                 }
                 self.required.on_acked(self.component_of(task), root, is_current);
+                for (filter, unused) in self.take_stale_filters(task, generation, root) {
+                    self.exempt_filtered(filter, root, unused);
+                }
             }
             AckingEvent::Failed { task, generation, root, timed_out } => {
                 self.required.on_failed(root);
@@ -390,11 +397,6 @@ impl AckingChecker {
         *pending = pending.saturating_sub(1);
     }
 
-    /// Whether a task belongs to a spout with per-partition state.
-    fn is_stateful_spout(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component(ComponentId(self.component_of(task))).has_partition_state
-    }
-
     fn offset_of(&self, spout: ComponentId, partition: Partition) -> u64 {
         self.committed_offsets.get(&(spout, partition)).copied().unwrap_or(0)
     }
@@ -471,6 +473,24 @@ impl AckingChecker {
         for at in self.dataflow.reachable_only_over(component, unused) {
             self.effects[at].exempt.insert(root);
         }
+    }
+
+    /// Removes and returns the `stale_filters` of a record at or downstream of a source.
+    fn take_stale_filters(
+        &mut self,
+        source: TaskId,
+        generation: Generation,
+        root: Root,
+    ) -> Vec<(TaskId, u16)> {
+        let (spout, dataflow) = (usize::from(self.component_of(source)), &self.dataflow);
+        let Some(filters) = self.stale_filters.get_mut(&(generation, root)) else {
+            return Vec::new();
+        };
+        let is_in_tree = |(task, _): &mut (TaskId, u16)| {
+            let component = usize::from(dataflow.component_of[usize::from(task.0)]);
+            *task == source || dataflow.routing[component].upstream[spout]
+        };
+        filters.extract_if(.., is_in_tree).collect()
     }
 
     fn on_state_version(
@@ -664,13 +684,12 @@ impl RecoveryChecker for AckingChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            // A source of an older generation may still process records that it has read. Only a
-            // stateful spout can emit different tuples for the same record in another generation.
-            Observation::Ended { task, generation, root, unused }
-                if self.has_effect(generation)
-                    && (generation == self.generation || !self.is_stateful_spout(task)) =>
-            {
-                self.exempt_filtered(task, root, unused);
+            Observation::Ended { task, generation, root, unused } => {
+                if self.has_effect(generation) {
+                    self.exempt_filtered(task, root, unused);
+                } else {
+                    self.stale_filters.entry((generation, root)).or_default().push((task, unused));
+                }
             }
             // A smaller word is the task index of a random route, which changes no tuple.
             Observation::Answered { task, word, .. } if word >= self.tasks.len() as u64 => {

@@ -147,6 +147,29 @@ fn a_record_whose_update_was_rolled_back_is_lost_if_it_is_passed() {
 }
 
 #[test]
+fn a_filter_of_a_replaced_generation_counts_only_if_its_tree_is_acked() {
+    let (next, root) = (Generation(2), root(0));
+    for (filter, acked_in, is_lost) in [
+        (WORDS, Some(G), false),
+        (WORDS, None, true),
+        (WORDS, Some(next), true),
+        // The bolt's own update is never committed.
+        (COUNT, Some(G), true),
+    ] {
+        let mut history = History::new();
+        history.observe(Observation::Granted { generation: next, workers: 1, restore: None });
+        history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
+        history.observe(Observation::Ended { task: filter, generation: G, root, unused: 1 });
+        if let Some(generation) = acked_in {
+            history.acking(AckingEvent::Acked { task: WORDS, generation, root });
+        }
+        history.commit_offset(1);
+        let expected = is_lost.then(|| (Invariant::NoLoss, history.passed_early("count")));
+        assert_eq!(history.first_violation(), expected, "{filter:?}, {acked_in:?}");
+    }
+}
+
+#[test]
 fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
     let mut history = History::new();
     history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
