@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use smallvec::SmallVec;
+use hashbrown::HashTable;
 use stormglass_api::topology::{
     Component, ComponentKind, Delivery, TableChecksum, Topology, WholeInput,
 };
@@ -13,8 +13,8 @@ use stormglass_api::value::{Value, fingerprint};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SinkResults {
     outputs: BTreeMap<u64, u64>,
-    /// Rows by their fingerprint, if the outputs are changes to a table.
-    rows: BTreeMap<u64, SmallVec<[CountedRow; 1]>>,
+    /// The table, if the outputs are changes to one.
+    rows: RowCounts,
     /// The row of each key, if the outputs are upserts; `None` after a retraction.
     upserted: BTreeMap<Vec<Value>, Option<Vec<Value>>>,
     /// Whether an output has retracted or replaced a row.
@@ -25,8 +25,54 @@ pub struct SinkResults {
     pub rows_checksum: Option<TableChecksum>,
 }
 
-/// A row and its multiplicity, which is not zero.
-type CountedRow = (Vec<Value>, i64);
+#[derive(Clone, Debug)]
+struct CountedRow {
+    values: Vec<Value>,
+    hash: u64,
+    /// Not zero.
+    times: i64,
+}
+
+/// A multiset of rows.
+#[derive(Clone, Debug, Default)]
+struct RowCounts {
+    /// Mostly in order of arrival, so that a pass over them reads memory in sequence.
+    rows: Vec<CountedRow>,
+    positions: HashTable<usize>,
+}
+
+impl RowCounts {
+    fn get(&self, row: &[Value]) -> i64 {
+        let found = self.positions.find(fingerprint(row), |at| self.rows[*at].values == row);
+        found.map_or(0, |at| self.rows[*at].times)
+    }
+
+    fn add(&mut self, delta: i64, row: &[Value]) {
+        let (RowCounts { rows, positions }, hash) = (self, fingerprint(row));
+        let entry = positions.entry(hash, |at| rows[*at].values == row, |at| rows[*at].hash);
+        let entry = entry.or_insert(rows.len());
+        let at = *entry.get();
+        if at == rows.len() {
+            rows.push(CountedRow { values: row.to_vec(), hash, times: 0 });
+        }
+        rows[at].times += delta;
+        if rows[at].times == 0 {
+            entry.remove();
+            rows.swap_remove(at);
+            if let Some(moved) = rows.get(at) {
+                let position = positions.find_mut(moved.hash, |old| *old == rows.len());
+                *position.expect("each row has a position") = at;
+            }
+        }
+    }
+}
+
+impl PartialEq for RowCounts {
+    fn eq(&self, other: &Self) -> bool {
+        self.rows.len() == other.rows.len()
+            && self.rows.iter().all(|row| other.get(&row.values) == row.times)
+    }
+}
 
 impl SinkResults {
     /// Creates results that do not grow, as far as checksums suffice for the sink.
@@ -82,33 +128,24 @@ impl SinkResults {
 
     /// Applies a table change: adds `delta` to the multiplicity of `row`.
     pub fn apply_change(&mut self, delta: i64, row: &[Value]) {
-        let key = fingerprint(row);
-        let rows = self.rows.entry(key).or_default();
-        match rows.iter_mut().find(|(other, _)| other == row) {
-            Some((_, times)) => *times += delta,
-            None => rows.push((row.to_vec(), delta)),
-        }
-        rows.retain(|(_, times)| *times != 0);
-        if rows.is_empty() {
-            self.rows.remove(&key);
-        }
+        self.rows.add(delta, row);
     }
     /// Returns the rows whose multiplicities differ between the two tables.
     pub fn differing_rows<'a>(&'a self, other: &'a SinkResults) -> BTreeSet<&'a [Value]> {
         if self.rows == other.rows {
             return BTreeSet::new();
         }
-        let rows = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
+        let rows = self.rows().chain(other.rows()).map(|(row, _)| &row[..]);
         rows.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
     }
     /// Returns each row with its multiplicity, not sorted.
     pub fn rows(&self) -> impl Iterator<Item = (&Vec<Value>, i64)> {
-        self.rows.values().flatten().map(|(row, times)| (row, *times))
+        self.rows.rows.iter().map(|row| (&row.values, row.times))
     }
 
     /// Returns the multiplicity of each row.
     pub fn counts(&self) -> BTreeMap<Vec<Value>, i64> {
-        self.rows.values().flatten().cloned().collect()
+        self.rows().map(|(row, times)| (row.clone(), times)).collect()
     }
 
     /// Returns the upsert keys whose last change is a retraction.
@@ -117,8 +154,7 @@ impl SinkResults {
     }
 
     pub fn multiplicity(&self, row: &[Value]) -> i64 {
-        let mut rows = self.rows.get(&fingerprint(row)).into_iter().flatten();
-        rows.find(|(other, _)| other == row).map_or(0, |(_, times)| *times)
+        self.rows.get(row)
     }
 
     pub(crate) fn has_outputs_of(&self, other: &SinkResults) -> bool {
@@ -136,5 +172,33 @@ impl SinkResults {
     fn differing<'a>(&'a self, other: &'a SinkResults) -> impl Iterator<Item = u64> + 'a {
         let differs = |(key, value): &(&u64, &u64)| other.outputs.get(key) != Some(value);
         self.outputs.iter().filter(differs).map(|(key, _)| *key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_table_is_the_sum_of_its_changes_in_any_order(
+            changes in vec((-1..2_i64, 0..12_i64), 0..80),
+        ) {
+            let [mut table, mut reversed]: [SinkResults; 2] = Default::default();
+            let mut sums = BTreeMap::new();
+            for &(delta, n) in &changes {
+                table.apply_change(delta, &[n.into()]);
+                *sums.entry(vec![Value::Int(n)]).or_insert(0) += delta;
+            }
+            sums.retain(|_, times| *times != 0);
+            prop_assert_eq!(table.counts(), sums);
+            changes.iter().rev().for_each(|&(delta, n)| reversed.apply_change(delta, &[n.into()]));
+            prop_assert_eq!(&table, &reversed);
+            reversed.apply_change(1, &[Value::Int(0)]);
+            prop_assert_eq!(table.differing_rows(&reversed).len(), 1);
+        }
     }
 }

@@ -10,7 +10,7 @@ use stormglass_api::log::{InputLog, RecordRange};
 use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, clear_row, fingerprint, prefetch};
+use stormglass_api::value::{Value, clear_row, fingerprint, prefetch, prefetch_values};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
@@ -558,9 +558,13 @@ impl EpochReplay<'_> {
                         }
                         shadow.take_if(|shadow| shadow.is_done());
                         let mut table = table.as_deref_mut().filter(|_| feed.is_keyed);
-                        table.iter_mut().for_each(|table| {
-                            table.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
-                        });
+                        if let Some(table) = &mut table {
+                            // Many lists also push the tuples out of the CPU cache.
+                            table.prefetch_lists(inputs.clone().map(|(_, sent)| {
+                                prefetch_values(sent.values(arena));
+                                sent.hash()
+                            }));
+                        }
                         let task = BoltTask { bolt, table, operator_state };
                         self.execute_tuples(task, shadow.as_deref_mut(), inputs, feed, arena, out)?;
                     }

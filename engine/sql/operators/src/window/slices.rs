@@ -115,7 +115,7 @@ impl SliceAggregate {
             _ => self.move_pivot(end, cx)?,
         }
         let start = start - i64::from(cx.bolt.bug(bugs::OLD_SLICE_MERGED));
-        cx.update_list(&MERGED, |merged| {
+        cx.try_update_list(&MERGED, |merged| {
             merged[0].set(end.into());
             self.merge(merged, window)?;
             while merged.len() > 2 * width && time_of(self.last(merged)) <= Some(start) {
@@ -205,7 +205,7 @@ impl SliceAggregate {
     }
 
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
-        cx.bolt.update(&NEXT_END, &mut |next| *next = end.map_or(Value::Null, Value::Int));
+        cx.bolt.update(&NEXT_END, &mut |next| next.set(end.map_or(Value::Null, Value::Int)));
         if let Some(end) = end {
             cx.set_timer(self.slicing.deadline(end));
         }
@@ -243,7 +243,7 @@ impl StreamOperator for SliceAggregate {
             self.update_merged(slice, input, cx)?;
         }
         let mut is_further_slice = false;
-        cx.update_list(&SLICES, |slices| {
+        cx.try_update_list(&SLICES, |slices| {
             let mut end = self.until(slices, slice).len();
             if time_of(self.last(&slices[..end])) != Some(slice) {
                 is_further_slice = !slices.is_empty();
