@@ -54,17 +54,12 @@ impl<'a> CsvFields<'a> {
     }
 
     /// Returns the next field as it is written, with its quotes.
-    #[inline]
+    #[inline(always)]
     pub fn next_raw(&mut self) -> Option<&'a str> {
-        let (rest, delimiter) = (self.rest?, self.delimiter);
-        let (may_quote, mut is_quoted) = (rest.starts_with('"'), false);
-        let mut bytes = rest.bytes();
-        let field_end = match may_quote {
-            false => bytes.position(|byte| byte == delimiter),
-            true => bytes.position(|byte| {
-                is_quoted ^= byte == b'"';
-                byte == delimiter && !is_quoted
-            }),
+        let rest = self.rest?;
+        let field_end = match rest.as_bytes() {
+            bytes @ [b'"', ..] => find_outside_quotes(bytes, self.delimiter),
+            bytes => find(bytes, self.delimiter),
         };
         self.rest = field_end.map(|at| &rest[at + 1..]);
         Some(field_end.map_or(rest, |at| &rest[..at]))
@@ -74,13 +69,58 @@ impl<'a> CsvFields<'a> {
 impl<'a> Iterator for CsvFields<'a> {
     type Item = Option<Cow<'a, str>>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let raw = self.next_raw()?;
-        Some(match raw.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-            Some(text) if text.contains('"') => Some(text.replace("\"\"", "\"").into()),
-            Some(text) => Some(text.into()),
-            None => (!raw.is_empty()).then_some(raw.into()),
+        Some(match raw.as_bytes() {
+            [] => None,
+            [b'"', .., b'"'] => Some(unescaped(&raw[1..raw.len() - 1])),
+            _ => Some(Cow::Borrowed(raw)),
         })
+    }
+}
+
+/// Searches eight bytes at once. Most fields are too short for `memchr`.
+/// `text_words` is not used, because the SQL reference checks the scanners by this path.
+#[inline(always)]
+fn find(bytes: &[u8], delimiter: u8) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let mut start = 0;
+    while let Some(word) = bytes[start..].first_chunk() {
+        let word = u64::from_le_bytes(*word) ^ (ONES * u64::from(delimiter));
+        // The lowest mark is in the first byte that is zero.
+        match word.wrapping_sub(ONES) & !word & (ONES << 7) {
+            0 => start += 8,
+            marks => return Some(start + marks.trailing_zeros() as usize / 8),
+        }
+    }
+    Some(start + bytes[start..].iter().position(|byte| *byte == delimiter)?)
+}
+
+fn find_outside_quotes(bytes: &[u8], delimiter: u8) -> Option<usize> {
+    let mut is_quoted = false;
+    bytes.iter().position(|byte| {
+        is_quoted ^= *byte == b'"';
+        *byte == delimiter && !is_quoted
+    })
+}
+
+fn unescaped(text: &str) -> Cow<'_, str> {
+    if text.contains('"') { text.replace("\"\"", "\"").into() } else { text.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn fields_without_quotes_end_at_each_delimiter(text in r"[-+,0-3¬\x00]{0,40}") {
+            let expected =
+                text.split(',').map(|field| (!field.is_empty()).then_some(Cow::from(field)));
+            assert_eq!(Vec::from_iter(CsvFields::new(&text)), Vec::from_iter(expected));
+        }
     }
 }

@@ -131,6 +131,10 @@ impl CsvFormat {
         (is_quoted && self.ends_field(text, end + 1)).then_some(end)
     }
 
+    fn is_comment(&self, line: &[u8]) -> bool {
+        self.allows_comments && line.trim_ascii_start().starts_with(b"#")
+    }
+
     /// Whether fields are quoted as in RFC 4180.
     fn is_standard(&self) -> bool {
         self.quote == Some('"') && self.escape.is_none()
@@ -253,10 +257,18 @@ impl RowFormat for CsvFormat {
         rows: &mut DecodedRows,
     ) -> Outcome {
         let Some(value) = value else { return Ok(()) };
-        if self.allows_comments && value.trim_ascii_start().starts_with(b"#") {
+        match utf8(value) {
+            Ok(text) => self.decode_text(columns, text, rows),
+            Err(_) if self.ignore_parse_errors || self.is_comment(value) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn decode_text(&self, columns: &[FormatColumn], text: &str, rows: &mut DecodedRows) -> Outcome {
+        if self.is_comment(text.as_bytes()) {
             return Ok(());
         }
-        match utf8(value).and_then(|line| self.parse_row(columns, line)) {
+        match self.parse_row(columns, text) {
             Ok(row) => rows.push((RowKind::Insert, row)),
             Err(_) if self.ignore_parse_errors => {}
             Err(error) => return Err(error),
@@ -265,8 +277,7 @@ impl RowFormat for CsvFormat {
     }
 
     fn continues(&self, text: &str) -> bool {
-        let is_comment = self.allows_comments && text.trim_ascii_start().starts_with('#');
-        !is_comment && self.split(text).is_err()
+        !self.is_comment(text.as_bytes()) && self.split(text).is_err()
     }
 
     fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {

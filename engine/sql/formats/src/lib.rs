@@ -78,6 +78,14 @@ pub trait RowFormat: Debug + Send + Sync {
         rows: &mut DecodedRows,
     ) -> Outcome;
 
+    /// As [`RowFormat::decode`], for a value that is known to be UTF-8.
+    ///
+    /// # Errors
+    /// As [`RowFormat::decode`].
+    fn decode_text(&self, columns: &[FormatColumn], text: &str, rows: &mut DecodedRows) -> Outcome {
+        self.decode(columns, Some(text.as_bytes()), rows)
+    }
+
     /// A shortcut for records in the usual form: appends the values of the one insert that
     /// [`RowFormat::decode`] would return. With `None`, the caller drops them and calls `decode`.
     fn scan(&self, _columns: &[FormatColumn], _text: &str, _values: &mut Vec<Value>) -> Option<()> {

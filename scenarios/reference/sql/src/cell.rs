@@ -377,8 +377,12 @@ impl PartialOrd for Cell {
 }
 
 impl PartialEq for Cell {
+    #[inline]
     fn eq(&self, other: &Cell) -> bool {
-        self.cmp(other).is_eq()
+        match (self, other) {
+            (Cell::Exact(a), Cell::Exact(b)) => a == b,
+            _ => self.cmp(other).is_eq(),
+        }
     }
 }
 

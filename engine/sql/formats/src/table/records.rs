@@ -145,7 +145,10 @@ impl Table {
             }
             value = Some(fields.rest().as_bytes());
         }
-        self.format.decode(&self.stored, value, rows)?;
+        match value == Some(record.text.as_bytes()) {
+            true => self.format.decode_text(&self.stored, &record.text, rows)?,
+            false => self.format.decode(&self.stored, value, rows)?,
+        }
         for (kind, row) in rows.iter_mut() {
             if self.has_kind_column() {
                 let name = row.remove(0);

@@ -69,10 +69,10 @@ struct Search<'a> {
 
 impl<'a> Assignment<'a> {
     pub(super) fn new(lines: &'a [Line], found: FoundRows<'a>, mut free: Vec<i64>) -> Self {
-        let (exact, open): (Vec<_>, Vec<_>) = lines.iter().partition(|line| line.is_exact());
+        let (exact, open): (Vec<&Line>, Vec<_>) = lines.iter().partition(|line| line.is_exact());
         let mut missing = Vec::new();
-        for line in exact {
-            match found.position(&line.cells).filter(|row| free[*row] > 0) {
+        for (row, line) in found.positions(&exact).into_iter().zip(exact) {
+            match row.filter(|row| free[*row] > 0) {
                 Some(row) => free[row] -= 1,
                 None => missing.push(line),
             }

@@ -5,17 +5,18 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use hashbrown::HashTable;
-use stormglass_api::value::Value;
+use stormglass_api::value::{Value, prefetch_object, prefetch_values};
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::cell::{Cell, Pick, Possible, hash_values};
+use crate::line::{LOOK_AHEAD, Line};
 
 pub(super) struct FoundRows<'a> {
     /// Distinct. Their order decides which of them an open line gets.
     rows: &'a [&'a Vec<Value>],
-    /// Their indexes.
-    by_hash: HashTable<usize>,
+    /// Each with its index.
+    by_hash: HashTable<(&'a [Value], usize)>,
     types: &'a [SqlType],
     /// For each list of columns that was searched: the rows in the order of these columns.
     orders: BTreeMap<Vec<usize>, Rc<[usize]>>,
@@ -47,18 +48,30 @@ fn unformatted(value: &Value, ty: SqlType) -> Option<Value> {
 
 impl<'a> FoundRows<'a> {
     pub(super) fn new(rows: &'a [&'a Vec<Value>], types: &'a [SqlType]) -> Self {
-        let hash = |at: &usize| hash_values(rows[*at].iter());
+        let hash = |(row, _): &(&[Value], usize)| hash_values(row.iter());
         let mut by_hash = HashTable::with_capacity(rows.len());
-        for at in 0..rows.len() {
-            by_hash.insert_unique(hash(&at), at, hash);
+        for (at, row) in rows.iter().enumerate() {
+            rows.get(at + 2 * LOOK_AHEAD).inspect(|later| prefetch_object(**later));
+            rows.get(at + LOOK_AHEAD).inspect(|later| prefetch_values(later));
+            let entry = (row.as_slice(), at);
+            by_hash.insert_unique(hash(&entry), entry, hash);
         }
         FoundRows { rows, by_hash, types, orders: BTreeMap::new() }
     }
 
-    /// Returns the row that equals cells that are all exact.
-    pub(super) fn position(&self, cells: &[Cell]) -> Option<usize> {
-        let values = || cells.iter().filter_map(Cell::exact);
-        self.by_hash.find(hash_values(values()), |at| self.rows[*at].iter().eq(values())).copied()
+    /// Returns the row that equals each of these exact lines.
+    pub(super) fn positions(&self, lines: &[&Line]) -> Vec<Option<usize>> {
+        let values = |at: usize| lines[at].cells.iter().filter_map(Cell::exact);
+        let hashes = Vec::from_iter((0..lines.len()).map(|at| hash_values(values(at))));
+        let position = |at: usize| {
+            if let Some(later) = hashes.get(at + LOOK_AHEAD) {
+                lines[at + LOOK_AHEAD].prefetch_cells();
+                self.by_hash.iter_hash(*later).for_each(|(row, _)| prefetch_values(row));
+            }
+            let (_, index) = self.by_hash.find(hashes[at], |(row, _)| row.iter().eq(values(at)))?;
+            Some(*index)
+        };
+        (0..lines.len()).map(position).collect()
     }
 
     pub(super) fn has(&mut self, cells: &[Cell]) -> bool {

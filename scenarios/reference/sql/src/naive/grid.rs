@@ -7,7 +7,7 @@ use stormglass_sql_syntax::Ident;
 
 use super::formula::{Formula, all_hold, eval_all};
 use crate::cell::{Cell, NULL};
-use crate::line::{Line, Truth};
+use crate::line::{LOOK_AHEAD, Line, Truth};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Grid {
@@ -100,7 +100,10 @@ impl Grid {
     }
 
     pub(super) fn project(&mut self, formulas: &[Formula], scope: Scope) {
-        self.lines.iter_mut().for_each(|line| line.cells = eval_all(formulas, &line.cells));
+        for at in 0..self.lines.len() {
+            self.lines.get(at + LOOK_AHEAD).inspect(|later| later.prefetch_cells());
+            self.lines[at].cells = eval_all(formulas, &self.lines[at].cells);
+        }
         self.scope = scope;
     }
 

@@ -1,12 +1,12 @@
 //! Groups lines by keys that can be open.
 
 use hashbrown::HashTable;
-use stormglass_api::value::{prefetch, prefetch_values};
+use stormglass_api::value::prefetch_object;
 use stormglass_sql_functions::types::SqlType;
 
 use super::order::SortColumn;
 use crate::cell::{Cell, Origin, combinations, hash_values};
-use crate::line::Line;
+use crate::line::{LOOK_AHEAD, Line};
 
 /// Lines that share no key with those of other parts.
 pub(super) struct Part {
@@ -37,28 +37,36 @@ pub(super) fn by_equal_cells(
         let cells = &lines[number as usize].cells;
         columns.iter().map(move |at| &cells[*at])
     };
-    let hash = |number: u32| hash_values(key(number).filter_map(Cell::exact));
-    let (mut exact, mut groups) = (HashTable::<Vec<u32>>::new(), Vec::new());
-    for number in 0..lines.len() as u32 {
-        if key(number).any(|cell| cell.exact().is_none()) {
+    let hash = |cells: &[Cell]| hash_values(columns.iter().filter_map(|at| cells[*at].exact()));
+    // Each group with an exact key has the cells of its first line.
+    let (mut exact, mut groups) = (HashTable::<(&[Cell], Vec<u32>)>::new(), Vec::new());
+    for (Line { cells, .. }, number) in lines.iter().zip(0_u32..) {
+        lines.get(number as usize + LOOK_AHEAD).inspect(|later| later.prefetch_cells());
+        if columns.iter().any(|at| cells[*at].exact().is_none()) {
             groups.push(vec![number]);
             continue;
         }
-        let has_key = |group: &Vec<u32>| key(group[0]).eq(key(number));
-        let entry = exact.entry(hash(number), has_key, |group| hash(group[0]));
-        entry.or_insert_with(Vec::new).get_mut().push(number);
+        let has_key = |first: &[Cell]| columns.iter().all(|at| first[*at] == cells[*at]);
+        let entry = exact.entry(hash(cells), |(first, _)| has_key(first), |(first, _)| hash(first));
+        let (_, group) = entry.or_insert_with(|| (&cells[..], Vec::new())).into_mut();
+        group.push(number);
     }
-    groups.extend(exact);
+    groups.extend(exact.into_iter().map(|(_, group)| group));
     groups.sort_by(|a, b| key(a[0]).cmp(key(b[0])));
     // Open cells have no hash, so their lines meet only here.
     groups.dedup_by(|later, first| {
         key(later[0]).eq(key(first[0])).then(|| first.append(later)).is_some()
     });
+    let (order, mut end) = (groups.concat(), 0);
     groups.into_iter().map(move |group| {
-        // The lines of a group lie far apart, and so do their cells.
-        group.iter().for_each(|at| prefetch(&raw const lines[*at as usize]));
-        let members = group.iter().map(|at| std::mem::take(&mut lines[*at as usize]));
-        members.inspect(|line| prefetch_values(&line.cells)).collect()
+        end += group.len();
+        Vec::from_iter((end - group.len()..end).map(|at| {
+            // The lines of a group lie far apart, and so do their cells.
+            let later = |distance: usize| Some(&lines[*order.get(at + distance)? as usize]);
+            later(2 * LOOK_AHEAD).inspect(|line| prefetch_object(*line));
+            later(LOOK_AHEAD).inspect(|line| line.prefetch_cells());
+            std::mem::take(&mut lines[order[at] as usize])
+        }))
     })
 }
 

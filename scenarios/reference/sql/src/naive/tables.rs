@@ -50,6 +50,7 @@ struct Overrides {
 
 impl Overrides {
     /// Turns a row into cells, in its own memory.
+    #[inline(always)]
     fn cells(&self, mut row: Vec<Value>) -> Vec<Cell> {
         row.truncate(self.width);
         row.shrink_to_fit();
@@ -251,6 +252,7 @@ impl<'a> TableReader<'a> {
         Line { cells: self.overrides.cells(self.changes[at].row.clone()), ..self.without_cells(at) }
     }
 
+    #[inline(always)]
     fn without_cells(&self, at: usize) -> Line {
         // The mechanisms of a scenario need not keep the order of a partition.
         let keeps_order = self.table.description.connector != TableConnector::Scenario;

@@ -1,6 +1,6 @@
 //! `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use stormglass_api::value::Value;
@@ -135,7 +135,7 @@ impl FixedWindows {
         let time_of = |line: &Line| self.local_time(line).expect("the time is exact");
         lines.sort_by_cached_key(time_of);
         let times = Vec::from_iter(lines.iter().map(time_of));
-        let mut windows = BTreeSet::new();
+        let mut windows = Vec::<[i64; 2]>::new();
         // The times before this one have no further window.
         let mut next_step = i64::MIN;
         for time in &times {
@@ -145,7 +145,9 @@ impl FixedWindows {
             let unit = if self.is_cumulative { self.size } else { self.step };
             next_step = (time - (time - self.offset).rem_euclid(unit)).saturating_add(unit);
             // An earlier line in one of these windows is in the remaining ones, too.
-            self.around(*time).find(|window| !windows.insert(*window));
+            let (known, latest) = (windows.len(), windows.last().copied());
+            windows.extend(self.around(*time).take_while(|window| Some(*window) > latest));
+            windows[known..].reverse();
         }
         let index = |bound: i64| times.partition_point(|time| *time < bound);
         windows
