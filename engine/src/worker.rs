@@ -862,6 +862,7 @@ impl Worker {
             cx,
             observations: &mut region.observations,
             has_mixed_observations: false,
+            counted_steps: None,
             user_task: None,
             links: &mut region.links,
             cluster: &self.cluster,

@@ -567,9 +567,9 @@ impl Watcher<Node> for RunObserver {
         }
         if self.submitted_observer(at.node).is_none()
             && let Some(trace) = &mut self.trace
-            && let Some(step) = detail.downcast_ref()
+            && let Some(steps) = detail.downcast_ref()
         {
-            return trace.on_counted_step(at, step);
+            return trace.on_counted_steps(at, steps);
         }
         if let Some(&Detail::Panicked { task }) = detail.downcast_ref() {
             self.panicked_task = Some(task);

@@ -22,13 +22,15 @@ use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
-use stormglass_api::topology::{Component, Topology};
+use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::detail::Detail;
-use stormglass_cluster::observation::step::{CountedStep, HeldUse, StepKind, TaskStep, copy_state};
+use stormglass_cluster::observation::step::{
+    CountedSteps, HeldUse, StepKind, TaskStep, copy_state,
+};
 use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};
@@ -70,6 +72,8 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     /// the answer to its look-up, if the bolt declares any.
     pub(crate) foreign_rows: &'a [Option<Arc<[Value]>>],
     pub(crate) is_traced: bool,
+    /// Whether the trace needed values at the last step. It never needs them again otherwise.
+    traces_values: bool,
     /// The current step of a traced run.
     step: Option<Box<TaskStep>>,
     /// In a traced run: the number of tuples emitted so far.
@@ -144,6 +148,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let time = component.timing.source.map(|source| (source.stream, source.field));
         let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
+        // They can be those of another task.
+        env.flush_counted_steps();
         let is_traced = env.cx.is_traced();
         let is_plain = component.default_stream == Some(StreamId(0)) && !is_traced;
         Emitter {
@@ -166,6 +172,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             partition_state: None,
             foreign_rows: &[],
             is_traced,
+            traces_values: is_traced,
             step: None,
             emitted: 0,
             sender: task,
@@ -210,7 +217,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        if self.env.cx.traces_values() {
+        self.traces_values = self.traces_values && self.env.cx.traces_values();
+        if self.traces_values {
             let (kind, key) = describe();
             let key = key.filter(|_| self.state().is_some());
             let before = self.copy_state(key.as_deref());
@@ -224,16 +232,22 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             step.is_held = self.input.number > 0 && self.is_unacked() && !step.is_failed;
             self.env.cx.detail(&*step);
         } else {
-            let step = CountedStep {
-                task: self.task,
-                generation: self.env.generation,
-                input: (self.input.root, self.input.parent),
-                is_tuple: self.input.number > 0,
-                emitted: self.emitted - emitted_before,
-            };
-            self.env.cx.detail(&step);
+            self.count_step(self.emitted - emitted_before);
         }
         result
+    }
+
+    #[inline]
+    fn count_step(&mut self, emitted: u64) {
+        let (task, is_read) = (self.task, matches!(self.component.kind, ComponentKind::Spout(_)));
+        let none = CountedSteps { task, received: 0, emitted: 0, filtered: None };
+        let steps = self.env.counted_steps.get_or_insert(none);
+        steps.received += u64::from(is_read || self.input.number > 0);
+        steps.emitted += emitted;
+        if is_read && emitted == 0 {
+            steps.filtered = Some((self.env.generation, (self.input.root, self.input.parent)));
+            self.env.flush_counted_steps();
+        }
     }
 
     /// Reports a step without user code.

@@ -14,6 +14,7 @@ use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::snapshot::in_flight::InFlight;
 use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::step::CountedSteps;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::probes::Site;
 use stormglass_cluster::services::link::Link;
@@ -70,6 +71,8 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) observations: &'a mut Vec<Observation>,
     /// Whether the buffer contains observations other than `Executed`.
     pub(crate) has_mixed_observations: bool,
+    /// Steps of a traced run that are reported before the buffered observations.
+    pub(crate) counted_steps: Option<CountedSteps>,
     /// Task whose user code is running.
     pub(crate) user_task: Option<TaskId>,
     pub(crate) links: &'a mut Links,
@@ -140,7 +143,16 @@ impl<'a, 'b> Env<'a, 'b> {
     }
 
     #[inline]
+    pub(crate) fn flush_counted_steps(&mut self) {
+        if let Some(steps) = &self.counted_steps {
+            self.cx.detail(steps);
+            self.counted_steps = None;
+        }
+    }
+
+    #[inline]
     pub(crate) fn flush_observations(&mut self) {
+        self.flush_counted_steps();
         if !self.observations.is_empty() {
             self.report_buffered();
         }

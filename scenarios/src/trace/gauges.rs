@@ -52,15 +52,19 @@ impl GaugeSampler {
         GaugeSampler { totals, sent, interval: Span::nanos(1), called_at: Instant::ZERO, samples }
     }
 
-    pub(super) fn count(&mut self, component: ComponentId, has_input: bool, emitted: u64) {
+    pub(super) fn count(&mut self, component: ComponentId, received: u64, emitted: u64) {
         let total = &mut self.totals[usize::from(component.0)];
-        total.received += u64::from(has_input);
+        total.received += received;
         total.emitted += emitted;
     }
 
     pub(super) fn on_step(&mut self, topology: &Topology, step: &TaskStep) {
         let has_input = matches!(step.kind, StepKind::Read | StepKind::Tuple { .. });
-        self.count(topology.component_of(step.task).id, has_input, step.emitted.len() as u64);
+        self.count(
+            topology.component_of(step.task).id,
+            has_input.into(),
+            step.emitted.len() as u64,
+        );
         if let StepKind::Mark(mark) = &step.kind {
             let sent = &mut self.sent[usize::from(step.task.0)];
             *sent = mark.as_int().map(|time| (step.generation, time)).max(*sent);

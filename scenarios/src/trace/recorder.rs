@@ -16,7 +16,7 @@ use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
-use stormglass_cluster::observation::step::{CountedStep, StepKind, TaskStep, tuple_step};
+use stormglass_cluster::observation::step::{CountedSteps, StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -165,12 +165,11 @@ impl TraceRecorder {
         }
     }
 
-    pub(crate) fn on_counted_step(&mut self, at: Stamp, step: &CountedStep) {
-        let component = self.trace.topology.component_of(step.task);
-        let is_read = matches!(component.kind, ComponentKind::Spout(_));
-        self.gauges.count(component.id, is_read || step.is_tuple, step.emitted);
-        if is_read && step.emitted == 0 {
-            let read = TaskStep::new(step.task, step.generation, step.input, StepKind::Read);
+    pub(crate) fn on_counted_steps(&mut self, at: Stamp, steps: &CountedSteps) {
+        let component = self.trace.topology.component_of(steps.task);
+        self.gauges.count(component.id, steps.received, steps.emitted);
+        if let Some((generation, input)) = steps.filtered {
+            let read = TaskStep::new(steps.task, generation, input, StepKind::Read);
             self.keep_filtered(at, read);
         }
     }
@@ -338,7 +337,7 @@ impl TraceRecorder {
         for (head, values) in data.batch.iter() {
             let Some(input) = sink.input(from.id, head.stream) else { continue };
             if !self.needs_values() {
-                self.gauges.count(sink.id, true, 0);
+                self.gauges.count(sink.id, 1, 0);
                 continue;
             }
             let (kind, key) =

@@ -87,15 +87,15 @@ pub struct TaskStep {
     pub held: Vec<(Root, HeldUse)>,
 }
 
-/// Replaces a step with user code once the trace needs no more values.
+/// Replaces consecutive steps with user code once the trace needs no more values.
 #[derive(Clone, Copy, Debug)]
-pub struct CountedStep {
+pub struct CountedSteps {
     pub task: TaskId,
-    pub generation: Generation,
-    pub input: (Root, Child),
-    /// False for a timer, and for the record of a source.
-    pub is_tuple: bool,
+    /// Number of records or tuples.
+    pub received: u64,
     pub emitted: u64,
+    /// Generation and input of the last step, if it is a read that has emitted nothing.
+    pub filtered: Option<(Generation, (Root, Child))>,
 }
 
 /// An act on a tuple that a bolt has held.
