@@ -16,7 +16,9 @@ use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
-use stormglass_cluster::observation::step::{CountedSteps, StepKind, TaskStep, tuple_step};
+use stormglass_cluster::observation::step::{
+    CountedSteps, SnapshotScope, StepKind, TaskStep, tuple_step,
+};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -37,6 +39,20 @@ type TupleId = (TaskId, Root, u64);
 
 fn hash_of((task, root, values): TupleId) -> u64 {
     values ^ fingerprint(&[Value::Int(task.0.into()), Value::Int(root.0 as i64)])
+}
+
+/// A set of records, with one word of bits for 64 consecutive ones.
+#[derive(Clone, Debug, Default)]
+struct RootSet(BTreeMap<u64, u64>);
+
+impl RootSet {
+    fn insert(&mut self, root: Root) {
+        *self.0.entry(root.0 / 64).or_default() |= 1 << (root.0 % 64);
+    }
+
+    fn contains(&self, root: Root) -> bool {
+        self.0.get(&(root.0 / 64)).is_some_and(|bits| bits >> (root.0 % 64) & 1 == 1)
+    }
 }
 
 /// The steps of a task that have emitted equal tuples. Each subscriber gets them in order.
@@ -80,12 +96,13 @@ pub(crate) struct TraceRecorder {
     /// that are in focus.
     watched: BTreeMap<(ComponentId, Vec<Value>), (usize, i64)>,
     /// The records of the steps that are kept.
-    roots: BTreeSet<Root>,
+    roots: RootSet,
     /// Number of reads without a tuple that were kept after the trace became full.
     filtered: usize,
     /// Whether several spouts read one partition, so that one read does not show a dropped record.
     shares_partitions: bool,
     has_late_steps: bool,
+    has_restores: bool,
     pub(crate) gauges: GaugeSampler,
 }
 
@@ -99,6 +116,8 @@ impl TraceRecorder {
     ) -> Self {
         let readers =
             |partition| topology.spouts().filter(|it| it.partitions.contains(&partition)).count();
+        let mut roots = RootSet::default();
+        focus.records.iter().for_each(|root| roots.insert(*root));
         let (entries, full_at, values, divergence, tables, gauges) = Default::default();
         TraceRecorder {
             trace: Trace {
@@ -124,12 +143,13 @@ impl TraceRecorder {
             filtered: 0,
             shares_partitions: topology.spouts().any(|spout| readers(spout.partitions.start) > 1),
             has_late_steps: false,
+            has_restores: false,
             emitters: HashTable::new(),
             key_indices: HashTable::new(),
             buffer: Vec::new(),
             watched: BTreeMap::new(),
             recent: BTreeMap::new(),
-            roots: focus.records.clone(),
+            roots,
             focus,
             gauges: GaugeSampler::new(topology),
         }
@@ -189,6 +209,8 @@ impl TraceRecorder {
     pub(crate) fn on_step(&mut self, at: Stamp, step: &TaskStep) {
         self.gauges.on_step(&self.trace.topology, step);
         self.has_late_steps |= step.late.is_some();
+        self.has_restores |=
+            matches!(step.kind, StepKind::Snapshot { scope: SnapshotScope::Restored, .. });
         let parent = match &step.kind {
             StepKind::Tuple { from, values, .. } => {
                 let tuple = self.tuple(*from, step, values);
@@ -212,9 +234,7 @@ impl TraceRecorder {
             return;
         }
         let parent = parent.map(|(index, _)| index);
-        let known = parent.and_then(|index| self.trace.traced(index)).map(|parent| parent.root);
-        self.roots
-            .extend(step.held_roots().chain([step.root()]).filter(|root| Some(*root) != known));
+        step.held_roots().chain([step.root()]).for_each(|root| self.roots.insert(root));
         for (_, values) in &step.emitted {
             let tuple = self.tuple(step.task, step, values);
             let entry =
@@ -379,7 +399,7 @@ impl TraceRecorder {
                 None => false,
                 _ if self.trace.full_at.is_none() => true,
                 Some(Concern::Record(root) | Concern::Output(_, root, _)) => {
-                    self.roots.contains(&root)
+                    self.roots.contains(root)
                 }
                 Some(Concern::Key(key)) => {
                     !self.focus.is_empty() && self.trace.values.contains_key(&key)
@@ -397,8 +417,9 @@ impl TraceRecorder {
     pub(crate) fn finish(&self, expected: &Expectations) -> Trace {
         let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
         let steps = self.trace.traced_steps().take_while(|(index, _)| *index < self.whole_entries);
-        // Without steps of the oracle, only snapshots can differ: from each other.
-        let steps = steps.filter(|(_, step)| {
+        // Without steps of the oracle, only a restored snapshot can differ: from the saved one.
+        let is_compared = !expected.steps.is_empty() || self.has_restores;
+        let steps = steps.take_while(|_| is_compared).filter(|(_, step)| {
             !expected.steps.is_empty() || step.outline == StepOutline::Snapshot
         });
         let steps = Vec::from_iter(steps.map(|(index, step)| (index, step.get())));
@@ -433,5 +454,21 @@ fn add_values(known: &mut BTreeMap<u64, Vec<Value>>, values: &[Value]) {
             [fingerprint(values), hash::fingerprint(&bytes)]
                 .map(|fingerprint| (fingerprint, values.to_vec())),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_root_set_has_the_inserted_records(
+            inserted in proptest::collection::vec(0..200_u64, 0..40),
+        ) {
+            let mut set = RootSet::default();
+            inserted.iter().for_each(|root| set.insert(Root(*root)));
+            assert!((0..300).all(|root| set.contains(Root(root)) == inserted.contains(&root)));
+        }
     }
 }

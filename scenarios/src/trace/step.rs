@@ -17,8 +17,8 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOutline {
     Read,
-    /// A tuple that names its timers, with the time of the first.
-    Feeder(i64),
+    /// A tuple that names its timers, with the times of the first and the last.
+    Feeder(i64, i64),
     Timer(TimeDomain, i64),
     /// A task sends this watermark.
     Watermark(i64),
@@ -71,7 +71,7 @@ impl TracedStep {
             (StepKind::Mark(mark), _) => {
                 mark.as_int().map_or(StepOutline::Other, StepOutline::Watermark)
             }
-            (_, Some(times)) => StepOutline::Feeder(*times.start()),
+            (_, Some(times)) => StepOutline::Feeder(*times.start(), *times.end()),
             (_, None) => StepOutline::Other,
         };
         TracedStep {

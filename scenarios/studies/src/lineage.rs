@@ -369,8 +369,7 @@ impl<'a> Lineage<'a> {
         let mut open = BinaryHeap::from_iter(results.iter().map(|at| (true, *at)));
         while let Some((is_result, start)) = open.pop() {
             let path = Vec::from_iter(self.path_to(start));
-            let first = path.last().and_then(|at| self.trace.step(*at));
-            let record = first.filter(|step| step.kind == StepKind::Read).map(TaskStep::root);
+            let record = path.last().and_then(|at| self.reading(*at)).map(|step| step.root);
             let is_known = record.is_some_and(|root| records.contains(&root));
             if !is_known && (records.len() >= max_records || visited.len() >= MAX_VISITS) {
                 return (visited, true);

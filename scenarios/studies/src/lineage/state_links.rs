@@ -32,8 +32,9 @@ pub(super) struct KeyHistory {
 struct StepsByTime {
     /// Time and step of each event-time timer that had an effect.
     timers: BTreeSet<(i64, usize)>,
-    /// For each tuple that names its timers: the time of the first timer, and the step.
-    feeders: BTreeSet<(i64, usize)>,
+    /// For each tuple that names its timers: the time of the first timer, the step, and the time
+    /// of the last timer. Sorted.
+    feeders: Vec<(i64, usize, i64)>,
 }
 
 /// Whether a cell of `state` has a value. For a step with a key, only keyed cells count.
@@ -83,7 +84,7 @@ impl KeyHistory {
             for (index, step) in self.steps.iter().filter_map(|at| Some((*at, trace.traced(*at)?)))
             {
                 match step.outline {
-                    StepOutline::Feeder(first) => feeders.push((first, index)),
+                    StepOutline::Feeder(first, last) => feeders.push((first, index, last)),
                     StepOutline::Timer(TimeDomain::Event, at)
                         if step.emits || step.changes_state =>
                     {
@@ -92,10 +93,8 @@ impl KeyHistory {
                     _ => {}
                 }
             }
-            StepsByTime {
-                timers: BTreeSet::from_iter(timers),
-                feeders: BTreeSet::from_iter(feeders),
-            }
+            feeders.sort();
+            StepsByTime { timers: BTreeSet::from_iter(timers), feeders }
         })
     }
 
@@ -206,11 +205,11 @@ impl KeyHistory {
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
         let StepsByTime { timers, feeders } = self.times(trace);
         let previous_timer = timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
-        let feeds_timer = |(first, at): &&(i64, usize)| {
-            let last = trace.step(*at).and_then(|step| Some(*step.feeds.as_ref()?.end()));
-            if last == Some(END) { Some(*first) > previous_timer } else { last >= Some(time) }
+        let feeds_timer = |(first, _, last): &&(i64, usize, i64)| {
+            if *last == END { Some(*first) > previous_timer } else { *last >= time }
         };
-        let earlier = feeders.range(..=(time, usize::MAX)).rev().filter(|(_, at)| *at < index);
-        earlier.take_while(feeds_timer).take(limit).map(|(_, at)| *at).collect()
+        let started = &feeders[..feeders.partition_point(|(first, ..)| *first <= time)];
+        let earlier = started.iter().rev().filter(|(_, at, _)| *at < index);
+        earlier.take_while(feeds_timer).take(limit).map(|(_, at, _)| *at).collect()
     }
 }

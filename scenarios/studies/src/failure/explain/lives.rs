@@ -571,8 +571,8 @@ impl<'a> LifeFinder<'a> {
             .iter()
             .filter_map(|root| Some((trace.record(*root)?.arrival, LifeEvent::Arrived(*root))));
         let timed = |index: usize| (trace.entries[index].at, LifeEvent::Entry(index));
-        let mut events = BTreeSet::from_iter(arrivals.chain(entries.iter().copied().map(timed)));
-        let Some((&(from, _), &(until, _))) = events.first().zip(events.last()) else {
+        let mut events = Vec::from_iter(arrivals.chain(entries.iter().copied().map(timed)));
+        let Some((&(from, _), &(until, _))) = events.iter().min().zip(events.iter().max()) else {
             return Lives::default();
         };
         // A tuple or a state that a failure has lost has no later event.
@@ -590,7 +590,9 @@ impl<'a> LifeFinder<'a> {
         let operations = self.outcome.plan.operations.iter().enumerate();
         let requests = operations.map(|(index, planned)| (planned.at, LifeEvent::Operation(index)));
         events.extend(requests.filter(|(at, _)| span.contains(at)));
-        Lives { records, has_more, is_guess: false, events: events.into_iter().collect() }
+        events.sort();
+        events.dedup();
+        Lives { records, has_more, is_guess: false, events }
     }
 
     /// Returns the observations within `span`, such as restarts, that can have affected `entries`.
