@@ -339,8 +339,13 @@ impl Run {
         let now = self.now();
         if self.baseline_at.take_if(|at| *at <= now).is_some() {
             let trace = self.observer_mut().trace.take();
+            // The branch needs the rows only for a hand-over.
+            let needs_rows = self.first.cluster.setup.upgrade.is_some();
+            let rows = self.observer_mut().rows.take();
             let mut fault_free = self.clone();
-            self.observer_mut().trace = trace;
+            fault_free.observer_mut().rows = rows.as_ref().filter(|_| needs_rows).cloned();
+            let observer = self.observer_mut();
+            (observer.trace, observer.rows) = (trace, rows);
             fault_free.first.faults.cancel_from(now);
             Arc::make_mut(&mut fault_free.first.cluster.setup).fail_fast = false;
             baseline::keep_only_timing(&mut fault_free.first);

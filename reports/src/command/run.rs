@@ -171,6 +171,8 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     let mut result = command_result(&report, args.json);
     args.outputs.finish(&report, outputs, &mut result);
     result.record_write_error(saved_case.map(|_| ()));
+    // The process ends next, which frees many small values faster. They own nothing but memory.
+    std::mem::forget((outcome.rows, outcome.trace.map(|trace| Arc::clone(&trace.entries))));
     Ok(result)
 }
 

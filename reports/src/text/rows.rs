@@ -77,7 +77,7 @@ pub(crate) fn brief(report: &Report<'_>, lines: usize) -> String {
     })
 }
 
-/// The final table of a sink, or its first rows if the run has kept only those.
+/// The start of the final table of a sink, or its first rows if the run has kept only those.
 struct SinkSample<'a> {
     /// The size and the name of the sink.
     title: String,
@@ -89,22 +89,23 @@ impl<'a> SinkSample<'a> {
     fn new(report: &Report<'_>, sink: &'a SinkRows) -> Self {
         let name = report.names().title(&sink.sink);
         let published = report.outcome.published.get(&sink.sink).copied();
-        // Outside SQL the report is the same whether or not an export needs all rows.
-        let limit = if report.names().topology.is_sql() { usize::MAX } else { FIRST_ROWS };
-        let kept = SinkRows {
-            sink: sink.sink.clone(),
-            fields: sink.fields.clone(),
-            changes: sink.changes.iter().take(limit).cloned().collect(),
+        let first = SinkRows {
+            changes: sink.changes.iter().take(FIRST_ROWS).cloned().collect(),
             ..SinkRows::default()
         };
+        // Outside SQL the report is the same whether or not an export needs all rows.
+        let kept = if report.names().topology.is_sql() { sink } else { &first };
         let is_cut = kept.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
         let mut rows = kept.table();
+        let size = rows.len();
         // Nulls sort first, and show little.
-        if rows.len() > FIRST_ROWS {
-            rows.sort_by_key(|row| row.values.contains(&Value::Null));
+        if size > FIRST_ROWS {
+            let has_null = |row: &&PublishedRow| row.values.contains(&Value::Null);
+            let full = rows.iter().filter(|row| !has_null(row));
+            rows = full.chain(rows.iter().filter(has_null)).take(FIRST_ROWS).cloned().collect();
         }
         let title = match (is_cut, published) {
-            (false, _) => format!("{} of {name}", plural(rows.len() as u64, "row")),
+            (false, _) => format!("{} of {name}", plural(size as u64, "row")),
             (true, Some(outputs)) => format!("{} of {name}", plural(outputs, "output")),
             (true, None) => format!("outputs of {name}"),
         };

@@ -379,7 +379,8 @@ impl Table {
 
     pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
         if !matches!(sizes, RowSizes::Key(_)) {
-            let (mut weights, mut cells) = (core::mem::take(&mut self.weights), Vec::new());
+            let mut weights = core::mem::take(&mut self.weights);
+            let mut cells = Vec::with_capacity(self.len());
             self.unweighed_cells().for_each(|cell| cells.push(cell));
             weights.update(sizes, self.len() * self.cells, &cells);
             self.weights = weights;

@@ -12,34 +12,49 @@ pub(super) type OutputId = (u64, Root, Child);
 pub(super) struct ExecutedOutputs<T> {
     /// In the order of execution, which is mostly that of publication. The tables have indices.
     outputs: Vec<(OutputId, T)>,
-    by_id: HashTable<usize>,
+    /// Has the hash of each id, too, so that it grows without reading the outputs.
+    by_id: HashTable<(u32, u32)>,
+    /// Index of the output that is likely to be published next.
+    next: usize,
     /// The lowest id of each fingerprint, among the first `searched` outputs. Few runs need it.
     by_fingerprint: HashTable<usize>,
     searched: usize,
 }
 
-fn hash((print, root, child): OutputId) -> u64 {
-    print ^ fingerprint(&[Value::Int(root.0 as i64), Value::Int(child.0.into())])
+fn hash((print, root, child): OutputId) -> u32 {
+    (print ^ fingerprint(&[Value::Int(root.0 as i64), Value::Int(child.0.into())])) as u32
+}
+
+/// Repeats a hash, because a table uses both its lowest and its highest bits.
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl<T> ExecutedOutputs<T> {
     pub(super) fn new() -> Self {
         let (outputs, by_id, by_fingerprint) = Default::default();
-        ExecutedOutputs { outputs, by_id, by_fingerprint, searched: 0 }
+        ExecutedOutputs { outputs, by_id, by_fingerprint, next: 0, searched: 0 }
     }
 
     /// Adds an output, unless its id is known.
     pub(super) fn insert_with(&mut self, id: OutputId, output: impl FnOnce() -> T) {
-        let id_at = |at: &usize| self.outputs[*at].0;
-        let entry = self.by_id.entry(hash(id), |at| id_at(at) == id, |at| hash(id_at(at)));
+        let hash = hash(id);
+        let has_id = |(_, at): &(u32, u32)| self.outputs[*at as usize].0 == id;
+        let entry = self.by_id.entry(widened(hash), has_id, |(hash, _)| widened(*hash));
         if let Entry::Vacant(entry) = entry {
-            entry.insert(self.outputs.len());
+            entry.insert((hash, self.outputs.len() as u32));
             self.outputs.push((id, output()));
         }
     }
 
-    pub(super) fn get(&self, id: OutputId) -> Option<&T> {
-        self.by_id.find(hash(id), |at| self.outputs[*at].0 == id).map(|at| &self.outputs[*at].1)
+    pub(super) fn get(&mut self, id: OutputId) -> Option<&T> {
+        let has_id = |at: usize| self.outputs.get(at).is_some_and(|(other, _)| *other == id);
+        let at = match has_id(self.next) {
+            true => self.next,
+            false => self.by_id.find(widened(hash(id)), |(_, at)| has_id(*at as usize))?.1 as usize,
+        };
+        self.next = at + 1;
+        Some(&self.outputs[at].1)
     }
 
     /// Returns the lowest id with this fingerprint of values.

@@ -11,7 +11,7 @@ use stormglass_api::ids::{
 };
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_api::value::{Value, fingerprint};
+use stormglass_api::value::{Value, fingerprint, push_row};
 use stormglass_cluster::message::Data;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -447,7 +447,10 @@ impl SinkRecorder {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),
                 _ => (None, values, all_fields),
             };
-            let row = PublishedRow { values: values.into(), fields: Arc::clone(fields) };
+            // Faster than `values.into()`; see `Value::push_to`.
+            let mut copy = Vec::with_capacity(values.len());
+            push_row(&mut copy, values);
+            let row = PublishedRow { values: copy.into(), fields: Arc::clone(fields) };
             ExecutedTuple { kind, key, row }
         });
         let (print, root, child) = id;
@@ -565,9 +568,9 @@ impl SinkRecorder {
             return self.on_found(at, StoredId::Row(values_hash));
         }
         let Some(id) = self.executed.find(values_hash) else { return };
-        let Some(ExecutedTuple { kind, row, .. }) = self.executed.get(id) else { return };
+        let Some(ExecutedTuple { kind, row, .. }) = self.executed.get(id).cloned() else { return };
         let is_same =
-            |old: &VisibleChange| old.row == *row && kind.is_none_or(|kind| kind == old.kind);
+            |old: &VisibleChange| old.row == row && kind.is_none_or(|kind| kind == old.kind);
         if !self.current(key).is_some_and(is_same) {
             self.write(at, id);
         }
