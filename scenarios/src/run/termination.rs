@@ -1,5 +1,9 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+
+use stormglass_api::time::END;
 use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::StopMode;
@@ -35,6 +39,7 @@ pub(super) struct Progress {
     pub lull: Span,
     /// Time of the first sample at which all work was done.
     pub complete_at: Option<Instant>,
+    final_watermark: FinalWatermark,
     /// Time of the first sample at which the job had ended, if another deployment follows.
     pub stopped_at: Option<Instant>,
     progress: u64,
@@ -45,6 +50,16 @@ pub(super) struct Progress {
     commits: u64,
     /// Time at which `commits` last rose, or nothing waited for a commit.
     committed_at: Instant,
+}
+
+/// A final watermark that is still under way when all records are done. A source can send it
+/// without a record, so that no ack and no offset covers it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum FinalWatermark {
+    #[default]
+    NotAwaited,
+    Awaited,
+    ArrivedAt(Instant),
 }
 
 impl Progress {
@@ -106,7 +121,23 @@ impl Progress {
         self.complete_at.take_if(|_| starts_over() && !is_complete());
         if self.complete_at.is_none() && now >= self.sealed_at && is_complete() {
             self.complete_at = Some(now);
+            if expects_final_watermark(cluster) && lacks_final_watermark(cluster) {
+                self.final_watermark = FinalWatermark::Awaited;
+            }
+        } else if self.final_watermark == FinalWatermark::Awaited && !lacks_final_watermark(cluster)
+        {
+            self.final_watermark = FinalWatermark::ArrivedAt(now);
         }
+    }
+
+    /// Whether all work is done, and the rows of the final watermark have had time to appear.
+    pub(super) fn has_published_all(&self, cluster: &SimulatedCluster) -> bool {
+        self.complete_at.is_some()
+            && match self.final_watermark {
+                FinalWatermark::NotAwaited => true,
+                FinalWatermark::Awaited => false,
+                FinalWatermark::ArrivedAt(at) => cluster.world.now() >= at + grace_period(cluster),
+            }
     }
 
     /// Notes whether the job has ended for an upgrade. The downtime then postpones all deadlines.
@@ -156,6 +187,7 @@ impl Progress {
             let delay = timer_delay(&cluster.setup);
             let has_settled = no_faults_left
                 && now >= grace_end
+                && self.has_published_all(cluster)
                 && (now >= grace_end + delay || !awaits_clock(cluster))
                 && !observer.metrics.restarts.is_recovering()
                 && !observer.checkers.awaits_replicas()
@@ -258,6 +290,29 @@ fn timer_delay(setup: &Setup) -> Span {
         _ => Span::ZERO,
     });
     shifts.fold(Span::ZERO, |sum, shift| (sum + shift).min(MAX_TIMER_DELAY))
+}
+
+/// Whether the final watermark must reach all bolts, though no checkpoint shows that it has. With
+/// acking, a restart can lose it for good.
+fn expects_final_watermark(cluster: &SimulatedCluster) -> bool {
+    let recovery = cluster.setup.scenario.recovery;
+    let has_restarted = !cluster.restarts().is_empty() || cluster.setup.deployment() > 0;
+    let can_be_lost = recovery.uses_acking() && has_restarted;
+    !recovery.takes_checkpoints()
+        && !can_be_lost
+        && !cluster.setup.log.is_unbounded
+        && cluster.world.watcher().checkers.removed_records().is_empty()
+}
+
+/// Whether a task with event time is down, or has not received the final watermark.
+fn lacks_final_watermark(cluster: &SimulatedCluster) -> bool {
+    let ended = LazyCell::new(|| {
+        let gauges = cluster.current_workers().flat_map(|(_, worker)| worker.bolt_gauges());
+        BTreeSet::from_iter(gauges.filter(|(_, time, _)| *time == Some(END)).map(|(task, ..)| task))
+    });
+    let components = cluster.setup.topology.components().iter();
+    let timed = components.filter(|bolt| bolt.timing.watermark_slot.is_some());
+    timed.flat_map(|bolt| bolt.tasks()).any(|task| !ended.contains(&task))
 }
 
 /// Whether the last completed checkpoint has a processing-time timer.

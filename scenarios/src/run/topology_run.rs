@@ -103,7 +103,9 @@ impl TopologyRun {
             }
             self.try_overload();
         }
-        if self.sealer.is_open() && (self.progress.complete_at.is_some() || self.is_job_over()) {
+        if self.sealer.is_open()
+            && (self.progress.has_published_all(&self.cluster) || self.is_job_over())
+        {
             self.sealer.seal(&mut self.cluster);
         }
     }
