@@ -2,7 +2,7 @@
 //!
 //! A link is an ordered pair of machines. Links are created on first use, so the cost grows with
 //! the links in use and not with the square of the machines. Datagrams and connections both travel
-//! over links; `conn` holds the state of connections.
+//! over links; `conn` holds the state of connections, and `retransmissions` records their losses.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -18,11 +18,13 @@ pub(crate) mod card;
 pub(crate) mod conn;
 pub(crate) mod impairment;
 mod latency;
+mod retransmissions;
 #[cfg(test)]
 mod tests;
 
 use impairment::{ActiveImpairment, MAX_ATTEMPTS};
 pub use latency::Latency;
+pub use retransmissions::Retransmissions;
 
 /// Parameters shared by all links of a world. Probabilities are in parts per million.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,6 +174,7 @@ pub(crate) struct Net {
     /// fast path.
     pub(crate) impaired_until: Instant,
     pub(crate) corrupted: CorruptionStats,
+    pub(crate) retransmissions: Retransmissions,
 }
 
 /// An empty entry of the index. No link leads from a machine to itself, so the key is unused.
@@ -202,6 +205,7 @@ impl Net {
             queue_ends: SortedMap::new(),
             impaired_until,
             corrupted: CorruptionStats::default(),
+            retransmissions: Retransmissions::default(),
         }
     }
 
@@ -392,17 +396,19 @@ impl Net {
 
     /// Draws the latency of a connection's next message, including retransmissions and ignoring
     /// impairments.
-    pub(crate) fn sample_segment(&mut self, link: u32) -> Span {
+    pub(crate) fn sample_segment(&mut self, link: u32, departs: Instant) -> Span {
         let link = &mut self.links[link as usize];
         let number = link.sent;
         link.sent += 1;
         let mut time = self.spec.latency.draw(link.draws, number, LATENCY) + link.zone_latency;
-        let mut timeout = self.spec.retransmit;
+        let (mut sent_at, mut timeout) = (departs, self.spec.retransmit);
         for attempt in 0..MAX_ATTEMPTS {
             if !link.draws.ppm(number, STREAM_LOSS + attempt, self.spec.loss_ppm) {
                 break;
             }
+            self.retransmissions.record(link.from, link.to, sent_at..sent_at + timeout);
             time += timeout;
+            sent_at += timeout;
             timeout = timeout + timeout;
         }
         time

@@ -22,7 +22,7 @@ use crate::draw::rng::{Purpose, RngRoot};
 use crate::hash::Digest;
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
 use crate::net::conn::{Conns, SegmentBody};
-use crate::net::{CorruptionStats, Net, NetworkSpec};
+use crate::net::{CorruptionStats, Net, NetworkSpec, Retransmissions};
 use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
     RareEventOf, SiteOf, Work,
@@ -543,6 +543,10 @@ impl<P: Process, W> World<P, W> {
     /// Numbers of packets with a flipped bit so far.
     pub fn corrupted(&self) -> CorruptionStats {
         self.kernel.net.corrupted
+    }
+    /// The waits of connections for lost messages so far.
+    pub fn retransmissions(&self) -> &Retransmissions {
+        &self.kernel.net.retransmissions
     }
     pub fn seed(&self) -> u64 {
         self.kernel.rng.seed()

@@ -19,6 +19,7 @@ use stormglass_format::plan::{Plan, PlannedAction};
 use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
 use stormglass_inputs::records;
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::net::Retransmissions;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -197,6 +198,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) coordinators_healthy_since: Instant,
     pub(crate) stores_healthy_since: Instant,
     pub(crate) all_healthy_since: Instant,
+    pub(crate) retransmissions: Retransmissions,
     /// Stores without writes in progress, with the bytes of memory that they hold.
     pub(crate) idle_stores: Vec<(NodeId, u64)>,
     /// Incomplete uploads to object stores.
@@ -282,6 +284,8 @@ pub(crate) struct RunnableTask {
     pub(crate) executed: u64,
     /// Processes that refuse to supply the task's input until they know a generation.
     pub(crate) suppliers: Vec<NodeId>,
+    /// Processes from which the task may await its input or the order to start.
+    pub(crate) awaited: Vec<NodeId>,
     /// Time since which all processes that supply the task's input have been up and free of faults.
     pub(crate) healthy_since: Instant,
 }
@@ -290,6 +294,18 @@ impl ClusterSnapshot<'_> {
     /// Returns the time since which a process has been up and free of faults.
     pub(crate) fn healthy_since(&self, node: NodeId) -> Instant {
         self.last_disturbed.get(&node).copied().unwrap_or(Instant::ZERO)
+    }
+
+    /// Returns how long connections between `these` and `those` have waited for lost messages.
+    /// A lossy network causes such waits without any fault. Slow: call it after a missed deadline.
+    pub(crate) fn retransmission_time(
+        &self,
+        these: &[NodeId],
+        those: &[NodeId],
+        since: Instant,
+    ) -> Span {
+        let machines = |nodes: &[NodeId]| nodes.iter().map(|node| node.machine).collect::<Vec<_>>();
+        self.retransmissions.delay(&machines(these), &machines(those), since..self.now)
     }
 }
 

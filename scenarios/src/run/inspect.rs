@@ -166,6 +166,7 @@ impl Inspector {
             coordinators_healthy_since: latest(&cluster.layout.nodes(Role::Coordinator)),
             stores_healthy_since: latest(&stores),
             all_healthy_since: all_calm_since,
+            retransmissions: cluster.world.retransmissions().clone(),
             idle_stores: idle_stores(cluster, &stores),
             uploads: uploads(cluster, &stores),
             ackers: ackers(cluster, &workers),
@@ -374,6 +375,10 @@ fn runnable_tasks(
             };
             let executed = metrics.useful.executions(task);
             let mut suppliers = Vec::new();
+            let mut awaited = if is_source { brokers.clone() } else { Vec::new() };
+            if start.is_some() {
+                awaited.extend(cluster.layout.iter_nodes(Role::Coordinator));
+            }
             let service = component.service.map(|id| cluster.setup.topology.service(id));
             if is_source && service.is_some_and(|it| it.is_fenced && it.name == Role::Broker.name())
             {
@@ -381,8 +386,9 @@ fn runnable_tasks(
             }
             if medium == Some(Medium::StoredFiles) {
                 suppliers.extend(cluster.layout.iter_nodes(Role::Store));
+                awaited.extend(cluster.layout.iter_nodes(Role::Store));
             }
-            runnable.push(RunnableTask { task, node, executed, suppliers, healthy_since });
+            runnable.push(RunnableTask { task, node, executed, suppliers, awaited, healthy_since });
         }
     }
     runnable

@@ -4,6 +4,7 @@
 //! * Each file of a retained checkpoint is on some store, unless faults destroyed every copy.
 //! * While stores and coordinators are free of faults, a lost or damaged replica is replaced: soon
 //!   if it was reported, and otherwise once the stores have verified all their files.
+//!   Time in which their connections wait for a retransmission does not count.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -43,6 +44,7 @@ pub(crate) enum FileDefect {
 /// Tracks lost and damaged replicas until they are replaced.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DurableFilesChecker {
+    stores: Vec<NodeId>,
     repair_delay: Span,
     /// Time within which a replica is verified, unless others are queued: the coordinator has one
     /// verified per monitor interval.
@@ -82,6 +84,7 @@ impl Checker for DurableFilesChecker {
             // Allow for one failed disk read.
             verified_after: run.scenario.store.lost_after * 2,
             monitor_interval,
+            stores: run.stores.clone(),
             ..Default::default()
         }
     }
@@ -126,10 +129,9 @@ impl Checker for DurableFilesChecker {
             is_under_replicated(*checkpoint, *task) && seen.at >= healthy_since
         });
         for &(store, checkpoint, task, seen) in &self.reported_damage {
-            let waited =
-                snapshot.now.since(seen.at.max(self.granted_at).max(snapshot.quorum_since));
+            let since = seen.at.max(self.granted_at).max(snapshot.quorum_since);
             let max_wait = self.repair_delay + self.max_copy_time();
-            if waited > max_wait {
+            if self.is_overdue(snapshot, seen.node, since, max_wait) {
                 let waited = max_wait;
                 let finding = ClusterFinding::ReplicaNotReplaced { checkpoint, task, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(store), [seen]);
@@ -140,6 +142,23 @@ impl Checker for DurableFilesChecker {
 }
 
 impl DurableFilesChecker {
+    /// Whether a repair has taken more than `max_wait`, besides the retransmissions among the
+    /// stores and between them and the leader.
+    fn is_overdue(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        leader: NodeId,
+        since: Instant,
+        max_wait: Span,
+    ) -> bool {
+        let waited = snapshot.now.since(since);
+        if waited <= max_wait {
+            return false;
+        }
+        let peers = [self.stores.as_slice(), &[leader]].concat();
+        waited > max_wait + snapshot.retransmission_time(&self.stores, &peers, since)
+    }
+
     /// Returns the maximum time to copy all files that lack a replica.
     fn max_copy_time(&self) -> Span {
         self.copy_time_per_mib.scale(self.largest_bytes, MIB)
@@ -165,8 +184,9 @@ impl DurableFilesChecker {
         let led_since = leader.at.max(self.granted_at);
         let healthy_since = led_since.max(snapshot.quorum_since).max(snapshot.stores_healthy_since);
         for (&(checkpoint, task), &since) in self.under_replicated.iter() {
-            let waited = snapshot.now.since(since.max(healthy_since));
-            if waited > max_wait {
+            let since = since.max(healthy_since);
+            if self.is_overdue(snapshot, leader.node, since, max_wait) {
+                let waited = snapshot.now.since(since);
                 let finding = ClusterFinding::TooFewReplicas { checkpoint, task, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(leader.node), [leader]);
             }

@@ -219,10 +219,15 @@ impl StallChecker {
             let since = unchanged.map_or(snapshot.now, |(_, since)| *since);
             self.runnable.insert(runnable.task, (runnable.executed, since));
             let free_since = runnable.healthy_since.max(self.admitted_since(runnable, snapshot));
-            let waited = snapshot.now.since(since.max(running.at).max(free_since));
+            let since = since.max(running.at).max(free_since);
+            let waited = snapshot.now.since(since);
+            let delay = || snapshot.retransmission_time(&[runnable.node], &runnable.awaited, since);
             let awaits_restart = self.lost_tasks.contains(&runnable.task)
                 && self.awaits_monitor_tick(runnable.healthy_since, snapshot.now);
-            if waited >= self.max_task_idle && !awaits_restart {
+            if waited >= self.max_task_idle
+                && !awaits_restart
+                && waited >= self.max_task_idle + delay()
+            {
                 let finding = ClusterFinding::TaskIdle { task: runnable.task, waited };
                 findings.report(Subject::Cluster, finding.for_process(runnable.node), [running]);
             }

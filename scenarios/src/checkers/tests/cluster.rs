@@ -11,6 +11,7 @@ use stormglass_cluster::observation::{
     AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Resource, Suspicion,
 };
 use stormglass_cluster::raft::{Index, RaftPoint, Term};
+use stormglass_sim::net::Retransmissions;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -79,6 +80,7 @@ impl History {
                 coordinators_healthy_since: calm,
                 stores_healthy_since: calm,
                 all_healthy_since: calm,
+                retransmissions: Retransmissions::default(),
                 idle_stores: Vec::new(),
                 uploads: Vec::new(),
                 ackers: Vec::new(),
@@ -118,7 +120,14 @@ fn heartbeat() -> O {
 
 fn idle_source(suppliers: Vec<NodeId>) -> RunnableTask {
     let healthy_since = Instant::ZERO;
-    RunnableTask { task: TaskId(1), node: WORKER, executed: 0, suppliers, healthy_since }
+    RunnableTask {
+        task: TaskId(1),
+        node: WORKER,
+        executed: 0,
+        suppliers,
+        awaited: Vec::new(),
+        healthy_since,
+    }
 }
 
 fn read_request(number: u32) -> O {
@@ -451,6 +460,7 @@ fn a_runnable_task_makes_progress() {
                 node: WORKER,
                 executed,
                 suppliers: Vec::new(),
+                awaited: Vec::new(),
                 healthy_since: calm_since,
             }];
         }
@@ -546,6 +556,24 @@ fn a_damaged_replica_is_replaced() {
     assert_eq!(history.violated(), [Invariant::DurableFiles]);
     let found = &history.checkers.violations()[0].finding;
     assert!(matches!(found, Finding::Cluster { process: STORE, .. }), "{found:?}");
+}
+
+#[test]
+fn only_retransmissions_on_its_path_prolong_a_repair() {
+    let (checkpoint, task) = (CheckpointId(4), TaskId(1));
+    let violated = |peer: NodeId, seconds| {
+        let mut history = start_with(|run| RunDescription { stores: vec![STORE], ..run });
+        history.observe(LEADER, O::Files(FileEvent::Flawed { store: STORE, checkpoint, task }));
+        history.inspect_for(seconds, |look| {
+            look.file_defects = vec![FileDefect::UnderReplicated(checkpoint, task)];
+            let period = Instant::ZERO..Instant::ZERO + Span::secs(3);
+            look.retransmissions.record(peer.machine, STORE.machine, period);
+        });
+        history.violated()
+    };
+    assert_eq!(violated(LEADER, 3), []);
+    assert_eq!(violated(LEADER, 5), [Invariant::DurableFiles]);
+    assert_eq!(violated(WORKER, 3), [Invariant::DurableFiles]);
 }
 
 #[test]
