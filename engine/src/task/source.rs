@@ -399,6 +399,7 @@ impl Source {
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> TaskResult {
+        self.recorder.take_if(|_| !env.cx.is_audited());
         self.is_fetching = false;
         if self.is_stopped {
             return Ok(());

@@ -14,7 +14,7 @@ use stormglass_sim::hash::Mixer;
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
 use crate::topology::stream::DEFAULT_STREAM;
-use crate::value::{Value, clear_row, fingerprint};
+use crate::value::{Value, fingerprint};
 
 /// Number of keys of a long list that are loaded into the CPU cache together.
 pub const PREFETCHED_KEYS: usize = 32;
@@ -162,7 +162,9 @@ pub enum Reading {
 /// Everything that a bolt has emitted and read in one step, in order.
 #[derive(Clone, Debug, Default)]
 pub struct Effects {
+    /// Those after the first `used` are left from earlier steps, to be overwritten.
     values: Vec<Value>,
+    used: usize,
     /// False only if none of the values needs its destructor.
     may_own_memory: bool,
     /// The place of each tuple in `values`.
@@ -205,20 +207,20 @@ impl Effects {
 
     /// Records a tuple that an operator passes to the steps that are chained to it.
     pub fn push_intermediate(&mut self, kind: Value, row: &[Value]) {
-        let start = self.values.len();
+        let start = self.used;
         self.push_values(core::slice::from_ref(&kind));
         self.push_values(row);
-        self.intermediate.push(start..self.values.len());
+        self.intermediate.push(start..self.used);
     }
 
     #[inline]
     pub fn push_emitted(&mut self, stream: &str, values: &[Value]) {
-        let start = self.values.len();
+        let start = self.used;
         self.push_values(values);
         if stream != DEFAULT_STREAM {
             self.name_next_streams(&[stream.into()]);
         }
-        self.emitted.push(start..self.values.len());
+        self.emitted.push(start..self.used);
     }
 
     fn name_next_streams(&mut self, streams: &[SmolStr]) {
@@ -228,24 +230,28 @@ impl Effects {
 
     #[inline(always)]
     fn push_values(&mut self, values: &[Value]) {
-        for value in values {
-            if value.push_inline(&mut self.values).is_none() {
-                self.push_slow(value);
+        let end = self.used + values.len();
+        if self.values.len() < end {
+            self.values.resize(end, Value::Null);
+        }
+        for (old, new) in self.values[self.used..end].iter_mut().zip(values) {
+            match (old, new) {
+                (Value::Int(old), Value::Int(new)) => *old = *new,
+                (Value::Null, Value::Null) => {}
+                (old, new) => {
+                    self.may_own_memory |= new.owns_memory();
+                    old.clone_from(new);
+                }
             }
         }
-    }
-
-    #[inline(never)]
-    fn push_slow(&mut self, value: &Value) {
-        self.may_own_memory |= value.owns_memory();
-        self.values.push(value.clone());
+        self.used = end;
     }
 
     /// Adds the effects of a later call.
     pub fn append(&mut self, later: &Effects) {
-        let offset = self.values.len();
+        let offset = self.used;
         let moved = |place: &Range<usize>| offset + place.start..offset + place.end;
-        self.push_values(&later.values);
+        self.push_values(&later.values[..later.used]);
         if !later.streams.is_empty() {
             self.name_next_streams(&later.streams);
         }
@@ -266,10 +272,14 @@ impl Effects {
 
     #[inline]
     pub fn clear(&mut self) {
-        match core::mem::take(&mut self.may_own_memory) {
-            true => clear_row(&mut self.values),
-            false => self.values.drain(..).for_each(core::mem::forget),
+        if self.is_empty() {
+            return;
         }
+        if core::mem::take(&mut self.may_own_memory) {
+            let owners = self.values[..self.used].iter_mut().filter(|value| value.owns_memory());
+            owners.for_each(|value| *value = Value::Null);
+        }
+        self.used = 0;
         self.streams.clear();
         self.emitted.clear();
         self.intermediate.clear();

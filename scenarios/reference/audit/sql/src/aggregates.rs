@@ -204,10 +204,17 @@ impl Summary {
     /// Adds a row to the results of the covered calls.
     pub(crate) fn add_to(results: &mut [Value], calls: &[AggregateCall], row: &[Value]) -> Outcome {
         for (call, result) in calls.iter().zip(results).filter(|(call, _)| Summary::covers(call)) {
-            match argument_of(call, row)?.as_ref().map(|argument| &argument.value) {
-                None | Some(Value::Null) => {}
-                Some(value) if is_extreme(call) => Summary::merge(call, result, value),
-                Some(_) => Summary::merge(call, result, &Value::Int(1)),
+            if !satisfies(row, call.filter.as_ref(), &FixedEnvironment)? {
+                continue;
+            }
+            let Some(argument) = call.args.first() else {
+                Summary::merge(call, result, &Value::Int(1));
+                continue;
+            };
+            match argument.eval_ref(row, &FixedEnvironment, &mut None)? {
+                Value::Null => {}
+                value if is_extreme(call) => Summary::merge(call, result, value),
+                _ => Summary::merge(call, result, &Value::Int(1)),
             }
         }
         Ok(())
@@ -218,6 +225,8 @@ impl Summary {
     pub(crate) fn merge(call: &AggregateCall, result: &mut Value, other: &Value) {
         let is_better = match (call.function, &mut *result, other) {
             (Aggregate::Count, Value::Int(count), Value::Int(more)) => return *count += more,
+            (Aggregate::Minimum, Value::Int(min), Value::Int(n)) => return *min = (*min).min(*n),
+            (Aggregate::Maximum, Value::Int(max), Value::Int(n)) => return *max = (*max).max(*n),
             (_, _, Value::Null) => false,
             (_, Value::Null, _) => true,
             (Aggregate::Minimum, best, _) => cast::compare(other, best, call.args[0].ty).is_lt(),

@@ -1,11 +1,12 @@
 //! The stateless steps, applied one by one and without fusing.
 
 use std::cell::{Cell, RefCell};
+use std::mem::ManuallyDrop;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, clear_row, push_new, push_row, rows_equal, truncate_row};
+use stormglass_api::value::{Value, clear_row, push_row, rows_equal, truncate_row};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
@@ -102,19 +103,33 @@ impl<'a> ChainReplay<'a> {
                 true => head.as_str() == Some(kind.name()),
                 false => *head == tuple[0],
             };
-            apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
-                let emitted = self.effects.emitted_at(self.matched).and_then(<[_]>::split_first);
+            let mut compare = |row: &[Value], tail: &[Value]| -> Outcome {
+                let is_equal = |emitted: &[Value]| {
+                    emitted.len() == 1 + row.len() + tail.len()
+                        && is_kind(&emitted[0])
+                        && rows_equal(&emitted[1..][..row.len()], row)
+                        && rows_equal(&emitted[1 + row.len()..], tail)
+                };
                 if self.differing.is_empty()
-                    && emitted
-                        .is_some_and(|(head, values)| is_kind(head) && rows_equal(values, row))
+                    && self.effects.emitted_at(self.matched).is_some_and(is_equal)
                 {
                     self.matched += 1;
                 } else {
                     let head = if is_named { kind.name().into() } else { tuple[0].clone() };
-                    self.differing.push([&[head][..], row].concat());
+                    self.differing.push([&[head][..], row, tail].concat());
                 }
                 Ok(())
-            })?;
+            };
+            let (input, environment) = (&tuple[1..], &self.environment);
+            match self.steps {
+                // No step reads the row with its bounds, so it needs no copy.
+                [steps @ .., Step::Windows(column, shape)] => {
+                    apply(steps, input, environment, &mut |row| {
+                        assign_windows(shape, &row[*column], environment, |tail| compare(row, tail))
+                    })?;
+                }
+                steps => apply(steps, input, environment, &mut |row| compare(row, &[]))?,
+            }
         }
         Ok(())
     }
@@ -177,19 +192,13 @@ pub(crate) fn apply(
             next(&row)
         }
         Step::Windows(column, shape) => {
-            let Some(time) = row[*column].as_int() else { return Ok(()) };
-            if let Some(probe) = environment.probe {
-                note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
-            }
-            let (width, mut row) = (row.len(), copy(row, 3));
-            for window in windows_around(shape, time) {
-                truncate_row(&mut row, width);
-                for bound in [window.start, window.end, window_time(shape, window.end)] {
-                    push_new(&mut row, || Value::Int(bound));
-                }
-                next(&row)?;
-            }
-            clear_row(&mut row);
+            let mut extended = copy(row, 3);
+            assign_windows(shape, &row[*column], environment, |bounds| {
+                truncate_row(&mut extended, row.len());
+                push_row(&mut extended, bounds);
+                next(&extended)
+            })?;
+            clear_row(&mut extended);
             Ok(())
         }
         Step::Repeat(times) => (0..eval(times)?.as_int().unwrap_or(0)).try_for_each(|_| next(row)),
@@ -214,6 +223,26 @@ pub(crate) fn apply(
             next(&row)
         }
     }
+}
+
+/// Emits the start, the end and the time of each window that contains a time.
+fn assign_windows(
+    shape: &WindowAssigner,
+    time: &Value,
+    environment: &RecordedEnvironment<'_>,
+    mut emit: impl FnMut(&[Value]) -> Outcome,
+) -> Outcome {
+    let Some(time) = time.as_int() else { return Ok(()) };
+    if let Some(probe) = environment.probe {
+        note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
+    }
+    for window in windows_around(shape, time) {
+        let last = window_time(shape, window.end);
+        // Integers need no destructor.
+        let bounds = ManuallyDrop::new([Value::Int(window.start), window.end.into(), last.into()]);
+        emit(&bounds[..])?;
+    }
+    Ok(())
 }
 
 /// Applies the first steps that only pass on a part of the row. Returns the others and that part.
@@ -252,7 +281,7 @@ fn copy(row: &[Value], room: usize) -> Vec<Value> {
 }
 
 /// Whether a row satisfies an optional condition.
-#[inline]
+#[inline(always)]
 pub(crate) fn satisfies(
     row: &[Value],
     condition: Option<&Expression>,

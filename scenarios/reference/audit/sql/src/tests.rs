@@ -215,6 +215,32 @@ proptest! {
         prop_assert_eq!(fast, general);
     }
 
+    /// One value of the last emitted tuple may be wrong, or surplus.
+    #[test]
+    fn windows_at_the_end_of_a_chain_are_compared_as_others_are(
+        slices in 1..4_i64,
+        row in rows(),
+        wrong in prop::option::of(0..8_usize),
+    ) {
+        let windows = hop(slices, &[], false).slicing.windows;
+        let steps = [ChainStep::Windows(0, windows), ChainStep::DropUpdateBefore];
+        let replay = |steps: &[ChainStep], effects: &Effects| {
+            let mut chain = ChainReplay::new(steps, effects, 0, None);
+            chain.advance_to(usize::MAX).unwrap();
+            (chain.agrees(), chain.outputs())
+        };
+        let mut effects = Effects::default();
+        effects.push_intermediate(Value::Int(0), &row);
+        let (_, expected) = replay(&steps, &effects);
+        let mut emitted = expected.clone();
+        if let (Some(last), Some(at)) = (emitted.last_mut(), wrong) {
+            last.resize(last.len().max(at + 1), Value::Null);
+            last[at] = Value::Int(99);
+        }
+        emitted.iter().for_each(|tuple| effects.push_emitted("default", tuple));
+        prop_assert_eq!(replay(&steps[..1], &effects), (emitted == expected, expected));
+    }
+
     #[test]
     fn integers_are_ordered_as_floats_are(
         numbers in prop::array::uniform2(prop::option::of(-2..3_i64)),

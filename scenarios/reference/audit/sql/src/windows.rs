@@ -62,20 +62,27 @@ fn first_open_end(aggregate: &SliceAggregate, slice: i64, cx: &mut Expectation<'
     ends.find(|end| closes(aggregate, *end) > cx.watermark)
 }
 
+/// Returns the row of a window. `fill` writes the result of each call.
 fn output_row(
     aggregate: &SliceAggregate,
     key: &[Value],
     end: i64,
-    results: impl IntoIterator<Item = Value>,
+    fill: impl FnOnce(&mut [Value]),
 ) -> Row {
-    let mut partition = key.iter().cloned();
-    let grouping = aggregate.slicing.key_bounds.iter().map(|bound| match bound {
-        Some(Bound::Start) => window_start(aggregate, end).into(),
-        Some(Bound::End) => end.into(),
-        Some(Bound::Time) => window_time(&aggregate.slicing.windows, end).into(),
-        None => partition.next().unwrap_or(Value::Null),
-    });
-    grouping.chain(results).collect()
+    let (bounds, mut partition) = (&aggregate.slicing.key_bounds, key.iter());
+    let mut row: Row =
+        (0..bounds.len() + aggregate.calls.calls.len()).map(|_| Value::Null).collect();
+    let (grouping, results) = Arc::make_mut(&mut row).split_at_mut(bounds.len());
+    for (value, bound) in grouping.iter_mut().zip(bounds) {
+        match bound {
+            Some(Bound::Start) => value.set(window_start(aggregate, end).into()),
+            Some(Bound::End) => value.set(end.into()),
+            Some(Bound::Time) => value.set(window_time(&aggregate.slicing.windows, end).into()),
+            None => value.clone_from(partition.next().unwrap_or(&Value::Null)),
+        }
+    }
+    fill(results);
+    row
 }
 
 #[derive(Clone, Debug, Default)]
@@ -117,7 +124,8 @@ impl Model for Tumbling {
             let (end, window) = first.remove_entry();
             if window.group.rows != 0 {
                 let results = window.group.results(Calls::from(&aggregate.calls));
-                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
+                let fill = |row: &mut [Value]| row.clone_from_slice(&results);
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, fill));
             }
         }
         Ok(())
@@ -289,7 +297,8 @@ impl Model for Overlapping {
                 // Flink adds partial sums, in an order that it does not define.
                 let observed = cx.next_observed().get(aggregate.slicing.key_bounds.len()..);
                 let results = group.results_near(calls, observed.unwrap_or_default());
-                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
+                let fill = |row: &mut [Value]| row.clone_from_slice(&results);
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, fill));
             }
             if shape.is_cumulative {
                 self.merge_until(end);

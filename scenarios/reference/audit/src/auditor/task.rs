@@ -73,6 +73,8 @@ pub(super) struct TaskAudit {
     free_slots: Vec<Slot>,
     /// Tried first, because an operator with one key is audited for each tuple.
     last_admitted: Option<Slot>,
+    /// The likely slots of the next keys, in reverse order. None of them is free.
+    upcoming: Vec<Option<Slot>>,
     /// The keys by the time at which they are due, in event time and in processing time.
     due: [BTreeSet<(i64, Slot)>; 2],
     /// The first time of `due` in event time, which is read after each tuple.
@@ -93,27 +95,27 @@ impl TaskAudit {
         self.first_due_watermark
     }
 
-    /// Loads the keys that are likely to have these fingerprints into the CPU cache.
+    /// Prepares to find the keys with these fingerprints next, and loads them into the CPU cache.
     #[inline(never)]
     pub(super) fn prefetch_hashes(
-        &self,
-        hashes: impl ExactSizeIterator<Item = u64>,
+        &mut self,
+        hashes: impl DoubleEndedIterator<Item = u64>,
         inputs: KeyPart,
     ) {
-        let mut slots: Vec<Slot> = Vec::with_capacity(hashes.len());
-        slots.extend(hashes.filter_map(|hash| self.slots.iter_hash(hash).next()));
-        self.prefetch_slots(&slots, inputs);
+        self.upcoming.clear();
+        self.upcoming.extend(hashes.rev().map(|hash| self.slots.iter_hash(hash).next().copied()));
+        self.prefetch_slots(self.upcoming.iter().flatten(), inputs);
     }
 
-    fn prefetch_slots(&self, slots: &[Slot], inputs: KeyPart) {
-        let keys = slots.iter().map(|slot| &self.keys[*slot]);
+    fn prefetch_slots<'a>(&self, slots: impl Iterator<Item = &'a Slot> + Clone, inputs: KeyPart) {
+        let keys = slots.map(|slot| &self.keys[*slot]);
         keys.clone().for_each(prefetch_object);
         prefetch_keys(keys.filter_map(|live| live.specification.as_deref()), inputs);
     }
 
     #[inline(always)]
-    pub(super) fn find(&self, key: &[Value]) -> Option<Slot> {
-        match self.last_admitted {
+    pub(super) fn find(&mut self, key: &[Value]) -> Option<Slot> {
+        match self.upcoming.pop().unwrap_or(self.last_admitted) {
             Some(slot) if rows_equal(self.keys[slot].key.values(), key) => Some(slot),
             _ => self.search(key),
         }
@@ -175,6 +177,7 @@ impl TaskAudit {
         entry.expect("the key is live").remove();
         self.free_slots.push(slot);
         self.last_admitted = None;
+        self.upcoming.clear();
     }
 
     /// Whether the inputs of a key so far are known.
@@ -205,7 +208,7 @@ impl TaskAudit {
         let key_of = |slot: &Slot| self.keys[*slot].key.values();
         round.slots.sort_unstable_by(|a, b| compare_keys(key_of(a), key_of(b)));
         for chunk in round.slots.chunks(PREFETCHED_KEYS) {
-            self.prefetch_slots(chunk, KeyPart::AllInputs);
+            self.prefetch_slots(chunk.iter(), KeyPart::AllInputs);
             for &slot in chunk {
                 let live = &mut self.keys[slot];
                 let effects =

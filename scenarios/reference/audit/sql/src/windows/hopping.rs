@@ -74,7 +74,8 @@ impl Model for ShortHop {
         let slice = self.ends.binary_search(&end).unwrap_or_else(|slice| {
             let at = slice * calls.len();
             self.ends.insert(slice, end);
-            self.results.splice(at..at, calls.iter().map(Summary::empty_result));
+            self.results.extend(calls.iter().map(Summary::empty_result));
+            self.results[at..].rotate_right(calls.len());
             slice
         });
         Summary::add_to(&mut self.results[slice * calls.len()..], calls, input.row)
@@ -84,17 +85,21 @@ impl Model for ShortHop {
         let (calls, mut closed) = (&aggregate.calls.calls[..], 0);
         while let Some(end) = self.next_end.filter(|end| closes(aggregate, *end) <= cx.watermark) {
             let (slices, observed) = (closed..self.slices_until(end), cx.next_observed());
-            let results = calls.iter().enumerate().map(|(at, call)| {
-                let mut result = Summary::empty_result(call);
-                for slice in slices.clone() {
-                    Summary::merge(call, &mut result, &self.results[slice * calls.len() + at]);
+            let row = output_row(aggregate, cx.step.key, end, |results| {
+                for (at, (call, result)) in calls.iter().zip(results).enumerate() {
+                    result.set(Summary::empty_result(call));
+                    for slice in slices.clone() {
+                        Summary::merge(call, result, &self.results[slice * calls.len() + at]);
+                    }
+                    // Zero has two signs.
+                    if let Some(tie) = observed.get(aggregate.slicing.key_bounds.len() + at)
+                        && cast::compare(result, tie, call.ty).is_eq()
+                    {
+                        result.clone_from(tie);
+                    }
                 }
-                // Zero has two signs.
-                let observed = observed.get(aggregate.slicing.key_bounds.len() + at);
-                let tie = observed.filter(|value| cast::compare(&result, value, call.ty).is_eq());
-                tie.cloned().unwrap_or(result)
             });
-            cx.emit(RowKind::Insert, output_row(aggregate, cx.step.key, end, results));
+            cx.emit(RowKind::Insert, row);
             let next = end + aggregate.slicing.windows.step;
             closed = self.slices_until(window_start(aggregate, next));
             self.next_end = self.ends.get(closed).map(|first| next.max(*first));
