@@ -226,10 +226,10 @@ fn parse(arguments: impl Iterator<Item = OsString>) -> Result<(Cli, ArgMatches),
     Ok((Cli::from_arg_matches(&matches)?, matches))
 }
 
-/// Runs the program with the arguments of the process.
+/// Runs the program with the arguments of the process, which should exit afterwards.
 pub fn main(registry: &Registry) -> ExitCode {
     panics::install_hook();
-    ExitCode::from(with_arguments(registry, std::env::args_os()).code())
+    ExitCode::from(run_catching_panics(registry, std::env::args_os(), true).code())
 }
 
 /// Runs the program with the given arguments; the first is the program's name.
@@ -237,7 +237,15 @@ pub fn with_arguments(
     registry: &Registry,
     arguments: impl Iterator<Item = OsString>,
 ) -> ExitStatus {
-    catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments)))
+    run_catching_panics(registry, arguments, false)
+}
+
+fn run_catching_panics(
+    registry: &Registry,
+    arguments: impl Iterator<Item = OsString>,
+    ends_process: bool,
+) -> ExitStatus {
+    catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments, ends_process)))
         .unwrap_or_else(|_| report_internal_error())
 }
 
@@ -250,7 +258,11 @@ fn report_internal_error() -> ExitStatus {
     ExitStatus::Internal
 }
 
-fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
+fn parse_and_run(
+    registry: &Registry,
+    arguments: impl Iterator<Item = OsString>,
+    ends_process: bool,
+) -> ExitStatus {
     let arguments = Vec::from_iter(arguments);
     let parsed = parse(arguments.iter().cloned()).and_then(|(cli, matches)| {
         match secrets::hide_variables(&arguments, &matches) {
@@ -258,7 +270,7 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
             None => Ok((cli, matches)),
         }
     });
-    let (cli, matches) = match parsed {
+    let (mut cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => {
             // A request for help is not an error, and neither is a closed pipe.
@@ -266,6 +278,9 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
             return if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Holds };
         }
     };
+    if let CliCommand::Run(args) = &mut cli.command {
+        args.ends_process = ends_process;
+    }
     if cli.verbose {
         page::set_verbose();
     }

@@ -76,6 +76,9 @@ pub struct RunArgs {
     pub logs: bool,
     #[command(flatten)]
     pub outputs: OutputArgs,
+    /// Whether the process exits after this command, so that memory need not be freed.
+    #[arg(skip)]
+    pub ends_process: bool,
 }
 
 fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
@@ -171,8 +174,10 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     let mut result = command_result(&report, args.json);
     args.outputs.finish(&report, outputs, &mut result);
     result.record_write_error(saved_case.map(|_| ()));
-    // The process ends next, which frees many small values faster. They own nothing but memory.
-    std::mem::forget((outcome.rows, outcome.trace.map(|trace| Arc::clone(&trace.entries))));
+    if args.ends_process {
+        // The exit frees many small values faster. They own nothing but memory.
+        std::mem::forget((outcome.rows, outcome.trace.map(|trace| Arc::clone(&trace.entries))));
+    }
     Ok(result)
 }
 
