@@ -380,7 +380,8 @@ impl Table {
     pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
         if !matches!(sizes, RowSizes::Key(_)) {
             let mut weights = core::mem::take(&mut self.weights);
-            let mut cells = Vec::with_capacity(self.len());
+            let rows = self.changed.iter().filter(|marks| **marks & UNWEIGHED != 0).count();
+            let mut cells = Vec::with_capacity(rows);
             self.unweighed_cells().for_each(|cell| cells.push(cell));
             weights.update(sizes, self.len() * self.cells, &cells);
             self.weights = weights;

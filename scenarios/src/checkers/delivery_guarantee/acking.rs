@@ -490,7 +490,11 @@ impl AckingChecker {
             let component = usize::from(dataflow.component_of[usize::from(task.0)]);
             *task == source || dataflow.routing[component].upstream[spout]
         };
-        filters.extract_if(.., is_in_tree).collect()
+        let taken = filters.extract_if(.., is_in_tree).collect();
+        if filters.is_empty() {
+            self.stale_filters.remove(&(generation, root));
+        }
+        taken
     }
 
     fn on_state_version(
