@@ -72,7 +72,7 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     /// the answer to its look-up, if the bolt declares any.
     pub(crate) foreign_rows: &'a [Option<Arc<[Value]>>],
     pub(crate) is_traced: bool,
-    /// Whether the trace needed values at the last step. It never needs them again otherwise.
+    /// Whether the trace needed values at the last step. Once false, this stays false.
     traces_values: bool,
     /// The current step of a traced run.
     step: Option<Box<TaskStep>>,
@@ -148,7 +148,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let time = component.timing.source.map(|source| (source.stream, source.field));
         let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
-        // They can be those of another task.
+        // The steps counted so far can belong to another task.
         env.flush_counted_steps();
         let is_traced = env.cx.is_traced();
         let is_plain = component.default_stream == Some(StreamId(0)) && !is_traced;

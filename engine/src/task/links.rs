@@ -71,7 +71,7 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) observations: &'a mut Vec<Observation>,
     /// Whether the buffer contains observations other than `Executed`.
     pub(crate) has_mixed_observations: bool,
-    /// Steps of a traced run that are reported before the buffered observations.
+    /// Steps of a traced run. Reported before any observation, which can stop the process.
     pub(crate) counted_steps: Option<CountedSteps>,
     /// Task whose user code is running.
     pub(crate) user_task: Option<TaskId>,

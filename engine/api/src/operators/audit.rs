@@ -162,7 +162,7 @@ pub enum Reading {
 /// Everything that a bolt has emitted and read in one step, in order.
 #[derive(Clone, Debug, Default)]
 pub struct Effects {
-    /// Those after the first `used` are left from earlier steps, to be overwritten.
+    /// Values after the first `used` are left from earlier steps, to be overwritten.
     values: Vec<Value>,
     used: usize,
     /// False only if none of the values needs its destructor.

@@ -28,6 +28,20 @@ fn a_brief_trace_has_the_gauges_and_the_first_rows_of_a_whole_one() {
     assert!(2 * few < all, "{few} of {all} steps");
 }
 
+#[test]
+fn a_brief_trace_counts_the_steps_of_a_batch_in_which_the_worker_crashes() {
+    let crash = "fault=[{ on = { event = 'executed', nth = 30000 }, crash = { who = 'it' } }]";
+    let setup = setup(&scenario("word-count", &[crash]), 3);
+    let [brief, whole] =
+        [lives::briefly_traced(setup.clone()), lives::traced(setup)].map(|setup| {
+            let outcome = setup.run();
+            assert_eq!(outcome.restarts.len(), 1);
+            outcome.trace.unwrap()
+        });
+    assert!(brief.full_at.unwrap().as_secs_f64() < 10.0, "the trace ends before the crash");
+    assert_eq!(format!("{:?}", brief.gauges), format!("{:?}", whole.gauges));
+}
+
 /// An explanation of a right run would blame a component if the trace saw a difference in it.
 #[test]
 #[ignore = "slow: many seeds"]

@@ -15,7 +15,7 @@ use crate::line::{LOOK_AHEAD, Line};
 pub(super) struct FoundRows<'a> {
     /// Distinct. Their order decides which of them an open line gets.
     rows: &'a [&'a Vec<Value>],
-    /// Each with its index.
+    /// Each row with its index.
     by_hash: HashTable<(&'a [Value], usize)>,
     types: &'a [SqlType],
     /// For each list of columns that was searched: the rows in the order of these columns.
