@@ -540,6 +540,10 @@ impl<P: Process, W> World<P, W> {
     pub fn connections(&self) -> usize {
         self.kernel.conns.count()
     }
+    /// The ends of each silently broken connection in which a message waits.
+    pub fn hanging_connections(&self) -> impl Iterator<Item = [NodeId; 2]> {
+        self.kernel.conns.hanging()
+    }
     /// Numbers of packets with a flipped bit so far.
     pub fn corrupted(&self) -> CorruptionStats {
         self.kernel.net.corrupted

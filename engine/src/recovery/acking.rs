@@ -169,6 +169,7 @@ impl TaskRecovery for AckingTask {
                 env.set_timer(runtime.id, acking.message_timeout, TaskTimer::Tick);
             }
         }
+        repeat_status(runtime, env);
         false
     }
 
@@ -197,7 +198,10 @@ impl TaskRecovery for AckingTask {
                 acks.acks.iter().for_each(|ack| runtime.outbox.on_joined_ack(ack));
                 self.after_event(runtime, env);
             }
-            Message::Acks(acks) => on_acks(&acks.acks, runtime, env),
+            Message::Acks(acks) => {
+                on_acks(&acks.acks, runtime, env);
+                repeat_status(runtime, env);
+            }
             Message::Offsets(offsets) => self.on_offsets(&offsets, runtime, env),
             not_to!(bolts_task) => {}
         }
@@ -229,7 +233,10 @@ impl TaskRecovery for AckingTask {
                     return Ok(true);
                 }
             }
-            TaskTimer::Commit => commit_offsets(runtime, env),
+            TaskTimer::Commit => {
+                commit_offsets(runtime, env);
+                repeat_status(runtime, env);
+            }
             // Advances the message timeout of an executor's source tasks.
             TaskTimer::Tick => {
                 if let Role::Source(source) = &mut runtime.role {
@@ -307,6 +314,12 @@ impl TaskRecovery for AckingTask {
             runtime.outbox.take_acks().for_each(|ack| steps.on_executed(ack));
             steps.schedule_flush(env);
         }
+    }
+}
+
+fn repeat_status(runtime: &mut TaskRuntime, env: &mut Env) {
+    if let Role::Source(source) = &mut runtime.role {
+        source.repeat_status(&mut runtime.outbox, env);
     }
 }
 

@@ -10,7 +10,7 @@ use stormglass_api::ids::{Child, KeyGroup, Root, TaskId, Tree};
 use stormglass_api::operators::recorder::{Recorder, RecordingHost};
 use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
-use stormglass_api::time::{TimeDomain, Timer};
+use stormglass_api::time::{END, TimeDomain, Timer};
 use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
@@ -385,6 +385,9 @@ fn on_time_mark(
         if !forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }
+    } else if cx.outbox.must_repeat_end && mark == WatermarkEvent::Watermark(END) {
+        cx.outbox.must_repeat_end = false;
+        cx.emit_mark(mark);
     }
     status.into_iter().for_each(|status| cx.emit_mark(status));
     cx.outbox.ack_executed(head, from);

@@ -75,6 +75,8 @@ pub(crate) struct Outbox {
     firing_timers: u64,
     /// Whether the last execution fired timers.
     has_timer_results: bool,
+    /// Whether a bolt sent its final watermark in an older generation, so that it may be lost.
+    pub(crate) must_repeat_end: bool,
     calls: PendingCalls,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
@@ -169,6 +171,7 @@ impl Outbox {
             is_topic_full: false,
             firing_timers: 0,
             has_timer_results: false,
+            must_repeat_end: false,
             calls: PendingCalls::default(),
             unacked: HeldTuples::default(),
             joined_trees: anchors::JoinedTrees::default(),

@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use stormglass_api::component::hosted::HostedInput;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::Key;
+use stormglass_api::time::END;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::value::Value;
 use stormglass_cluster::message::Message;
@@ -109,6 +110,8 @@ impl TaskRuntime {
             (Role::Source(source), Role::Source(before)) => source.continue_from(*before, env),
             (Role::Bolt(bolt), Role::Bolt(before)) => {
                 (bolt.bolt, bolt.states) = (before.bolt, before.states);
+                self.outbox.must_repeat_end = env.cluster.recovery.acking().is_some()
+                    && bolt.states.clock.as_ref().is_some_and(|clock| clock.watermark() == END);
             }
             _ => {}
         }

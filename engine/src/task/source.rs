@@ -145,6 +145,9 @@ impl Source {
     pub(crate) fn continue_from(&mut self, previous: Source, env: &mut Env) {
         let reader = self.reader.clone();
         *self = Source { is_fetching: false, is_poll_timer_set: false, reader, ..previous };
+        if let Some(time) = &mut self.time {
+            time.on_continued();
+        }
         if self.shares_queue() {
             self.fail_pending(env);
         } else if self.has_pending_records() && env.cx.bug(bugs::PENDING_FORGOTTEN) {
@@ -728,7 +731,19 @@ impl Source {
         env.flush_observations();
     }
 
-    /// Sends the last marks that belong to no record again, after a rollback has undone them.
+    /// Sends the end or idleness again after a restart, since no replay does. Waits until all
+    /// records are acked, or their replays would be late.
+    pub(crate) fn repeat_status(&mut self, outbox: &mut Outbox, env: &mut Env) {
+        if let (Some(time), Some(tracker)) = (&mut self.time, &self.tracker)
+            && env.is_running
+            && tracker.pending.in_flight_count() + tracker.pending.replay_queue().len() == 0
+            && self.positions.first().is_some_and(|next| time.renew_status(*next))
+        {
+            self.repeat_ticks(outbox, env);
+        }
+    }
+
+    /// Sends the last marks that belong to no record again, after they were undone or lost.
     pub(crate) fn repeat_ticks(&self, outbox: &mut Outbox, env: &mut Env) {
         let Some(time) = &self.time else { return };
         let component = env.component(self.task);

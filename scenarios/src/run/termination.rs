@@ -1,12 +1,11 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use stormglass_api::time::END;
 use stormglass_cluster::quiet::QuietSkip;
 use stormglass_format::plan::PlannedAction as Action;
-use stormglass_format::scenario::StopMode;
+use stormglass_format::scenario::{Role, StopMode};
 use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::pending::Pending;
@@ -52,8 +51,8 @@ pub(super) struct Progress {
     committed_at: Instant,
 }
 
-/// A final watermark that is still under way when all records are done. A source can send it
-/// without a record, so that no ack and no offset covers it.
+/// A final watermark, or rows that it has fired, still under way when all records are done. A
+/// source can send it without a record, so that no ack and no offset covers them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum FinalWatermark {
     #[default]
@@ -121,11 +120,22 @@ impl Progress {
         self.complete_at.take_if(|_| starts_over() && !is_complete());
         if self.complete_at.is_none() && now >= self.sealed_at && is_complete() {
             self.complete_at = Some(now);
-            if expects_final_watermark(cluster) && lacks_final_watermark(cluster) {
-                self.final_watermark = FinalWatermark::Awaited;
-            }
-        } else if self.final_watermark == FinalWatermark::Awaited && !lacks_final_watermark(cluster)
+        }
+        if self.complete_at.is_some() && has_untracked_watermarks(cluster) {
+            self.sample_final_watermark(cluster, now);
+        }
+    }
+
+    fn sample_final_watermark(&mut self, cluster: &SimulatedCluster, now: Instant) {
+        // A connection that has hung ends in a restart, which can fire the rows again.
+        let awaits_restart = self.final_watermark != FinalWatermark::NotAwaited
+            && cluster.current_workers().any(|(_, worker)| !worker.is_running());
+        if awaits_restart
+            || has_hanging_data(cluster)
+            || expects_final_watermark(cluster) && lacks_final_watermark(cluster)
         {
+            self.final_watermark = FinalWatermark::Awaited;
+        } else if self.final_watermark == FinalWatermark::Awaited {
             self.final_watermark = FinalWatermark::ArrivedAt(now);
         }
     }
@@ -292,24 +302,32 @@ fn timer_delay(setup: &Setup) -> Span {
     shifts.fold(Span::ZERO, |sum, shift| (sum + shift).min(MAX_TIMER_DELAY))
 }
 
-/// Whether the final watermark must reach all bolts, though no checkpoint shows that it has. With
-/// acking, a restart can lose it for good.
+/// Whether a live job has event time, and no checkpoint shows how far its watermarks have come.
+fn has_untracked_watermarks(cluster: &SimulatedCluster) -> bool {
+    let mut components = cluster.setup.topology.components().iter();
+    !cluster.setup.scenario.recovery.takes_checkpoints()
+        && components.any(|bolt| bolt.timing.watermark_slot.is_some())
+        && cluster.world.watcher().checkers.killed_at().is_none()
+}
+
+/// Whether a message waits in a silently broken connection that can carry rows.
+fn has_hanging_data(cluster: &SimulatedCluster) -> bool {
+    cluster.world.hanging_connections().any(|ends| {
+        let roles = ends.map(|node| cluster.layout.role_of(node).map(|(role, _)| role));
+        roles.contains(&Some(Role::Worker)) && !roles.contains(&Some(Role::Coordinator))
+    })
+}
+
+/// Whether the final watermark must reach all bolts.
 fn expects_final_watermark(cluster: &SimulatedCluster) -> bool {
-    let recovery = cluster.setup.scenario.recovery;
-    let has_restarted = !cluster.restarts().is_empty() || cluster.setup.deployment() > 0;
-    let can_be_lost = recovery.uses_acking() && has_restarted;
-    !recovery.takes_checkpoints()
-        && !can_be_lost
-        && !cluster.setup.log.is_unbounded
-        && cluster.world.watcher().checkers.removed_records().is_empty()
+    !cluster.setup.log.is_unbounded && cluster.world.watcher().checkers.removed_records().is_empty()
 }
 
 /// Whether a task with event time is down, or has not received the final watermark.
 fn lacks_final_watermark(cluster: &SimulatedCluster) -> bool {
-    let ended = LazyCell::new(|| {
-        let gauges = cluster.current_workers().flat_map(|(_, worker)| worker.bolt_gauges());
-        BTreeSet::from_iter(gauges.filter(|(_, time, _)| *time == Some(END)).map(|(task, ..)| task))
-    });
+    let gauges = cluster.current_workers().flat_map(|(_, worker)| worker.bolt_gauges());
+    let ended: BTreeSet<_> =
+        gauges.filter(|(_, time, _)| *time == Some(END)).map(|(task, ..)| task).collect();
     let components = cluster.setup.topology.components().iter();
     let timed = components.filter(|bolt| bolt.timing.watermark_slot.is_some());
     timed.flat_map(|bolt| bolt.tasks()).any(|task| !ended.contains(&task))

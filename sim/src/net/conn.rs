@@ -255,6 +255,14 @@ impl<M> Conns<M> {
         .collect()
     }
 
+    /// Returns the ends of each silent connection that holds a message, until both have given up.
+    pub(crate) fn hanging(&self) -> impl Iterator<Item = [NodeId; 2]> {
+        let live = self.slots.iter().filter_map(|(_, conn)| conn.as_ref());
+        live.filter(|conn| conn.silent && !conn.is_closed())
+            .filter(|conn| conn.pipes.iter().any(|pipe| !pipe.held.is_empty()))
+            .map(|conn| conn.ends.map(|end| end.node))
+    }
+
     /// Number of live connections.
     pub(crate) fn count(&self) -> usize {
         self.slots.len() - self.free.len()

@@ -29,6 +29,8 @@ pub(super) struct SourceTime {
     last_report_at: Option<Instant>,
     /// The ticks that have sent marks since a record last did.
     last_ticks: Vec<Tick>,
+    /// Whether the end or idleness was sent in an older generation, and so may be lost.
+    must_repeat_status: bool,
 }
 
 /// An execution of a source that reads no record.
@@ -65,6 +67,7 @@ impl SourceTime {
             slowest: END,
             last_report_at: None,
             last_ticks: Vec::new(),
+            must_repeat_status: false,
         }))
     }
 
@@ -162,6 +165,26 @@ impl SourceTime {
     /// Emits the last ticks again. They keep their ids, and so do the outputs that they repeat.
     pub(super) fn repeat_ticks(&self, cx: &mut Emitter) {
         self.last_ticks.iter().for_each(|tick| tick.emit(cx));
+    }
+
+    pub(super) fn on_continued(&mut self) {
+        self.must_repeat_status = self.progress.has_sent_end() || self.progress.is_idle;
+    }
+
+    /// Replaces the last ticks with one for the end or idleness, if a restart may have lost it.
+    /// Returns whether it did. The id is new, because no output of an older tick was undone.
+    pub(super) fn renew_status(&mut self, next: Root) -> bool {
+        let progress = &mut self.progress;
+        let is_due = core::mem::take(&mut self.must_repeat_status)
+            && (progress.has_sent_end() || progress.is_idle);
+        if is_due {
+            progress.ticks += 1;
+            let watermark = progress.last_watermark.map(WatermarkEvent::Watermark);
+            let idle = (!progress.has_sent_end()).then_some(WatermarkEvent::Idle);
+            let (id, marks) = (Child::tick(progress.ticks), [None, watermark, idle]);
+            self.last_ticks = alloc::vec![Tick { next, id, marks }];
+        }
+        is_due
     }
 
     /// Ends the partitions whose last records a queue has removed, each with a tick.
