@@ -407,6 +407,7 @@ impl Checkers {
     pub(crate) fn disable_oracle(&mut self) {
         self.recovery.disable_oracle();
         self.audit.is_off = true;
+        self.audit.auditor.forget_keys();
     }
 
     /// Whether a checksum of results differs, so that the verdict needs a run with whole tables.

@@ -2,6 +2,7 @@
 //! cheap, because full chunks are shared.
 
 use std::collections::VecDeque;
+use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 use stormglass_api::value::prefetch_values;
@@ -28,7 +29,7 @@ impl<T> Default for ChunkedQueue<T> {
 
 impl<T> ChunkedQueue<T> {
     #[inline]
-    pub(crate) fn push(&mut self, value: T) {
+    pub fn push(&mut self, value: T) {
         self.make_room();
         self.tail.push(value);
     }
@@ -75,7 +76,7 @@ impl<T> ChunkedQueue<T> {
     }
     /// The position of the next value to be pushed.
     #[inline]
-    pub(crate) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.base + (self.full.len() * CHUNK_SIZE + self.tail.len()) as u64
     }
     /// Drops the values before a position.
@@ -104,5 +105,39 @@ impl<T> ChunkedQueue<T> {
             base = end;
             (first < last).then(|| &piece[first as usize..last as usize])
         })
+    }
+}
+
+/// Reads a position from the start up to the end.
+impl<T> Index<u64> for ChunkedQueue<T> {
+    type Output = T;
+    fn index(&self, position: u64) -> &T {
+        let at = (position - self.base) as usize;
+        match at.checked_sub(self.full.len() * CHUNK_SIZE) {
+            Some(at) => &self.tail[at],
+            None => &self.full[at / CHUNK_SIZE][at % CHUNK_SIZE],
+        }
+    }
+}
+
+impl<T: Clone> IndexMut<u64> for ChunkedQueue<T> {
+    fn index_mut(&mut self, position: u64) -> &mut T {
+        let later = self.end() - 1 - position;
+        self.nth_back_mut(later as usize).expect("the position was not dropped")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_outlast_a_drop_and_a_clone_keeps_its_values() {
+        let mut queue = ChunkedQueue::default();
+        (0..1000_u64).for_each(|value| queue.push(value));
+        queue.drop_to(300);
+        let clone = queue.clone();
+        (300..1000).for_each(|at| queue[at] += at);
+        assert!((300..1000).all(|at| (clone[at], queue[at]) == (at, 2 * at)));
     }
 }

@@ -445,6 +445,16 @@ impl Oracle {
         self.is_disabled = true;
     }
 
+    /// Stops evaluating, and frees the rows that only a verdict needs. The end of a run still
+    /// depends on timers in processing time.
+    pub fn disable_and_release(&mut self) {
+        self.disable();
+        self.results.fill_with(SinkResults::default);
+        for table in &mut self.tables {
+            table.take_if(|table| table.keys_with_timer_in(TimeDomain::Processing).is_empty());
+        }
+    }
+
     /// Evaluates the epoch that a completed checkpoint ends, and compares the resulting state.
     pub fn on_checkpoint_completed(
         &mut self,

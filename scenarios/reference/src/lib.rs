@@ -9,14 +9,14 @@
 //!
 //! They share [`dataflow`] and [`grouping`] (routing), [`keyed_state`], [`event_time`], `user_code`
 //! (the context of spouts and bolts) and [`results`] (the outputs of sinks). `epochs` reads the
-//! [`history`] of executions, kept in a `chunked_queue`, and writes the [`expected_outputs`].
+//! [`history`] of executions, kept in a [`chunked_queue`], and writes the [`expected_outputs`].
 //! [`spared`] has the tasks that outlive a restart.
 //!
 //! **Invariant:** nothing here calls the engine's routing, hashing or state. Only the traits, the
 //! values, the topology and the user's components are shared.
 
 pub mod changelog;
-mod chunked_queue;
+pub mod chunked_queue;
 pub mod dataflow;
 pub mod epochs;
 pub mod event_time;

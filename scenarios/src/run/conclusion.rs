@@ -11,7 +11,7 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{Invariant, Violation};
 use stormglass_verdict::pending::UnfinishedRun;
 
-use super::cluster::SimulatedCluster;
+use super::cluster::{JobRole, SimulatedCluster};
 use super::inspect::{self, load, loss_proofs};
 use super::savepoint::hand_over;
 use super::setup::Setup;
@@ -67,6 +67,10 @@ pub(super) fn final_checks(
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
+    if cluster.role == JobRole::First && cluster.setup.next_hand_over().is_none() {
+        // No task restores any more, and the reference can use the memory.
+        cluster.world.watcher_mut().checkers.audit.auditor.forget_saved_states();
+    }
     sink_rows::compare_with_whole_input(cluster, without_expiry);
     inspect::inspect_leaks(cluster);
     let is_last = true;

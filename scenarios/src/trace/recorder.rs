@@ -19,6 +19,7 @@ use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::step::{
     CountedSteps, SnapshotScope, StepKind, TaskStep, tuple_step,
 };
+use stormglass_reference::chunked_queue::ChunkedQueue;
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -79,6 +80,32 @@ impl Emissions {
     }
 }
 
+/// The emissions of each tuple.
+#[derive(Clone, Debug, Default)]
+struct Emitters {
+    /// In order of arrival, so that the tuples in flight lie close together.
+    tuples: ChunkedQueue<(TupleId, Emissions)>,
+    positions: HashTable<u64>,
+}
+
+impl Emitters {
+    fn get_mut(&mut self, tuple: TupleId) -> Option<&mut Emissions> {
+        let at = *self.positions.find(hash_of(tuple), |at| self.tuples[*at].0 == tuple)?;
+        Some(&mut self.tuples[at].1)
+    }
+
+    fn get_or_insert(&mut self, tuple: TupleId) -> &mut Emissions {
+        let Emitters { tuples, positions } = self;
+        let id = |at: &u64| tuples[*at].0;
+        let entry = positions.entry(hash_of(tuple), |at| id(at) == tuple, |at| hash_of(id(at)));
+        let at = *entry.or_insert(tuples.end()).get();
+        if at == tuples.end() {
+            tuples.push((tuple, Emissions::default()));
+        }
+        &mut tuples[at].1
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct TraceRecorder {
     trace: Trace,
@@ -86,7 +113,7 @@ pub(crate) struct TraceRecorder {
     /// Number of entries when the trace became full.
     whole_entries: usize,
     focus: Focus,
-    emitters: HashTable<(TupleId, Emissions)>,
+    emitters: Emitters,
     /// Indices in [`Trace::keys`], by the fingerprints of the keys.
     key_indices: HashTable<u32>,
     buffer: Vec<u8>,
@@ -144,7 +171,7 @@ impl TraceRecorder {
             shares_partitions: topology.spouts().any(|spout| readers(spout.partitions.start) > 1),
             has_late_steps: false,
             has_restores: false,
-            emitters: HashTable::new(),
+            emitters: Emitters::default(),
             key_indices: HashTable::new(),
             buffer: Vec::new(),
             watched: BTreeMap::new(),
@@ -181,7 +208,7 @@ impl TraceRecorder {
             && topology.sinks().all(|sink| rows(sink.id) >= TRACED_ROWS)
         {
             self.trace.full_at.get_or_insert(now);
-            self.emitters = HashTable::new();
+            self.emitters = Emitters::default();
         }
     }
 
@@ -215,8 +242,7 @@ impl TraceRecorder {
             StepKind::Tuple { from, values, .. } => {
                 let tuple = self.tuple(*from, step, values);
                 let subscriber = self.trace.topology.component_of(step.task).id;
-                let found = self.emitters.find_mut(hash_of(tuple), |(id, _)| *id == tuple);
-                found.and_then(|(_, emissions)| emissions.take(subscriber))
+                self.emitters.get_mut(tuple).and_then(|emissions| emissions.take(subscriber))
             }
             _ => None,
         };
@@ -237,9 +263,7 @@ impl TraceRecorder {
         step.held_roots().chain([step.root()]).for_each(|root| self.roots.insert(root));
         for (_, values) in &step.emitted {
             let tuple = self.tuple(step.task, step, values);
-            let entry =
-                self.emitters.entry(hash_of(tuple), |(id, _)| *id == tuple, |(id, _)| hash_of(*id));
-            let (_, emissions) = entry.or_insert_with(|| (tuple, Emissions::default())).into_mut();
+            let emissions = self.emitters.get_or_insert(tuple);
             if emissions.generation != step.generation {
                 *emissions = Emissions { generation: step.generation, ..Emissions::default() };
             }

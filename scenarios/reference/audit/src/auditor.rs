@@ -310,6 +310,19 @@ impl Auditor {
         }
     }
 
+    /// Frees the inputs behind all saved states. No later restore can be audited.
+    pub fn forget_saved_states(&mut self) {
+        for operator in self.operators.iter_mut().flatten() {
+            operator.versions = Versions::default();
+        }
+    }
+
+    /// Frees the inputs of all keys. No later step can be audited.
+    pub fn forget_keys(&mut self) {
+        self.forget_saved_states();
+        self.operators.iter_mut().flatten().for_each(|operator| operator.instances.clear());
+    }
+
     pub fn violation(&self) -> Option<&AuditViolation> {
         self.violation.as_ref()
     }

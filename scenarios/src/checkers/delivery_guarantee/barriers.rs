@@ -654,7 +654,7 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn disable_oracle(&mut self) {
-        self.oracle.disable();
+        self.oracle.disable_and_release();
     }
 
     fn keep_only_checksums(&mut self) {

@@ -4,6 +4,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use stormglass_api::ids::{Child, Root};
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_reference::chunked_queue::ChunkedQueue;
 
 /// Identifies an output: the fingerprint of its values, and the id of its tuple.
 pub(super) type OutputId = (u64, Root, Child);
@@ -11,14 +12,14 @@ pub(super) type OutputId = (u64, Root, Child);
 #[derive(Clone, Debug)]
 pub(super) struct ExecutedOutputs<T> {
     /// In the order of execution, which is mostly that of publication. The tables have indices.
-    outputs: Vec<(OutputId, T)>,
+    outputs: ChunkedQueue<(OutputId, T)>,
     /// Has the hash of each id, too, so that it grows without reading the outputs.
     by_id: HashTable<(u32, u32)>,
     /// Index of the output that is likely to be published next.
-    next: usize,
+    next: u64,
     /// The lowest id of each fingerprint, among the first `searched` outputs. Few runs need it.
-    by_fingerprint: HashTable<usize>,
-    searched: usize,
+    by_fingerprint: HashTable<u64>,
+    searched: u64,
 }
 
 fn hash((print, root, child): OutputId) -> u32 {
@@ -39,19 +40,19 @@ impl<T> ExecutedOutputs<T> {
     /// Adds an output, unless its id is known.
     pub(super) fn insert_with(&mut self, id: OutputId, output: impl FnOnce() -> T) {
         let hash = hash(id);
-        let has_id = |(_, at): &(u32, u32)| self.outputs[*at as usize].0 == id;
+        let has_id = |(_, at): &(u32, u32)| self.outputs[u64::from(*at)].0 == id;
         let entry = self.by_id.entry(widened(hash), has_id, |(hash, _)| widened(*hash));
         if let Entry::Vacant(entry) = entry {
-            entry.insert((hash, self.outputs.len() as u32));
+            entry.insert((hash, self.outputs.end() as u32));
             self.outputs.push((id, output()));
         }
     }
 
     pub(super) fn get(&mut self, id: OutputId) -> Option<&T> {
-        let has_id = |at: usize| self.outputs.get(at).is_some_and(|(other, _)| *other == id);
+        let has_id = |at: u64| at < self.outputs.end() && self.outputs[at].0 == id;
         let at = match has_id(self.next) {
             true => self.next,
-            false => self.by_id.find(widened(hash(id)), |(_, at)| has_id(*at as usize))?.1 as usize,
+            false => self.by_id.find(widened(hash(id)), |(_, at)| has_id((*at).into()))?.1.into(),
         };
         self.next = at + 1;
         Some(&self.outputs[at].1)
@@ -60,8 +61,8 @@ impl<T> ExecutedOutputs<T> {
     /// Returns the lowest id with this fingerprint of values.
     pub(super) fn find(&mut self, print: u64) -> Option<OutputId> {
         let Self { outputs, by_fingerprint, searched, .. } = self;
-        let print_at = |at: &usize| outputs[*at].0.0;
-        for new in std::mem::replace(searched, outputs.len())..outputs.len() {
+        let print_at = |at: &u64| outputs[*at].0.0;
+        for new in std::mem::replace(searched, outputs.end())..outputs.end() {
             let id = outputs[new].0;
             let entry = by_fingerprint.entry(id.0, |at| print_at(at) == id.0, print_at);
             let lowest = entry.or_insert(new).into_mut();
