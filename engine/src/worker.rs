@@ -164,6 +164,11 @@ impl Worker {
         !self.regions.is_empty() && self.regions.iter().all(|region| region.is_running)
     }
 
+    /// Whether the tasks have lost a connection that only a restart brings back.
+    pub fn has_broken_link(&self) -> bool {
+        self.regions.iter().any(|region| !region.links.is_intact())
+    }
+
     /// Whether a task has downloaded its files and is still loading them into its state.
     pub fn is_loading_state(&self) -> bool {
         self.restoring_tasks > 0 || self.stage == DeployStage::Initializing

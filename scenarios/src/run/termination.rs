@@ -127,9 +127,11 @@ impl Progress {
     }
 
     fn sample_final_watermark(&mut self, cluster: &SimulatedCluster, now: Instant) {
-        // A connection that has hung ends in a restart, which can fire the rows again.
-        let awaits_restart = self.final_watermark != FinalWatermark::NotAwaited
-            && cluster.current_workers().any(|(_, worker)| !worker.is_running());
+        // A broken link ends in a restart, which can fire the lost rows again.
+        let is_watched = self.final_watermark != FinalWatermark::NotAwaited;
+        let awaits_restart = cluster
+            .current_workers()
+            .any(|(_, worker)| worker.has_broken_link() || is_watched && !worker.is_running());
         if awaits_restart
             || has_hanging_data(cluster)
             || expects_final_watermark(cluster) && lacks_final_watermark(cluster)
