@@ -296,16 +296,17 @@ impl ClusterSnapshot<'_> {
         self.last_disturbed.get(&node).copied().unwrap_or(Instant::ZERO)
     }
 
-    /// Returns how long connections between `these` and `those` have waited for lost messages.
+    /// Returns how long losses can have delayed consecutive `messages` between `these` and `those`.
     /// A lossy network causes such waits without any fault. Slow: call it after a missed deadline.
     pub(crate) fn retransmission_time(
         &self,
         these: &[NodeId],
         those: &[NodeId],
         since: Instant,
+        messages: u64,
     ) -> Span {
         let machines = |nodes: &[NodeId]| nodes.iter().map(|node| node.machine).collect::<Vec<_>>();
-        self.retransmissions.delay(&machines(these), &machines(those), since..self.now)
+        self.retransmissions.delay(&machines(these), &machines(those), since..self.now, messages)
     }
 }
 

@@ -108,7 +108,7 @@ fn the_recorded_delay_of_a_segment_is_its_extra_latency() {
     let mut now = Instant::ZERO;
     for _ in 0..50 {
         let latency = net.sample_segment(link, now);
-        assert_eq!(net.retransmissions.delay(&[a], &[b], now..Instant::FAR) + Span(10), latency);
+        assert_eq!(net.retransmissions.delay(&[a], &[b], now..Instant::FAR, 1) + Span(10), latency);
         now += latency;
     }
 }
@@ -122,5 +122,12 @@ fn retransmissions_count_once_and_only_on_the_given_links_and_period() {
         record.record(a, b, at(start)..at(end));
     }
     record.record(a, c, at(0)..at(100));
-    assert_eq!(record.delay(&[b], &[a], at(10)..at(100)), Span(40));
+    assert_eq!(record.delay(&[b], &[a], at(10)..at(100), 1), Span(40));
+}
+
+#[test]
+fn endless_losses_of_other_messages_delay_an_exchange_only_by_its_own_length() {
+    let ([a, b], mut record) = ([0, 1].map(MachineId), Retransmissions::default());
+    (0..1_000).for_each(|start| record.record(a, b, Instant(start)..Instant(start + 10)));
+    assert_eq!(record.delay(&[a], &[b], Instant(0)..Instant(1_000), 3), Span(60));
 }

@@ -26,6 +26,8 @@ const COPY_OVERHEAD: Span = Span::millis(300);
 
 /// Disk syncs allowed per copy: for its data, name and folder, and for earlier writes of others.
 const SYNCS_PER_COPY: u64 = 8;
+/// Consecutive messages of a copy besides its packets: the order, connecting and the answers.
+const MESSAGES_PER_COPY: u64 = 8;
 const MIB: u64 = 1 << 20;
 
 /// A defect of a checkpoint file, found by inspecting the disks of the stores.
@@ -45,6 +47,7 @@ pub(crate) enum FileDefect {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DurableFilesChecker {
     stores: Vec<NodeId>,
+    packets_per_mib: u64,
     repair_delay: Span,
     /// Time within which a replica is verified, unless others are queued: the coordinator has one
     /// verified per monitor interval.
@@ -85,6 +88,7 @@ impl Checker for DurableFilesChecker {
             verified_after: run.scenario.store.lost_after * 2,
             monitor_interval,
             stores: run.stores.clone(),
+            packets_per_mib: packets,
             ..Default::default()
         }
     }
@@ -156,7 +160,9 @@ impl DurableFilesChecker {
             return false;
         }
         let peers = [self.stores.as_slice(), &[leader]].concat();
-        waited > max_wait + snapshot.retransmission_time(&self.stores, &peers, since)
+        let packets = self.largest_bytes.saturating_mul(self.packets_per_mib) / MIB;
+        let messages = MESSAGES_PER_COPY * (self.peak_defects + 1) + 2 * packets;
+        waited > max_wait + snapshot.retransmission_time(&self.stores, &peers, since, messages)
     }
 
     /// Returns the maximum time to copy all files that lack a replica.

@@ -34,6 +34,8 @@ use crate::checkers::serving_leader::ServingLeader;
 const MAX_JOB_IDLE: Span = Span::secs(2);
 /// Maximum idle time of a runnable task, not counting the time for one batch.
 const MAX_TASK_IDLE: Span = Span::secs(1);
+/// Two to connect, the request and its answer.
+const MESSAGES_PER_FETCH: u64 = 4;
 /// Maximum time for a worker's report to reach the leader in a healthy cluster.
 const MAX_REPORT_DELAY: Span = Span::secs(1);
 
@@ -221,7 +223,14 @@ impl StallChecker {
             let free_since = runnable.healthy_since.max(self.admitted_since(runnable, snapshot));
             let since = since.max(running.at).max(free_since);
             let waited = snapshot.now.since(since);
-            let delay = || snapshot.retransmission_time(&[runnable.node], &runnable.awaited, since);
+            let delay = || {
+                snapshot.retransmission_time(
+                    &[runnable.node],
+                    &runnable.awaited,
+                    since,
+                    MESSAGES_PER_FETCH,
+                )
+            };
             let awaits_restart = self.lost_tasks.contains(&runnable.task)
                 && self.awaits_monitor_tick(runnable.healthy_since, snapshot.now);
             if waited >= self.max_task_idle
