@@ -375,7 +375,7 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
     let channels = words[input + HEADER_WORDS..][..CHANNEL_WORDS * tasks].chunks(CHANNEL_WORDS);
     let next = if channels.clone().any(|channel| channel[1] == CATCHING_UP) {
         channels
-            .filter(|channel| channel[1] == ALIGNED)
+            .filter(|channel| channel[1] == ALIGNED && channel[0] != END)
             .map(|channel| channel[0])
             .min()
             .unwrap_or(BEGINNING)

@@ -110,14 +110,16 @@ impl Input {
         all_idle(self.statuses())
     }
 
-    /// Raises the input's watermark to the minimum of its aligned channels.
+    /// Raises the input's watermark to the minimum of its aligned channels. It reaches the end
+    /// only when all channels have, because no later watermark could fire the timers of their rows.
     fn advance(&mut self) {
         let is_behind = |channel: &Channel| channel.state == ChannelState::Behind;
         let combined = match self.channels.iter().any(is_behind) {
             false => combined_watermark(self.statuses()),
             true => {
                 let aligned = self.channels.iter().filter(|c| c.state == ChannelState::Aligned);
-                aligned.map(|channel| channel.watermark).min().unwrap_or(BEGINNING)
+                let open = aligned.map(|channel| channel.watermark).filter(|time| *time != END);
+                open.min().unwrap_or(BEGINNING)
             }
         };
         self.watermark = self.watermark.max(combined);
@@ -301,6 +303,28 @@ impl WatermarkValve {
             input.watermark = stored.watermark;
             if stored.channels.len() == input.channels.len() {
                 input.channels = stored.channels;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WatermarkEvent::{Active, Idle, Watermark};
+    use super::*;
+
+    #[test]
+    fn an_input_ends_exactly_when_all_its_channels_have() {
+        let events = [Idle, Active, Watermark(1), Watermark(2), Watermark(END)];
+        let choices = 2 * events.len();
+        for sequence in 0..choices.pow(5) {
+            let channels = vec![Channel { watermark: BEGINNING, state: ChannelState::Aligned }; 2];
+            let mut input =
+                Input { first_task: TaskId(0), delay: 0, watermark: BEGINNING, channels };
+            for choice in (0..5).map(|step| sequence / choices.pow(step) % choices) {
+                input.on_event(choice % 2, events[choice / 2]);
+                let have_ended = input.channels.iter().all(|channel| channel.watermark == END);
+                assert_eq!(input.watermark == END, have_ended, "{input:?}");
             }
         }
     }
