@@ -158,6 +158,10 @@ impl OpenBatch {
     #[inline(always)]
     pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
+        // Of a long batch, `with_capacity` has loaded only the start into the CPU cache.
+        if let Some(later) = self.values.spare_capacity_mut().get(48..48 + values.len()) {
+            prefetch_values(later);
+        }
         self.heads.push((head, 0));
         let mut size = 0_u64;
         for value in values {

@@ -63,8 +63,8 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     has_bugs: bool,
     /// Declared streams, one bit each; streams from 15 on share a bit.
     declared_streams: u16,
-    /// Number of fields of the default stream, if it is stream 0 and the run is not traced;
-    /// otherwise `usize::MAX`. Selects the fast path of `emit`.
+    /// Number of fields of the default stream, if it is stream 0; otherwise `usize::MAX`.
+    /// Selects the fast path of `emit`.
     plain_arity: usize,
     /// State of the current partition, if the spout declares partition state.
     pub(crate) partition_state: Option<Value>,
@@ -76,7 +76,7 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     traces_values: bool,
     /// The current step of a traced run.
     step: Option<Box<TaskStep>>,
-    /// In a traced run: the number of tuples emitted so far.
+    /// Number of tuples emitted since the last counted step began.
     emitted: u64,
     /// The task that has sent the current batch.
     pub(crate) sender: TaskId,
@@ -151,7 +151,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         // The steps counted so far can belong to another task.
         env.flush_counted_steps();
         let is_traced = env.cx.is_traced();
-        let is_plain = component.default_stream == Some(StreamId(0)) && !is_traced;
+        let is_plain = component.default_stream == Some(StreamId(0));
         Emitter {
             plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
             declared_streams: ((1u32 << declared.min(16)) - 1) as u16,
@@ -204,10 +204,18 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        if !self.is_traced {
-            return self.call(user_code);
+        if self.traces_values {
+            if self.env.cx.traces_values() {
+                return self.traced_step(describe, user_code);
+            }
+            self.traces_values = false;
         }
-        self.traced_step(describe, user_code)
+        self.emitted = 0;
+        let result = self.call(user_code);
+        if self.is_traced {
+            self.count_step();
+        }
+        result
     }
 
     #[cold]
@@ -217,34 +225,28 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        self.traces_values = self.traces_values && self.env.cx.traces_values();
-        if self.traces_values {
-            let (kind, key) = describe();
-            let key = key.filter(|_| self.state().is_some());
-            let before = self.copy_state(key.as_deref());
-            self.step = Some(Box::new(TaskStep { key, before, ..self.new_step(kind) }));
-        }
-        let emitted_before = self.emitted;
+        let (kind, key) = describe();
+        let key = key.filter(|_| self.state().is_some());
+        let before = self.copy_state(key.as_deref());
+        self.step = Some(Box::new(TaskStep { key, before, ..self.new_step(kind) }));
         let result = self.call(user_code);
         if let Some(mut step) = self.step.take() {
             step.after = self.copy_state(step.key.as_deref());
             step.is_failed = self.input.verdict == Some(TreeVerdict::Failed);
             step.is_held = self.input.number > 0 && self.is_unacked() && !step.is_failed;
             self.env.cx.detail(&*step);
-        } else {
-            self.count_step(self.emitted - emitted_before);
         }
         result
     }
 
-    #[inline]
-    fn count_step(&mut self, emitted: u64) {
+    #[inline(never)]
+    fn count_step(&mut self) {
         let (task, is_read) = (self.task, matches!(self.component.kind, ComponentKind::Spout(_)));
         let none = CountedSteps { task, received: 0, emitted: 0, filtered: None };
         let steps = self.env.counted_steps.get_or_insert(none);
         steps.received += u64::from(is_read || self.input.number > 0);
-        steps.emitted += emitted;
-        if is_read && emitted == 0 {
+        steps.emitted += self.emitted;
+        if is_read && self.emitted == 0 {
             steps.filtered = Some((self.env.generation, (self.input.root, self.input.parent)));
             self.env.flush_counted_steps();
         }
@@ -662,11 +664,15 @@ fn panic_ttl_access(state: &str, remedy: &str) -> ! {
 
 impl Collector for Emitter<'_, '_, '_> {
     fn emit(&mut self, values: &[Value]) {
-        if self.plain_arity != values.len() || self.tracks_trees && self.outbox.is_unanchored() {
+        if self.plain_arity != values.len()
+            || self.step.is_some()
+            || self.tracks_trees && self.outbox.is_unanchored()
+        {
             let default = self.component.default_stream;
             return self.emit_on(default.unwrap_or_else(|| self.stream(DEFAULT_STREAM)), values);
         }
         self.input.used_streams |= 1;
+        self.emitted += 1;
         self.note_event_time(StreamId(0), values);
         let child = self.next_child();
         self.outbox.emit(StreamId(0), self.input.root, child, values, self.env);

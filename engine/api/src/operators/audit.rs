@@ -235,13 +235,12 @@ impl Effects {
             self.values.resize(end, Value::Null);
         }
         for (old, new) in self.values[self.used..end].iter_mut().zip(values) {
-            match (old, new) {
-                (Value::Int(old), Value::Int(new)) => *old = *new,
-                (Value::Null, Value::Null) => {}
-                (old, new) => {
-                    self.may_own_memory |= new.owns_memory();
-                    old.clone_from(new);
-                }
+            // Unlike a `match`, this keeps the most frequent kind first.
+            if let (Value::Int(old), Value::Int(new)) = (&mut *old, new) {
+                *old = *new;
+            } else if !(matches!(old, Value::Null) & matches!(new, Value::Null)) {
+                self.may_own_memory |= new.owns_memory();
+                old.clone_from(new);
             }
         }
         self.used = end;

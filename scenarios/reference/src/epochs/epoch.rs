@@ -68,6 +68,21 @@ impl Scratch {
         }
     }
 
+    /// Makes room for a tuple of each record that a spout has read, because an arena that grows
+    /// step by step touches twice the memory.
+    fn reserve(&mut self, spout: &Component, history: &History, checkpoint: CheckpointId) {
+        /// A filter may leave most of the room unused.
+        const MAX_VALUES: usize = 1 << 19;
+        let chunks = spout.tasks().filter_map(|task| {
+            let task = history.task(task)?;
+            Some(task.entries.until(task.cut(checkpoint)?.entries))
+        });
+        let records: usize = chunks.flatten().map(<[ExecutionEntry]>::len).sum();
+        let width: usize = spout.streams.iter().map(|stream| stream.fields.0.len()).sum();
+        let values = (records * width).next_power_of_two().min(MAX_VALUES);
+        self.arenas[usize::from(spout.id.0)].reserve(values);
+    }
+
     fn channels_to(
         &self,
         dataflow: &Dataflow,
@@ -175,6 +190,9 @@ impl Oracle {
                         .for_each(|task| self.trace_snapshot(task, checkpoint, expected));
                 }
                 continue;
+            }
+            if component.inputs.is_empty() && !is_idle_epoch {
+                scratch.reserve(component, history, checkpoint);
             }
             if let Some(table) = &self.tables[usize::from(component.id.0)] {
                 let channels =

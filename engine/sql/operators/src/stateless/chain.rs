@@ -193,7 +193,10 @@ impl Calc {
             tuple[to].clone_from(&row[from]);
         }
         for &(to, from) in &self.writes.bounds {
-            tuple[to].set(Value::Int(window[from]));
+            match &mut tuple[to] {
+                Value::Int(bound) => *bound = window[from],
+                other => other.set(Value::Int(window[from])),
+            }
         }
         let is_kept = !self.writes.computes || self.compute(pass, row, tuple, memos)?;
         Ok(is_kept.then_some(&tuple[..self.writes.len]))

@@ -115,6 +115,9 @@ impl TaskAudit {
 
     #[inline(always)]
     pub(super) fn find(&mut self, key: &[Value]) -> Option<Slot> {
+        if let [.., Some(next), _] = self.upcoming[..] {
+            prefetch_object(&self.keys[next]);
+        }
         match self.upcoming.pop().unwrap_or(self.last_admitted) {
             Some(slot) if rows_equal(self.keys[slot].key.values(), key) => Some(slot),
             _ => self.search(key),
