@@ -138,6 +138,7 @@ fn arrange(mut command: Command, examples: &str) -> Command {
     let used = command.get_arguments().filter_map(Arg::get_help_heading);
     let mut headings = Vec::from_iter(used.map(String::from));
     headings.sort_by_key(|heading| heading::ORDER.iter().position(|common| common == heading));
+    headings.dedup();
     for heading in headings.iter().map(String::as_str) {
         let options = command.get_arguments().filter(|arg| arg.get_help_heading() == Some(heading));
         for id in Vec::from_iter(options.map(|option| option.get_id().clone())) {

@@ -5,11 +5,14 @@
 //! relations form Lamport's *happened before* (Time, Clocks, and the Ordering of Events, 1978).
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt::{Debug, Error, Write};
 
 use crate::node::{Event, NodeId};
 use crate::time::Instant;
+
+const CHUNK_EVENTS: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CausalEvent {
@@ -49,7 +52,10 @@ pub enum CausalKind {
 pub struct CausalLog {
     /// Number of events handled before recording began.
     skipped: u64,
-    events: Vec<CausalEvent>,
+    /// Chunks of [`CHUNK_EVENTS`], which neither growth nor a clone copies.
+    full: Vec<Arc<Vec<CausalEvent>>>,
+    /// The later events, which include the last one.
+    tail: Vec<CausalEvent>,
     /// Interned message names.
     names: Vec<String>,
 }
@@ -61,13 +67,16 @@ impl CausalLog {
 
     /// Returns an event by its number, as in [`Stamp::event`](crate::watch::Stamp::event).
     pub fn get(&self, event: u64) -> Option<&CausalEvent> {
-        let at = event.checked_sub(self.skipped + 1)?;
-        self.events.get(usize::try_from(at).ok()?)
+        let at = usize::try_from(event.checked_sub(self.skipped + 1)?).ok()?;
+        match self.full.get(at / CHUNK_EVENTS) {
+            Some(chunk) => chunk.get(at % CHUNK_EVENTS),
+            None => self.tail.get(at - self.full.len() * CHUNK_EVENTS),
+        }
     }
 
     /// Iterates over all events in order, with their numbers.
     pub fn all(&self) -> impl Iterator<Item = (u64, &CausalEvent)> {
-        (self.skipped + 1..).zip(&self.events)
+        (self.skipped + 1..).zip(self.full.iter().flat_map(|chunk| chunk.iter()).chain(&self.tail))
     }
 
     /// Returns the name of the message that an event delivered: its variant, followed by the inner
@@ -80,7 +89,11 @@ impl CausalLog {
     /// Appends the next event.
     pub(crate) fn record(&mut self, time: Instant, cause: u64) {
         let cause = self.resolve_cause(cause);
-        self.events.push(CausalEvent {
+        if self.tail.len() == CHUNK_EVENTS {
+            let chunk = core::mem::replace(&mut self.tail, Vec::with_capacity(CHUNK_EVENTS));
+            self.full.push(Arc::new(chunk));
+        }
+        self.tail.push(CausalEvent {
             time,
             node: None,
             kind: CausalKind::Kernel,
@@ -93,7 +106,7 @@ impl CausalLog {
     /// wake-up.
     pub(crate) fn set_last_cause(&mut self, cause: u64) {
         let cause = self.resolve_cause(cause);
-        if let Some(last) = self.events.last_mut() {
+        if let Some(last) = self.tail.last_mut() {
             last.cause = cause;
         }
     }
@@ -116,7 +129,7 @@ impl CausalLog {
             }
             _ => 0,
         };
-        let Some(last) = self.events.last_mut() else { return };
+        let Some(last) = self.tail.last_mut() else { return };
         (last.node, last.name) = (Some(node), name);
         last.kind = match event {
             Event::Start => CausalKind::Start,
@@ -172,4 +185,23 @@ fn variant_name(mut text: String) -> String {
     }
     text.truncate(end);
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::MachineId;
+
+    #[test]
+    fn events_keep_their_numbers_and_causes_across_chunks() {
+        let mut log = CausalLog::since(7);
+        for last in 8..8 + 3 * CHUNK_EVENTS as u64 {
+            log.record(Instant::ZERO, last - 1);
+            log.record_delivery(NodeId { port: 0, machine: MachineId(0) }, &Event::<()>::Start);
+            assert_eq!(log.get(last).unwrap().cause, (last > 8).then_some(last - 1));
+            assert_eq!(log.get(last + 1), None);
+        }
+        assert_eq!(log.all().count(), 3 * CHUNK_EVENTS);
+        assert!(log.all().all(|(number, event)| log.get(number) == Some(event)));
+    }
 }
