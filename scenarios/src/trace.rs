@@ -4,7 +4,8 @@
 //!
 //! In reading order: the types here, in `step` and in `concern`; `recorder`, which fills them
 //! within a budget; [`difference`], which finds the first step or table that differs from the
-//! oracle's; [`gauges`], the load of components over time.
+//! oracle's; [`gauges`], the load of components over time; `fingerprints`, which finds keys and
+//! outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,12 +22,14 @@ use stormglass_sim::time::Instant;
 
 mod concern;
 pub mod difference;
+mod fingerprints;
 pub mod gauges;
 pub(crate) mod recorder;
 mod step;
 
 pub use concern::Concern;
 use difference::StepDivergence;
+use fingerprints::OutputIndex;
 use gauges::GaugeSample;
 pub use step::{StepOutline, TracedStep};
 use stormglass_verdict::expectations::TableDifference;
@@ -63,8 +66,9 @@ pub struct Trace {
     pub missed: BTreeSet<Root>,
     /// Whether the job continues from the savepoint of another run.
     pub is_resumed: bool,
-    /// Outputs and keys by their fingerprints, those of the oracle included.
-    pub values: BTreeMap<u64, Vec<Value>>,
+    /// Keys, and the outputs of the oracle, by their fingerprints.
+    values: BTreeMap<u64, Vec<Value>>,
+    outputs: OutputIndex,
     /// The first step that differs from the oracle's.
     pub divergence: Option<StepDivergence>,
     /// The tables of sinks that differ from their references.

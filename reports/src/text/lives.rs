@@ -322,7 +322,7 @@ impl<'a> LifeWriter<'a> {
                 None => format!("discards {} in an open transaction", rows(records, task)),
             },
             O::Appended { task, print, .. } | O::Upserted { task, print, .. } => {
-                let values = self.trace.values.get(&print);
+                let values = self.trace.values_of(print);
                 let row = values.map_or("a row".into(), |values| shortened(&words::tuple(values)));
                 format!("publishes {row} of {}", name(task))
             }

@@ -225,7 +225,7 @@ impl<'a> Names<'a> {
     }
 
     fn values(&self, fingerprint: u64) -> Option<String> {
-        self.trace?.values.get(&fingerprint).map(|values| tuple(values))
+        self.trace?.values_of(fingerprint).map(|values| tuple(values))
     }
 
     /// Formats a fact whose placeholder specifies no format.

@@ -20,11 +20,11 @@ use stormglass_cluster::observation::step::{
     CountedSteps, SnapshotScope, StepKind, TaskStep, tuple_step,
 };
 use stormglass_reference::chunked_queue::ChunkedQueue;
-use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes, within_budget};
 
+use super::fingerprints::{add_values, feeds_sink};
 use super::gauges::GaugeSampler;
 use super::{
     Concern, Focus, MAX_LATER_RESULTS, ServiceAnswer, StepOutline, TRACED_FILTERED, TRACED_ROWS,
@@ -161,6 +161,7 @@ impl TraceRecorder {
                 missed: BTreeSet::new(),
                 is_resumed,
                 values,
+                outputs: Default::default(),
                 divergence,
                 tables,
                 gauges,
@@ -453,31 +454,12 @@ impl TraceRecorder {
             // The oracle repeats the answers of a host, and so knows no right step of it.
             .filter(|_| !topology.components().iter().any(|component| component.is_hosted()));
         trace.tables.extend(expected.sinks.iter().cloned());
-        let feeds_sink = Vec::from_iter(topology.components().iter().map(|emitter| {
-            let mut subscribers = topology.subscribers(emitter.id);
-            subscribers.any(|(component, _)| matches!(component.kind, ComponentKind::Sink(_)))
-        }));
-        let feeds_sink = |task| feeds_sink[usize::from(topology.component_of(task).id.0)];
-        let found =
-            self.trace.traced_steps().filter(|(_, step)| step.emits && feeds_sink(step.task));
-        let right = expected.steps.iter().filter(|step| feeds_sink(step.task));
-        for step in found.map(|(_, step)| step.peek()).chain(right.map(Cow::Borrowed)) {
+        let feeds_sink = feeds_sink(topology);
+        for step in expected.steps.iter().filter(|step| feeds_sink(step.task)) {
             step.emitted.iter().for_each(|(_, values)| add_values(&mut trace.values, values));
         }
         expected.outputs.iter().for_each(|values| add_values(&mut trace.values, values));
         Trace { gauges: self.gauges.samples.clone(), ..trace }
-    }
-}
-
-/// Adds values under their fingerprint, and under that of their encoding, which tables report.
-fn add_values(known: &mut BTreeMap<u64, Vec<Value>>, values: &[Value]) {
-    if !known.contains_key(&fingerprint(values)) {
-        let mut bytes = Vec::new();
-        values.iter().for_each(|value| value.encode(&mut bytes));
-        known.extend(
-            [fingerprint(values), hash::fingerprint(&bytes)]
-                .map(|fingerprint| (fingerprint, values.to_vec())),
-        );
     }
 }
 

@@ -93,13 +93,7 @@ impl CausalLog {
             let chunk = core::mem::replace(&mut self.tail, Vec::with_capacity(CHUNK_EVENTS));
             self.full.push(Arc::new(chunk));
         }
-        self.tail.push(CausalEvent {
-            time,
-            node: None,
-            kind: CausalKind::Kernel,
-            cause,
-            name: 0,
-        });
+        self.tail.push(CausalEvent { time, node: None, kind: CausalKind::Kernel, cause, name: 0 });
     }
 
     /// Corrects the cause of the last event, which waited for a busy lane and was not caused by the

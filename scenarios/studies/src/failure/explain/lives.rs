@@ -477,7 +477,7 @@ impl<'a> LifeFinder<'a> {
             clues.results.extend(steps);
         }
         for fingerprint in &named.fingerprints {
-            if let Some(key) = trace.values.get(fingerprint) {
+            if let Some(key) = trace.values_of(*fingerprint) {
                 let has_key = |step: &TaskStep| {
                     is_blamed(trace, violation, step) && step.key.as_ref() == Some(key)
                 };
