@@ -21,7 +21,7 @@ mod census;
 const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS;
 /// The first seeds of the array with a hard input that the default seeds lack. After a change of
 /// the array, look for that input in the `rows.jsonl` of `campaign general --seeds 300..1000`.
-const SEEDS_OF_RARE_INPUTS: &[u64] = &[414, 429, 534];
+const SEEDS_OF_RARE_INPUTS: &[u64] = &[343];
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
