@@ -126,6 +126,11 @@ fn saved_jobs_that_were_false_alarms_are_not_broken() {
 }
 
 #[test]
+fn reordered_messages_between_brokers_do_not_fill_a_thin_link() {
+    run_saved("reordered-replication", 9_878_039, None);
+}
+
+#[test]
 fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
     run_saved("trigger-at-a-sample", 9_823_381, None);
 }

@@ -132,10 +132,20 @@ struct Follower {
     sent: u64,
     last_contact: Instant,
     caught_up_at: Instant,
-    /// Time at which all records after `durable_end` were last sent again.
-    resent_at: Instant,
-    /// Log end at which the follower has last missed a message.
+    /// Time of the last progress, or of the last resend for lack of it.
+    waiting_since: Instant,
+    /// End of the records that were last sent again.
+    resent: u64,
+    /// Highest log end at which the follower has missed a message since then.
     gap: Option<u64>,
+}
+
+impl Follower {
+    /// Returns the offset from which missed records are due. Only one resend is in flight, or
+    /// reordered messages would multiply until they fill the link.
+    fn due_gap(&self) -> Option<u64> {
+        Some(self.gap?.max(self.durable_end?)).filter(|end| *end >= self.resent)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -265,13 +275,18 @@ impl ReplicaManager {
                 // Resend the records that did not arrive, at most once per heartbeat.
                 Some(end)
                     if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
-                        && cx.now().since(follower.resent_at) >= HEARTBEAT =>
+                        && cx.now().since(follower.waiting_since) >= HEARTBEAT =>
                 {
-                    follower.resent_at = cx.now();
+                    follower.waiting_since = cx.now();
                     end
                 }
-                Some(_) => follower.sent,
+                Some(_) => follower.due_gap().map_or(follower.sent, |gap| gap.min(follower.sent)),
             };
+            if from < follower.sent {
+                (follower.resent, follower.gap) = (log.end(), None);
+            } else if follower.due_gap().is_some() {
+                follower.gap = None;
+            }
             follower.sent = log.end();
             let log_start = logs.readable(at).start;
             let needs_snapshot = at == logs.input_count() && from < log_start;
@@ -322,14 +337,14 @@ impl ReplicaManager {
             &Replication::Missing(from, (partition, epoch), end) => {
                 let at = logs.index_of(partition).expect("all brokers have the same logs");
                 let PartitionReplica { role, leadership, .. } = &mut self.partitions[at];
-                // All messages behind the missed one cause the same request.
                 if let ReplicaRole::Leader { followers, .. } = role
                     && leadership.is_some_and(|known| known.epoch == epoch)
-                    && let follower = &mut followers[usize::from(from)]
-                    && follower.gap.replace(end) != Some(end)
                 {
-                    follower.sent = follower.sent.min(end);
-                    self.schedule_tick(Span::ZERO, cx);
+                    let follower = &mut followers[usize::from(from)];
+                    follower.gap = follower.gap.max(Some(end));
+                    if follower.due_gap().is_some() {
+                        self.schedule_tick(Span::ZERO, cx);
+                    }
                 }
             }
             Replication::FromFollower(from, ends) => {
@@ -388,10 +403,14 @@ impl ReplicaManager {
                 let follower = &mut followers[from];
                 if follower.durable_end.is_none() {
                     follower.sent = end;
+                } else if follower.durable_end < Some(end) {
+                    follower.waiting_since = cx.now();
                 }
                 (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
                 if end >= logs.durable_end(at) {
                     follower.caught_up_at = cx.now();
+                } else if follower.due_gap().is_some() {
+                    self.schedule_tick(Span::ZERO, cx);
                 }
             }
             _ => {}
@@ -427,7 +446,8 @@ impl ReplicaManager {
             last_contact: now,
             caught_up_at: now,
             gap: None,
-            resent_at: now,
+            resent: 0,
+            waiting_since: now,
         };
         let followers = vec![follower; self.brokers.len()];
         replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
