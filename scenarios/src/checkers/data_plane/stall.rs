@@ -34,7 +34,7 @@ use crate::checkers::serving_leader::ServingLeader;
 const MAX_JOB_IDLE: Span = Span::secs(2);
 /// Maximum idle time of a runnable task, not counting the time for one batch.
 const MAX_TASK_IDLE: Span = Span::secs(1);
-/// Two to connect, the request and its answer.
+/// Consecutive messages of a fetch: two to connect, the request and its answer.
 const MESSAGES_PER_FETCH: u64 = 4;
 /// Maximum time for a worker's report to reach the leader in a healthy cluster.
 const MAX_REPORT_DELAY: Span = Span::secs(1);

@@ -136,13 +136,13 @@ struct Follower {
     waiting_since: Instant,
     /// End of the records that were last sent again.
     resent: u64,
-    /// Highest log end at which the follower has missed a message since then.
+    /// Highest log end at which the follower has missed a message since the last resend.
     gap: Option<u64>,
 }
 
 impl Follower {
-    /// Returns the offset from which missed records are due. Only one resend is in flight, or
-    /// reordered messages would multiply until they fill the link.
+    /// Returns the offset from which missed records are due. A gap waits until the last resend has
+    /// arrived, or reordered messages would multiply until they fill the link.
     fn due_gap(&self) -> Option<u64> {
         Some(self.gap?.max(self.durable_end?)).filter(|end| *end >= self.resent)
     }
