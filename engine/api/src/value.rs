@@ -566,34 +566,90 @@ pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
     }
 }
 
-// The encoders below append fixed-length arrays: one capacity check covers several bytes.
+/// Length of an encoded number. [`write_items`] needs this much room before any item.
+const WORD_LEN: usize = 9;
 
-#[inline(never)]
-fn encode_list(mut items: &[Value], out: &mut Vec<u8>) {
-    encode_len(LIST_TAG, items.len(), out);
+/// Writes `head` and the encoding of each value to `buffer` from `start` on, and returns their end.
+/// The buffer grows as needed. Faster than appending, which stores a length for each value.
+#[inline(always)]
+pub fn encode_at<const N: usize>(
+    head: [u8; N],
+    values: &[Value],
+    buffer: &mut Vec<u8>,
+    start: usize,
+) -> usize {
     loop {
-        while let [Value::Int(first), Value::Int(second), rest @ ..] = items {
-            let start = out.len();
-            out.extend_from_slice(&[INT_TAG; 18]);
-            let pair = &mut out[start..][..18];
-            pair[1..9].copy_from_slice(&first.to_le_bytes());
-            pair[10..].copy_from_slice(&second.to_le_bytes());
-            items = rest;
+        if let Some((first, room)) = buffer[start..].split_first_chunk_mut::<N>()
+            && let Some(unused) = write_items(values, room).map(|rest| rest.len())
+        {
+            *first = head;
+            return buffer.len() - unused;
         }
-        match items.split_off_first() {
-            None => return,
-            Some(Value::Bool(b)) => out.extend_from_slice(&[BOOL_TAG, u8::from(*b)]),
-            Some(Value::List(nested)) => {
+        // With room for some more rows.
+        buffer.resize(start + N + size_of_items(values) as usize + 64 * WORD_LEN, 0);
+    }
+}
+
+/// Encodes values at the start of `room`. Returns its rest, or `None` if it is too short.
+#[inline(never)]
+fn write_items<'a>(mut items: &[Value], mut room: &'a mut [u8]) -> Option<&'a mut [u8]> {
+    while let [item, rest @ ..] = items {
+        items = rest;
+        let [tag, word @ ..] = room.first_chunk_mut::<WORD_LEN>()?;
+        if let Value::Int(n) = item {
+            (*tag, *word) = (INT_TAG, n.to_le_bytes());
+            room = &mut room[WORD_LEN..];
+            continue;
+        }
+        *tag = NULL_TAG;
+        room = match item {
+            Value::Null => &mut room[1..],
+            Value::List(nested) => {
                 if let (Some(next), Some(later)) = (items.get(5), items.get(11)) {
                     prefetch_header(later);
                     prefetch_values(next.items());
                 }
-                encode_list(nested, out);
+                (*tag, *word) = (LIST_TAG, (nested.len() as u64).to_le_bytes());
+                write_items(nested, &mut room[5..])?
             }
-            Some(item) => item.encode(out),
-        }
+            other => write_other(other, room)?,
+        };
     }
+    Some(room)
 }
+
+#[inline(never)]
+fn write_other<'a>(item: &Value, room: &'a mut [u8]) -> Option<&'a mut [u8]> {
+    let [tag, word @ ..] = room.first_chunk_mut::<WORD_LEN>()?;
+    if let Value::Bool(b) = item {
+        (*tag, word[0]) = (BOOL_TAG, u8::from(*b));
+        return Some(&mut room[2..]);
+    }
+    *tag = item.tag();
+    let bytes = match item {
+        Value::Str(s) => s.as_bytes(),
+        Value::Bytes(b) => &b[..],
+        float => {
+            *word = float.as_float().expect("no other kind is left").to_le_bytes();
+            return Some(&mut room[WORD_LEN..]);
+        }
+    };
+    *word = (bytes.len() as u64).to_le_bytes();
+    let (contents, rest) = room[5..].split_at_mut_checked(bytes.len())?;
+    contents.copy_from_slice(bytes);
+    Some(rest)
+}
+
+#[inline(never)]
+fn encode_list(items: &[Value], out: &mut Vec<u8>) {
+    encode_len(LIST_TAG, items.len(), out);
+    let start = out.len();
+    out.resize(start + size_of_items(items) as usize + WORD_LEN, 0);
+    let end = encode_at([], items, out, start);
+    out.truncate(end);
+}
+
+// The encoders below append fixed-length arrays: one capacity check covers several bytes.
 
 #[inline]
 fn encode_word(tag: u8, word: u64, out: &mut Vec<u8>) {

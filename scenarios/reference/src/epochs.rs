@@ -43,7 +43,7 @@ use crate::event_time::{LateEntry, SpoutWatermarks};
 use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
 use crate::grouping::GroupingRouter;
 use crate::history::History;
-use crate::keyed_state::{OracleTable, encode_values};
+use crate::keyed_state::{OracleTable, encode_values_at};
 use crate::order_free::{OrderedRun, ReorderedEvaluator, TupleWatermarks};
 use crate::results::SinkResults;
 use crate::user_code::UserCode;
@@ -595,8 +595,8 @@ impl Oracle {
 /// Returns the checksum of a row's encoding: a 16-bit count, then each value.
 fn row_fingerprint(row: &[Value]) -> u64 {
     let mut out = Vec::new();
-    encode_values(row, &mut out);
-    hash::checksum(&out)
+    let end = encode_values_at(row, &mut out, 0);
+    hash::checksum(&out[..end])
 }
 
 /// Returns the operator state of task `index` after rescaling. List elements are distributed round

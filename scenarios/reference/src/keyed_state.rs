@@ -6,7 +6,9 @@ use std::ops::Range;
 
 use stormglass_api::state_table::prefetch::{ListPart, RowPrefetcher, has_many_lists};
 use stormglass_api::time::{BEGINNING, TimeDomain};
-use stormglass_api::value::{ListPool, Value, clear_row, fingerprint, prefetch, push_row};
+use stormglass_api::value::{
+    ListPool, Value, clear_row, encode_at, fingerprint, prefetch, push_row,
+};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;
@@ -422,13 +424,13 @@ impl OracleTable {
         for rows in changed.chunks(ENCODED_ROWS) {
             // Bytes that were written last are slow to read in other pieces.
             let mut starts = [0; ENCODED_ROWS + 1];
-            encoding.clear();
+            let mut end = 0;
             for (at, next) in rows.iter().zip(&mut starts[1..]) {
                 self.prefetcher.advance(self.rows.flat());
                 let (key, cells) = self.row(*at);
-                encode_values(key, &mut encoding);
-                encode_values(cells, &mut encoding);
-                *next = encoding.len();
+                end = encode_values_at(key, &mut encoding, end);
+                end = encode_values_at(cells, &mut encoding, end);
+                *next = end;
             }
             for (at, bounds) in rows.iter().zip(starts.windows(2)) {
                 let new = hash::checksum(&encoding[bounds[0]..bounds[1]]);
@@ -475,11 +477,8 @@ impl OracleTable {
     }
 }
 
-/// Appends a key or a row: the number of values in 16 bits, then each one.
+/// Writes a key or a row: the number of values in 16 bits, then each one. See [`encode_at`].
 #[inline(always)]
-pub(crate) fn encode_values(values: &[Value], out: &mut Vec<u8>) {
-    out.extend_from_slice(&(values.len() as u16).to_le_bytes());
-    for value in values {
-        value.encode(out);
-    }
+pub(crate) fn encode_values_at(values: &[Value], buffer: &mut Vec<u8>, start: usize) -> usize {
+    encode_at((values.len() as u16).to_le_bytes(), values, buffer, start)
 }

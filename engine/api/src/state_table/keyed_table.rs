@@ -16,7 +16,7 @@ use super::row_sizes::{RowSizes, UnweighedCell, WeightCache};
 use super::schema::Mapping;
 use super::splice::Splice;
 use crate::grouping::java;
-use crate::state_table::values::{decode_onto, encode_values};
+use crate::state_table::values::{decode_onto, encode_values_at};
 use crate::value::{Value, compare_keys, prefetch, push_row, rank, subrank, truncate_row};
 
 /// Marks an unused bucket of the index.
@@ -625,8 +625,9 @@ impl Table {
     /// Returns the encoding of sorted members with its fingerprint, and updates their places.
     fn rewrite(&mut self, members: &mut [Member], previous: &[u8]) -> (Vec<u8>, u64) {
         let keys = members.len() as u32;
-        let mut out = Vec::with_capacity(previous.len() + previous.len() / 4 + 64);
-        out.extend_from_slice(&keys.to_le_bytes());
+        let (mut out, mut end) =
+            (vec![0; previous.len() + previous.len() / 4 + 64], size_of_val(&keys));
+        out[..end].copy_from_slice(&keys.to_le_bytes());
         // Rows that are still adjacent are copied as one run.
         let mut run = 0..0;
         for member in &mut *members {
@@ -635,24 +636,25 @@ impl Table {
             self.changed[position] &= !UNENCODED;
             if is_changed || last_start != run.end {
                 if !run.is_empty() {
-                    out.extend_from_slice(&previous[run]);
+                    copy_before(end, &previous[run], &mut out);
                 }
                 run = last_start..last_start;
             }
-            let start = out.len() + run.len();
+            member.offset = end as u32;
             if is_changed {
                 self.advance_prefetcher();
-                encode_values(self.key(position), &mut out);
-                encode_values(self.row(position), &mut out);
-                member.len = (out.len() - start) as u32;
+                end = encode_values_at(self.key(position), &mut out, end);
+                end = encode_values_at(self.row(position), &mut out, end);
+                member.len = end as u32 - member.offset;
             } else {
                 run.end += member.len as usize;
+                end += member.len as usize;
             }
-            member.offset = start as u32;
         }
         if !run.is_empty() {
-            out.extend_from_slice(&previous[run]);
+            copy_before(end, &previous[run], &mut out);
         }
+        out.truncate(end);
         // The oracle sees only the fingerprint, so it must also cover the copied bytes.
         let mut rest = &out[size_of_val(&keys)..];
         let rows = members.iter().map(|member| rest.split_off(..member.len as usize));
@@ -660,6 +662,15 @@ impl Table {
         assert!(rest.is_empty(), "an encoding has nothing but its rows");
         (out, sum)
     }
+}
+
+/// Overwrites the bytes before `end` in a buffer, which grows as needed.
+#[inline]
+fn copy_before(end: usize, bytes: &[u8], buffer: &mut Vec<u8>) {
+    if buffer.len() < end {
+        buffer.resize(end, 0);
+    }
+    buffer[end - bytes.len()..end].copy_from_slice(bytes);
 }
 
 /// Mixes a hash (Fibonacci hashing), because adjacent keys have adjacent hashes.

@@ -391,15 +391,14 @@ proptest! {
     }
 
     #[test]
-    fn a_list_is_encoded_as_its_items(kinds in prop::collection::vec((0..8, any::<i64>()), 0..40)) {
-        let items = Vec::from_iter(kinds.into_iter().map(|(kind, n)| match kind {
-            0 => Value::Null,
-            1 => Value::Bool(n > 0),
-            2 => Value::List(vec![Value::Int(n), "text".into()].into()),
-            _ => Value::Int(n),
-        }));
+    fn a_list_is_encoded_as_its_items(items in prop::collection::vec(values(), 0..40)) {
         let (mut singly, mut whole) = (Vec::new(), Vec::new());
         items.iter().for_each(|item| item.encode(&mut singly));
+        for len in [1, 2, singly.len() / 2 + 1, singly.len() + 1, singly.len() + 2, 9_999] {
+            let mut buffer = vec![9; len];
+            let end = crate::value::encode_at([7], &items, &mut buffer, 1);
+            prop_assert_eq!(buffer[..end].split_at(2), (&[9, 7][..], &singly[..]));
+        }
         let list = Value::List(items.into());
         list.encode(&mut whole);
         prop_assert_eq!(&whole[5..], &singly[..]);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
-use crate::value::{Value, skip_encoded};
+use crate::value::{Value, encode_at, skip_encoded};
 
 /// Wraps the encoding of a key group or of a delta with its fingerprint. That is the sum of the
 /// checksums of its rows, or one checksum if it has anything else.
@@ -46,6 +46,12 @@ pub fn encode_values(values: &[Value], out: &mut Vec<u8>) {
     for value in values {
         value.encode(out);
     }
+}
+
+/// As [`encode_values`], in the manner of [`encode_at`].
+#[inline(always)]
+pub(super) fn encode_values_at(values: &[Value], buffer: &mut Vec<u8>, start: usize) -> usize {
+    encode_at((values.len() as u16).to_le_bytes(), values, buffer, start)
 }
 
 pub fn decode_values(bytes: &mut &[u8]) -> Option<Vec<Value>> {
