@@ -18,6 +18,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::mem::ManuallyDrop;
 use core::ops::Range;
 
 use stormglass_sim::payload::Payload;
@@ -247,13 +248,21 @@ impl KeyedState {
     /// If the cell is not declared.
     #[inline(always)]
     pub fn put(&mut self, slot: u16, value: Value) {
+        // See `Value::set`.
+        let value = ManuallyDrop::new(value);
         self.check_slot(slot);
-        let position = match self.position {
+        let position = self.begin_write();
+        self.rows.cell_mut(position, slot).set(ManuallyDrop::into_inner(value));
+    }
+
+    /// Marks the current key as changed, and returns the position of its row, which may be new.
+    #[inline(always)]
+    fn begin_write(&mut self) -> usize {
+        self.groups[usize::from(self.current_group)].changed = true;
+        match self.position {
             Some(position) if self.changes.is_none() => position,
             _ => self.prepare_write(),
-        };
-        self.groups[usize::from(self.current_group)].changed = true;
-        self.rows.cell_mut(position, slot).set(value);
+        }
     }
 
     /// Records a change of the current key's row, creates the row if necessary, and returns its
@@ -288,8 +297,16 @@ impl KeyedState {
         self.groups[usize::from(self.current_group)].changed = true;
         let cell = self.rows.cell_mut(position, slot);
         change(cell);
-        let is_null = |value: &Value| matches!(value, Value::Null);
-        if is_null(cell) && self.rows.row(position).iter().all(is_null) {
+        if matches!(cell, Value::Null) {
+            self.remove_if_empty(position);
+        }
+    }
+
+    #[inline]
+    fn remove_if_empty(&mut self, position: usize) {
+        // Without a branch for each cell, because the CPU cannot predict which are set.
+        if self.rows.row(position).iter().fold(true, |all, cell| all & matches!(cell, Value::Null))
+        {
             self.clear();
         }
     }

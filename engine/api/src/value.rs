@@ -479,8 +479,9 @@ impl ListPool {
     pub fn take(&mut self) -> Arc<Vec<Value>> {
         if let [.., later, _, next, _, _] = &self.0[..] {
             prefetch_shared(later);
-            for offset in [0, 64] {
-                prefetch(next.as_ptr().wrapping_byte_add(offset));
+            let last = (next.capacity() * size_of::<Value>()).saturating_sub(1);
+            for offset in [0, 64, 128, 191] {
+                prefetch(next.as_ptr().wrapping_byte_add(last.min(offset)));
             }
         }
         self.0.pop().unwrap_or_default()

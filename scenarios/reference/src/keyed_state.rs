@@ -114,7 +114,8 @@ impl KeyRow<'_> {
         self.exists.then_some(&*self.cells)
     }
     pub(crate) fn has_value(&self) -> bool {
-        self.cells.iter().any(|value| !matches!(value, Value::Null))
+        // Without a branch for each cell, because the CPU cannot predict which are set.
+        self.cells.iter().fold(false, |any, value| any | !matches!(value, Value::Null))
     }
     /// Sets or deletes a timer in the cell at `slot`, like [`KeyRow::update`].
     #[inline]
@@ -140,7 +141,7 @@ impl KeyRow<'_> {
     pub fn update(&mut self, slot: usize, change: &mut (impl FnMut(&mut Value) + ?Sized)) -> bool {
         let existed = *self.exists;
         change(&mut self.cells[slot]);
-        *self.exists = self.has_value();
+        *self.exists = !matches!(self.cells[slot], Value::Null) || self.has_value();
         existed || *self.exists
     }
 }
@@ -210,6 +211,7 @@ impl OracleTable {
 
     /// Takes the earliest timer up to `until` off the schedule of these key groups. Returns its
     /// time and its row, from which the caller deletes it. The key is copied into `key`.
+    #[inline]
     pub(crate) fn pop_timer<'k>(
         &mut self,
         domain: TimeDomain,
@@ -220,8 +222,10 @@ impl OracleTable {
         let DueTimer { time, row, schedule } = self.next_timer(domain, until, groups)?;
         self.schedules[schedule].timers[domain as usize].pop();
         clear_row(key);
-        push_row(key, self.row(row).0);
-        let header = self.rows.header(row);
+        let (stored, header) = (self.row(row).0, self.rows.header(row));
+        push_row(key, stored);
+        // A copy of the vector's length would wait for the write.
+        let key = &key[..stored.len()];
         Some((time, KeyLookup { key, hash: header.hash, group: header.group, row: Some(row) }))
     }
 
@@ -241,11 +245,13 @@ impl OracleTable {
             let TimerSchedule { timers, prefetcher, .. } = &mut self.schedules[schedule];
             let (queue, rows) = (&mut timers[domain as usize], &self.rows);
             if queue.open_period(until) && has_many_lists(rows.flat(), rows.len()) {
-                let upcoming = queue.upcoming().map(|(_, hash)| rows.likely_row(hash));
-                // Many timers remove their row, and its checksum with it.
-                let checksums = self.checksums.as_ptr();
-                let upcoming = upcoming.inspect(|at| prefetch(checksums.wrapping_add(*at)));
-                prefetcher.start(rows.flat(), ListPart::All, upcoming);
+                let hashes = queue.upcoming().map(|(_, hash)| rows.prefetch_slot(hash));
+                prefetcher.start_with(rows.flat(), ListPart::All, hashes, |hash| {
+                    let at = rows.likely_row(hash as i32);
+                    // Many timers remove their row, and its checksum with it.
+                    prefetch(self.checksums.as_ptr().wrapping_add(at));
+                    Some(at)
+                });
             }
             let (time, hash) = queue.peek().filter(|(time, _)| *time <= until)?;
             prefetcher.advance(rows.flat());
@@ -282,9 +288,16 @@ impl OracleTable {
     /// Returns the row of the smallest key with this hash that has this timer.
     #[inline]
     fn timer_row(&self, timer: (TimeDomain, i64), hash: i32) -> Option<usize> {
-        let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash));
-        let waiting = rows.filter(|at| find_timer(&self.row(*at).1[slot], timer).is_ok());
-        waiting.min_by(|a, b| self.row(*a).0.cmp(self.row(*b).0))
+        let (slot, mut smallest) = (self.timer_slot?, None);
+        for at in self.rows.with_hash(hash) {
+            let (key, cells) = self.row(at);
+            if find_timer(&cells[slot], timer).is_ok()
+                && smallest.is_none_or(|other| key < self.row(other).0)
+            {
+                smallest = Some(at);
+            }
+        }
+        smallest
     }
 
     /// The key and the cells of a row.
@@ -314,8 +327,10 @@ impl OracleTable {
         if self.has_many_lists() {
             let is_cached =
                 |at: &usize| self.rows.len() <= CACHED_ROWS && self.changed.get(*at) == Some(&true);
-            let rows = hashes.map(|hash| self.rows.likely_row(hash)).filter(|at| !is_cached(at));
-            self.prefetcher.start(self.rows.flat(), ListPart::Ends, rows);
+            let hashes = hashes.map(|hash| self.rows.prefetch_slot(hash));
+            let locate =
+                |hash: u32| Some(self.rows.likely_row(hash as i32)).filter(|at| !is_cached(at));
+            self.prefetcher.start_with(self.rows.flat(), ListPart::Ends, hashes, locate);
         }
     }
 

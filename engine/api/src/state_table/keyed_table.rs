@@ -267,13 +267,18 @@ impl Table {
             (link ^ spread(hash) & !mask).wrapping_sub(1)
         };
         if has_many_lists(self.flat(), self.len()) {
-            // Few keys are beyond their third bucket.
-            let positions = hashes.map(|hash| {
-                let position = candidate(hash, 0).min(candidate(hash, 1)).min(candidate(hash, 2));
-                prefetch(self.entries.as_ptr().wrapping_add(position.min(self.len())));
-                position.min(self.len())
+            let hashes = hashes.map(|hash| {
+                prefetch(self.index.as_ptr().wrapping_add(spread(hash) & mask));
+                hash as u32
             });
-            return prefetcher.start(self.flat(), part, positions);
+            return prefetcher.start_with(self.flat(), part, hashes, |hash| {
+                // Few keys are beyond their third bucket.
+                let bucket = |step| candidate(hash as i32, step);
+                let position = bucket(0).min(bucket(1)).min(bucket(2)).min(self.len());
+                prefetch(self.entries.as_ptr().wrapping_add(position));
+                prefetch(self.changed.as_ptr().wrapping_add(position));
+                Some(position)
+            });
         }
         for position in hashes.map(|hash| candidate(hash, 0).wrapping_add(1) & mask) {
             let end = self.values.as_ptr().wrapping_add(position.wrapping_mul(self.width));

@@ -101,16 +101,27 @@ impl RowPrefetcher {
         part: ListPart,
         positions: impl Iterator<Item = usize>,
     ) {
+        self.start_with(rows, part, positions.map(|at| at as u32), |at| Some(at as usize));
+    }
+
+    /// Announces the next rows by their hashes. All of them are taken before the first call of
+    /// `locate`, so the iterator can prefetch an index. `None` stands for a row that needs no load.
+    #[inline]
+    pub fn start_with(
+        &mut self,
+        rows: FlatRows<'_>,
+        part: ListPart,
+        hashes: impl Iterator<Item = u32>,
+        locate: impl Fn(u32) -> Option<usize>,
+    ) {
         self.upcoming.clear();
         self.recent.resize(ROUND, 0);
         // A short loop of its own, so that the cache misses of many positions overlap.
-        positions.for_each(|at| {
-            self.upcoming.push(UpcomingRow { start: at as u32, lists: 0, due: 0 });
-        });
+        hashes.for_each(|start| self.upcoming.push(UpcomingRow { start, lists: 0, due: 0 }));
         let (upcoming, recent) = (&mut self.upcoming[..], &mut self.recent[..ROUND]);
         let (visits, round, mut kept) = (upcoming.len(), self.rounds + 1, 0);
         for visit in 0..visits {
-            let at = upcoming[visit].start as usize;
+            let Some(at) = locate(upcoming[visit].start) else { continue };
             let mark = ((round + visit / ROUND).wrapping_mul(0x9e37) ^ (at / ROUND)) as u16;
             let is_repeated = core::mem::replace(&mut recent[at % ROUND], mark) == mark;
             let (start, due) = (at.wrapping_mul(rows.1) as u32, (visit - visit % BURST) as u32);

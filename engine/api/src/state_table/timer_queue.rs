@@ -54,7 +54,12 @@ impl TimerQueue {
         self.len += 1;
         match at >> PERIOD_BITS {
             period if period <= self.period => self.stragglers.push(Reverse((at, hash))),
-            period => self.later.entry(period).or_default().push(pack(at, hash)),
+            period => {
+                // Twice the mean length spares most periods from growing.
+                let (len, periods) = (self.len, self.later.len() + 1);
+                let new = || Vec::with_capacity((2 * len / periods).min(512));
+                self.later.entry(period).or_insert_with(new).push(pack(at, hash));
+            }
         }
     }
 

@@ -118,6 +118,7 @@ impl KeyedState {
     /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
+        slot.into_iter().for_each(|slot| self.check_slot(slot));
         self.timers = slot.map(|slot| Timers {
             slot,
             index: None,
@@ -183,13 +184,16 @@ impl KeyedState {
 
     /// Adds a time to the current key's cell or removes it. Returns whether the cell changed.
     fn update_timer_cell(&mut self, domain: TimeDomain, at: i64, is_set: bool) -> bool {
-        let Some(timers) = &mut self.timers else { return false };
-        let (slot, mut pool, mut has_changed) =
-            (timers.slot, core::mem::take(&mut timers.pool), false);
-        self.update(slot, &mut |cell| {
-            has_changed = update_times(cell, domain, at, is_set, &mut pool)
-        });
-        self.timers.iter_mut().for_each(|timers| core::mem::swap(&mut timers.pool, &mut pool));
+        if self.timers.is_none() || !is_set && self.position.is_none() {
+            return false;
+        }
+        let position = self.begin_write();
+        let Timers { slot, pool, .. } = self.timers.as_mut().expect("timers are declared");
+        let cell = self.rows.cell_mut(position, *slot);
+        let has_changed = update_times(cell, domain, at, is_set, pool);
+        if matches!(cell, Value::Null) {
+            self.remove_if_empty(position);
+        }
         has_changed
     }
 

@@ -117,6 +117,13 @@ impl Rows {
         std::hint::black_box(nulls);
     }
 
+    /// Prefetches the first slot of a hash, and returns the hash. The table must have rows.
+    #[inline(always)]
+    pub(super) fn prefetch_slot(&self, hash: i32) -> u32 {
+        prefetch(self.slots.as_ptr().wrapping_add(mix(hash) & self.mask()));
+        hash as u32
+    }
+
     /// Guesses the row of a hash without a branch, and prefetches its header. Returns the number
     /// of rows if there seems to be none. The table must have rows.
     #[inline(always)]

@@ -44,7 +44,12 @@ impl TimerQueue {
         let period = timer.0 >> PERIOD_BITS;
         match Some(period) <= self.period {
             true => self.added.push(Reverse(timer)),
-            false => self.later.entry(period).or_default().push(pack(timer)),
+            false => {
+                // Twice the mean length spares most periods from growing.
+                let (len, periods) = (self.len, self.later.len() + 1);
+                let new = || Vec::with_capacity((2 * len / periods).min(512));
+                self.later.entry(period).or_insert_with(new).push(pack(timer));
+            }
         }
         self.len += 1;
     }
