@@ -251,6 +251,12 @@ pub trait BoltContext: Collector {
             key.iter().cloned().chain([Value::Int(state.slot.into()), value]).collect();
         self.emit_to(&write_stream_name(component), &values);
     }
+    // Only for SQL: as `update` without a closure, or `None` if the cell is empty. The caller
+    // reports a longer list by `count_added_items`, and a cell that it has emptied by an `update`.
+    #[doc(hidden)]
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value>;
+    #[doc(hidden)]
+    fn count_added_items(&mut self, _items: usize) {}
     // Only for `hosted`: passes a tuple, or else the task's current event, to the host.
     #[doc(hidden)]
     fn call_host(&mut self, _tuple: Option<&Tuple<'_>>) -> Outcome<Arc<HostedEffects>> {

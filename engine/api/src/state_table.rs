@@ -242,6 +242,14 @@ impl KeyedState {
         (!matches!(value, Value::Null)).then_some(value)
     }
 
+    /// As [`KeyedState::get`], for a change. Only [`KeyedState::update`] removes an empty row.
+    #[inline(always)]
+    pub fn get_mut(&mut self, slot: u16) -> Option<&mut Value> {
+        self.get(slot)?;
+        let position = self.begin_write();
+        Some(self.rows.cell_mut(position, slot))
+    }
+
     /// Sets the current key's value of a cell.
     ///
     /// # Panics

@@ -518,6 +518,9 @@ impl BoltContext for HarnessContext<'_> {
             false => self.operator.as_deref()?.get(cell.slot),
         }
     }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        self.state().get_mut(state.slot)
+    }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         match cell.kind.is_keyed() {
             true => self.state().update(cell.slot, change),

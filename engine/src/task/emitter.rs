@@ -35,7 +35,7 @@ use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};
 use super::manual_acks::HeldTuple;
-use super::meter::outer_size;
+use super::meter::{VALUE_BYTES, outer_size};
 use super::outbox::{EmitOptions, Outbox};
 use crate::acker::TreeVerdict;
 use crate::task::bugs;
@@ -782,6 +782,13 @@ impl BoltContext for Emitter<'_, '_, '_> {
             true => self.keyed.as_deref().filter(|_| !self.input.is_broadcast)?.get(cell.slot),
             false => self.operator.as_ref()?.get(cell.slot),
         }
+    }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        self.note_write(state);
+        self.state()?.get_mut(state.slot)
+    }
+    fn count_added_items(&mut self, items: usize) {
+        self.count_growth(0, VALUE_BYTES * items as u64);
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let (mut before, mut after) = (0, 0);

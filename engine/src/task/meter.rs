@@ -8,7 +8,7 @@ use stormglass_sim::node::Work;
 /// Real memory per tuple in addition to its values: its head, and the checkers' records.
 const TUPLE_BYTES: u64 = 160;
 /// Real memory per value in addition to its contents.
-const VALUE_BYTES: u64 = 24;
+pub(crate) const VALUE_BYTES: u64 = 24;
 /// Bytes to accumulate before charging, which keeps the call out of the hot path.
 const CHARGE_EVERY: u64 = 1 << 16;
 

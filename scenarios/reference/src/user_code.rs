@@ -276,6 +276,12 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
         };
         row.get(usize::from(cell.slot)).filter(|value| !matches!(value, Value::Null))
     }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        let value = self.row.as_mut()?.cells.get_mut(usize::from(state.slot))?;
+        let is_set = !matches!(value, Value::Null);
+        self.changed |= is_set;
+        is_set.then_some(value)
+    }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let slot = usize::from(cell.slot);
         match &mut self.row {

@@ -470,6 +470,12 @@ impl<C: BoltContext + ?Sized> BoltContext for RecordingContext<'_, C> {
     fn cell(&self, cell: &Cell) -> Option<&Value> {
         self.inner.cell(cell)
     }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        self.inner.value_mut(state)
+    }
+    fn count_added_items(&mut self, items: usize) {
+        self.inner.count_added_items(items);
+    }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         self.inner.update(cell, change);
     }

@@ -52,6 +52,9 @@ impl BoltContext for TestContext {
     fn cell(&self, cell: &Cell) -> Option<&Value> {
         self.row.get(&cell.slot)
     }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        self.row.get_mut(&state.slot)
+    }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let mut value = self.row.remove(&cell.slot).unwrap_or(Value::Null);
         change(&mut value);

@@ -406,6 +406,29 @@ proptest! {
     }
 
     #[test]
+    fn a_borrowed_cell_changes_as_by_an_update(
+        steps in prop::collection::vec((0_i64..4, 0_u16..2), 0..20),
+        tracks_changes in any::<bool>(),
+    ) {
+        let mut states = [state(), state()];
+        states.iter_mut().filter(|_| tracks_changes).for_each(KeyedState::track_changes);
+        for (number, (key, slot)) in (0..).zip(steps) {
+            let key = [Value::Int(key)];
+            for state in &mut states {
+                state.select(java::deep_hash_code(key.iter()), &key);
+            }
+            let [borrowed, updated] = &mut states;
+            match borrowed.get_mut(slot) {
+                Some(cell) => cell.set(Value::Int(number)),
+                None => borrowed.put(slot, Value::Int(number)),
+            }
+            updated.update(slot, &mut |cell| cell.set(Value::Int(number)));
+            prop_assert_eq!(borrowed.snapshot(), updated.snapshot());
+            prop_assert_eq!(borrowed.take_changes(), updated.take_changes());
+        }
+    }
+
+    #[test]
     fn ranks_and_subranks_ascend_with_the_keys(mut keys in prop::collection::vec(keys(), 40)) {
         keys.extend(["userb", "usesa", "user-123456z", "user-123457"].map(|key| vec![key.into()]));
         keys.sort();

@@ -383,7 +383,7 @@ impl Accumulators {
         value: &Value,
         delta: i64,
     ) -> bool {
-        let Value::Int(result) = state else { return Self::update_sum(call, state, value, delta) };
+        let Value::Int(result) = state else { return self.update_other(call, state, value, delta) };
         match (call.function, value) {
             (Aggregate::Count, _) => *result += delta,
             (Aggregate::Minimum, Value::Int(new)) => *result = *new.min(result),
@@ -393,8 +393,27 @@ impl Accumulators {
         true
     }
 
-    /// As [`Self::update_in_place`], for `SUM` and `AVG`.
-    fn update_sum(call: &AggregateCall, state: &mut Value, value: &Value, delta: i64) -> bool {
+    /// As [`Self::update_in_place`], for the first value, `SUM` and `AVG`.
+    fn update_other(
+        &self,
+        call: &AggregateCall,
+        state: &mut Value,
+        value: &Value,
+        delta: i64,
+    ) -> bool {
+        if matches!(state, Value::Null) {
+            let first = match (call.function, value) {
+                (Aggregate::Count, _) => delta,
+                (Aggregate::Minimum | Aggregate::Maximum, Value::Int(new))
+                    if !self.has_retractions =>
+                {
+                    *new
+                }
+                _ => return false,
+            };
+            state.set(Value::Int(first));
+            return true;
+        }
         match (call.function, state, value) {
             (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Float(new))
                 if matches!(call.sum_type(), SqlType::Double) && !new.is_nan() =>
@@ -510,10 +529,16 @@ impl Accumulators {
     pub fn merge(&self, states: &mut [Value], others: &[Value]) -> Outcome {
         let int = |value: &Value| value.as_int().unwrap_or(0);
         for ((call, state), other) in self.calls.iter().zip(states).zip(others) {
+            // The value of `COUNT` is a number of rows. `MIN` and `MAX` ignore that number.
+            if let (Value::Int(_), &Value::Int(rows)) = (&*state, other)
+                && self.update_in_place(call, state, other, rows)
+            {
+                continue;
+            }
             let parts = other.items();
             match call.function {
                 _ if *other == Value::Null => {}
-                _ if *state == Value::Null => *state = other.clone(),
+                _ if *state == Value::Null => state.clone_from(other),
                 _ if call.distinct => {
                     let fields = list_mut(state);
                     for pair in parts[1].items().chunks_exact(2) {
@@ -530,7 +555,6 @@ impl Accumulators {
                         }
                     }
                 }
-                Aggregate::Count => state.set((int(state) + int(other)).into()),
                 Aggregate::Sum | Aggregate::Average => {
                     let (fields, ty) = (list_mut(state), call.sum_type());
                     fields[0] = (int(&fields[0]) + int(&parts[0])).into();
@@ -544,7 +568,6 @@ impl Accumulators {
                         update_count(list_mut(state), &pair[0], call.args[0].ty, int(&pair[1]));
                     }
                 }
-                _ if self.update_in_place(call, state, other, 1) => {}
                 _ => self.update_call(call, state, other.clone(), 1)?,
             }
         }
@@ -594,8 +617,9 @@ impl Accumulators {
     /// Overwrites `results` with the current result of each call.
     #[inline(always)]
     pub fn write_results(&self, states: &[Value], results: &mut [Value]) {
-        for (at, (call, result)) in self.calls.iter().zip(results).enumerate() {
-            self.write_result(call, &states[at], result);
+        let accumulators = self.calls.iter().zip(&states[..self.calls.len()]);
+        for ((call, state), result) in accumulators.zip(results) {
+            self.write_result(call, state, result);
         }
     }
 

@@ -178,6 +178,27 @@ proptest! {
     }
 
     #[test]
+    fn merged_counts_and_extremes_are_those_of_all_rows(
+        parts in prop::array::uniform3(prop::collection::vec(any::<Option<i64>>(), 0..3)),
+        has_retractions in any::<bool>(),
+    ) {
+        let ty = SqlType::BigInt;
+        let calls = [Aggregate::Count, Aggregate::Minimum, Aggregate::Maximum]
+            .map(|function| AggregateCall::new(function, Expression::column(0, ty), ty));
+        let calls = Accumulators { calls: calls.into(), has_retractions };
+        let value = |number: Option<i64>| number.map_or(Value::Null, Value::Int);
+        let mut merged = calls.initial_states();
+        for part in &parts {
+            let mut states = calls.initial_states();
+            part.iter().for_each(|n| calls.update(&mut states, &[value(*n)], true).unwrap());
+            calls.merge(&mut merged, &states).unwrap();
+        }
+        let all = || parts.iter().flatten().flatten().copied();
+        let expected = [Some(all().count() as i64), all().min(), all().max()].map(value);
+        prop_assert_eq!(calls.results(&merged), expected);
+    }
+
+    #[test]
     fn a_memo_changes_no_result(
         rows in prop::collection::vec(prop::array::uniform2(118_i32..132), 12),
         second in 0_usize..2,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::state::ValueState;
 use stormglass_api::state::cell::Cell;
 use stormglass_api::time::LateKind;
 use stormglass_api::time::{BEGINNING, Timer};
@@ -123,7 +124,7 @@ impl SqlBolt {
         bolt: &'a mut dyn BoltContext,
     ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
         let SqlBolt { operator, steps, buffer, scratch, pool, .. } = self;
-        let (scratch, held) = (Some(scratch), None);
+        let (buffer, scratch, held) = (Some(buffer), Some(scratch), None);
         (
             &**operator,
             OperatorContext { bolt, steps, buffer, scratch, pool, held, has_emitted: false },
@@ -158,8 +159,8 @@ impl Bolt for SqlBolt {
 pub struct OperatorContext<'a> {
     pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
-    buffer: &'a mut Vec<Value>,
-    /// `None` while it is lent.
+    /// `None` while it is lent, as is `scratch`.
+    buffer: Option<&'a mut Vec<Value>>,
     scratch: Option<&'a mut Vec<Value>>,
     pool: &'a mut ListPool,
     /// The output so far, while a mini-batch is processed.
@@ -199,11 +200,11 @@ impl OperatorContext<'_> {
         &mut self,
         work: impl FnOnce(&mut Self, &mut Vec<Value>) -> Outcome,
     ) -> Outcome {
-        let mut buffer = std::mem::take(self.buffer);
-        work(self, &mut buffer)?;
-        *self.buffer = buffer;
-        clear_row(self.buffer);
-        Ok(())
+        let buffer = self.buffer.take().expect("calls are not nested");
+        let outcome = work(self, buffer);
+        clear_row(buffer);
+        self.buffer = Some(buffer);
+        outcome
     }
     /// Lends `len` values that are left from the last call. For results of a fixed length, it is
     /// cheaper to overwrite them than to fill and clear a buffer.
@@ -259,28 +260,42 @@ impl OperatorContext<'_> {
     #[inline]
     pub(crate) fn update_list<T>(
         &mut self,
-        cell: &Cell,
+        cell: &ValueState,
         change: impl FnOnce(&mut Vec<Value>) -> T,
     ) -> T {
-        let (mut change, mut result) = (Some(change), None);
-        self.bolt.update(cell, &mut |value| {
-            if matches!(value, Value::Null) {
-                value.set(Value::List(self.pool.take()));
-            }
-            let items = list_mut(value);
-            result = change.take().map(|change| change(items));
-            if items.is_empty() {
-                self.pool.release(value);
-            }
-        });
-        result.expect("an update calls its change once")
+        let mut new = None;
+        let value = match self.bolt.value_mut(cell) {
+            Some(value) => value,
+            None => new.insert(Value::List(self.pool.take())),
+        };
+        let items = list_mut(value);
+        let before = items.len();
+        let result = change(items);
+        let after = items.len();
+        if after == 0 {
+            self.pool.release(value);
+            self.unset(cell);
+        } else if let Some(Value::List(list)) = new {
+            self.store(cell, Some(list));
+        } else if after > before {
+            self.bolt.count_added_items(after - before);
+        }
+        result
+    }
+    #[inline]
+    pub(crate) fn unset(&mut self, cell: &Cell) {
+        self.store(cell, None);
+    }
+    fn store(&mut self, cell: &Cell, mut list: Option<Arc<Vec<Value>>>) {
+        self.bolt
+            .update(cell, &mut |value| value.set(list.take().map_or(Value::Null, Value::List)));
     }
     /// As `update_list`, for a change that can fail. Only an error is moved: the copy of a whole
     /// outcome would wait for all writes to the list.
     #[inline(always)]
     pub(crate) fn try_update_list(
         &mut self,
-        cell: &Cell,
+        cell: &ValueState,
         change: impl FnOnce(&mut Vec<Value>) -> Outcome,
     ) -> Outcome {
         let mut failure = None;
@@ -302,11 +317,9 @@ impl OperatorContext<'_> {
     }
     /// Stores a list in the current key's state. Does nothing if the list is empty.
     pub(crate) fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
-        if items.is_empty() {
-            return;
+        if !items.is_empty() {
+            self.store(cell, Some(Arc::new(items)));
         }
-        let mut list = Value::List(Arc::new(items));
-        self.bolt.update(cell, &mut |value| std::mem::swap(value, &mut list));
     }
 }
 

@@ -225,16 +225,16 @@ impl StreamOperator for IntervalJoin {
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         for (side, timer) in CLEANUP_TIMERS.iter().enumerate() {
-            if cx.bolt.cell(timer) != Some(&Value::Int(at)) {
+            if cx.bolt.cell(timer).and_then(Value::as_int) != Some(at) {
                 continue;
             }
             let expired = self.expired_until(side, self.watermark(cx));
             match self.sweep(side, expired, cx, |_, _, _| Ok(false))? {
                 Some(earliest) => self.schedule_cleanup(side, earliest, cx),
                 None => {
-                    cx.bolt.update(timer, &mut |time| time.set(Value::Null));
+                    cx.unset(timer);
                     if cx.bolt.cell(&BUCKETS[side]).is_some() {
-                        cx.bolt.update(&BUCKETS[side], &mut |size| *size = Value::Null);
+                        cx.unset(&BUCKETS[side]);
                     }
                 }
             }

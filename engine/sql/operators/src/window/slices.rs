@@ -8,7 +8,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
-use stormglass_api::value::{Value, clear_row, push_row, remove_values, truncate_row};
+use stormglass_api::value::{Value, clear_row, push_new, push_row, remove_values, truncate_row};
 use stormglass_sql_functions::aggregate::Accumulators;
 
 use super::slicing::Slicing;
@@ -83,7 +83,8 @@ impl SliceAggregate {
 
     fn push_empty(&self, time: i64, summaries: &mut Vec<Value>) {
         summaries.reserve(self.width());
-        summaries.extend([time.into(), 0.into()]);
+        push_new(summaries, || time.into());
+        push_new(summaries, || 0.into());
         summaries.resize_with(summaries.len() + self.calls.calls.len(), || Value::Null);
     }
 
@@ -137,14 +138,11 @@ impl SliceAggregate {
     ) -> Outcome {
         // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
         match cx.list(&MERGED) {
-            [] => {}
-            merged if Some(slice) <= time_of(&merged[self.width()..]) => {
-                drop(cx.take_list(&MERGED))
-            }
-            merged if Some(slice) <= time_of(merged) => {
+            merged if time_of(merged) < Some(slice) => {}
+            merged if Some(slice) <= time_of(&merged[self.width()..]) => cx.unset(&MERGED),
+            _ => {
                 cx.update_list(&MERGED, |merged| self.add(merged, input.row, input.change.adds()))?;
             }
-            _ => {}
         }
         Ok(())
     }
@@ -152,15 +150,20 @@ impl SliceAggregate {
     /// Drops the slices before the window with this end, and builds [`MERGED`] from those in it.
     fn move_pivot(&self, end: i64, cx: &mut OperatorContext<'_>) -> Outcome {
         let (start, width) = (self.slicing.start(end), self.width());
-        cx.update_list(&SLICES, |slices| drop(slices.drain(..self.until(slices, start).len())));
+        cx.update_list(&SLICES, |slices| {
+            let count = self.until(slices, start).len();
+            remove_values(slices, 0..count);
+        });
         let slices = self.until(cx.list(&SLICES), end);
         let mut merged = Vec::with_capacity(2 * width + slices.len());
         (0..2).for_each(|_| self.push_empty(end, &mut merged));
         for slice in slices.rchunks(width) {
             let at = merged.len();
-            merged.extend_from_within(at - width..);
-            merged[at] = slice[0].clone();
-            self.merge(&mut merged[at..], slice)?;
+            self.push_empty(0, &mut merged);
+            let (newer, summary) = merged.split_at_mut(at);
+            summary.clone_from_slice(self.last(newer));
+            summary[0].clone_from(&slice[0]);
+            self.merge(summary, slice)?;
         }
         cx.put_list(&MERGED, merged);
         Ok(())
@@ -290,7 +293,7 @@ impl StreamOperator for SliceAggregate {
             } else {
                 next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| remove_values(slices, 0..count));
-                cx.take_list(&MERGED);
+                cx.unset(&MERGED);
                 if slicing.is_shared()
                     && !slicing.windows.is_cumulative
                     && !slicing.windows.in_group_by

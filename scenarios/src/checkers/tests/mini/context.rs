@@ -132,6 +132,9 @@ impl BoltContext for MiniContext<'_> {
             false => self.operator_state.as_ref()?.get(cell.slot),
         }
     }
+    fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
+        self.state.as_mut()?.get_mut(state.slot)
+    }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         match cell.kind.is_keyed() {
             true => self.state.as_mut().expect("keyed state").update(cell.slot, change),
