@@ -253,7 +253,6 @@ impl Value {
             Value::Int(n) => encode_word(INT_TAG, *n as u64, out),
             Value::Str(s) => encode_bytes(STR_TAG, s.as_bytes(), out),
             Value::Null => out.push(NULL_TAG),
-            Value::List(items) => encode_list(items, out),
             other => other.encode_slow(out),
         }
     }

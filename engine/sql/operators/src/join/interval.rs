@@ -16,18 +16,18 @@ use crate::state::hash_order::{INITIAL_BUCKETS, MAX_ORDERED, bucket_among, bucke
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
 /// values.
-const ROWS: [ValueState; 2] = [
+const ROWS: &[ValueState; 2] = &[
     ValueState::new(0, SqlCell::LeftBuffer.name()),
     ValueState::new(1, SqlCell::RightBuffer.name()),
 ];
 /// Number of values in `ROWS` before those of each row.
 pub const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
-const CLEANUP_TIMERS: [ValueState; 2] =
-    [ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
+const CLEANUP_TIMERS: &[ValueState; 2] =
+    &[ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
 /// Number of buckets of Flink's map of each side's rows by their time; null unless it is restored.
-const BUCKETS: [ValueState; 2] =
-    [ValueState::new(4, "left-buckets"), ValueState::new(5, "right-buckets")];
+const BUCKETS: &[ValueState; 2] =
+    &[ValueState::new(4, "left-buckets"), ValueState::new(5, "right-buckets")];
 
 fn bucket_count(cell: Option<&Value>) -> usize {
     cell.and_then(Value::as_int).map_or(INITIAL_BUCKETS, |count| count as usize)
