@@ -211,7 +211,11 @@ impl Disk {
 
     /// Counts a hit if the matched failure took effect, and re-arms the failure otherwise.
     fn record_injection(&mut self, injection: &Injection, took_effect: bool) {
-        let Injection::Failure(failure) = injection else { return };
+        if let Injection::Failure(failure) = injection { self.record_failure(failure, took_effect); }
+    }
+
+    #[cold]
+    fn record_failure(&mut self, failure: &MatchedFailure, took_effect: bool) {
         if took_effect {
             self.hits.push(failure.id);
         }
@@ -419,7 +423,14 @@ impl Disk {
     }
 
     /// Applies all operations that complete by `now`.
+    #[inline]
     fn advance_to(&mut self, now: Instant) {
+        if self.log.front().map_or(self.speculative.is_some(), |e| e.completes <= now) {
+            self.complete_until(now);
+        }
+    }
+
+    fn complete_until(&mut self, now: Instant) {
         if self.log.back().is_some_and(|e| e.completes <= now)
             && let Some(speculative) = self.speculative.take()
         {
@@ -603,9 +614,15 @@ impl Disk {
         if self.armed.iter().all(|a| a.id != id || a.pending == 0) {
             return count(&self.hits);
         }
+        count(&self.settled(now).hits)
+    }
+
+    /// Returns a copy that has completed its operations up to `now`.
+    #[cold]
+    fn settled(&self, now: Instant) -> Disk {
         let mut settled = self.clone();
         settled.advance_to(now);
-        count(&settled.hits)
+        settled
     }
 
     /// Returns the files as of `now`, for drivers and tests.
@@ -613,9 +630,7 @@ impl Disk {
         if self.log.front().is_none_or(|e| e.completes > now) {
             return Cow::Borrowed(&self.files);
         }
-        let mut settled = self.clone();
-        settled.advance_to(now);
-        Cow::Owned(settled.files)
+Cow::Owned(self.settled(now).files)
     }
 }
 

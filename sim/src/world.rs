@@ -17,6 +17,7 @@ pub use limits::ExceededLimit;
 use limits::WorkMeter;
 use planted::{PlantedBugs, RareEvents};
 
+pub use crate::disk::files::FileVersion;
 use crate::disk::{Disk, ProcessId};
 use crate::draw::rng::{Purpose, RngRoot};
 use crate::hash::Digest;
@@ -671,10 +672,15 @@ impl<P: Process, W> World<P, W> {
         let machine = self.kernel.machines.get(usize::from(machine.0))?;
         machine.disk.files_at(self.kernel.now).content(file).map(|c| c.read())
     }
-    /// Returns the checksum of [`World::cached_file`].
-    pub fn file_checksum(&self, machine: MachineId, file: &str) -> Option<u64> {
+    /// Returns the checksum of [`World::cached_file`], and the version that has it.
+    pub fn file_checksum(&self, machine: MachineId, file: &str) -> Option<(u64, FileVersion)> {
         let machine = self.kernel.machines.get(usize::from(machine.0))?;
-        machine.disk.files_at(self.kernel.now).content(file).map(|c| c.checksum())
+        machine.disk.files_at(self.kernel.now).checksum(file)
+    }
+    /// Whether no operation or fault has touched a file since it had this version.
+    pub fn is_file_unchanged(&self, machine: MachineId, version: FileVersion) -> bool {
+        let machine = self.kernel.machines.get(usize::from(machine.0));
+        machine.is_some_and(|machine| machine.disk.files_at(self.kernel.now).is_unchanged(version))
     }
     /// Whether [`World::cached_file`] would find a file.
     pub fn has_file(&self, machine: MachineId, file: &str) -> bool {

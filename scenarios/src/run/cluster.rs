@@ -11,11 +11,11 @@ use stormglass_engine::node::Node;
 use stormglass_engine::worker::Worker;
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
-use stormglass_sim::node::NodeId;
+use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
-use stormglass_sim::world::World;
+use stormglass_sim::world::{FileVersion, World};
 use stormglass_verdict::layout::ClusterLayout;
 
 use super::setup::{Setup, with_topic};
@@ -222,16 +222,17 @@ impl SimulatedCluster {
         self.metadata().max_by_key(|metadata| metadata.latest().map(|latest| latest.checkpoint))
     }
 
-    /// Returns the stores that would read an intact copy of a checkpoint file.
-    pub(super) fn intact_stores(&self, file: &FileRef) -> impl Iterator<Item = NodeId> {
-        let (path, expected) = (InlinePath::of(file.id), Some(file.checksum));
-        let stores = self.layout.iter_nodes(Role::Store);
-        stores
-            .filter(move |store| self.world.file_checksum(store.machine, path.as_str()) == expected)
+    /// Returns the copies of a checkpoint file that their stores would read intact.
+    pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = (MachineId, FileVersion)> {
+        let (path, expected) = (InlinePath::of(file.id), file.checksum);
+        self.layout.iter_nodes(Role::Store).filter_map(move |store| {
+            let (checksum, version) = self.world.file_checksum(store.machine, path.as_str())?;
+            (checksum == expected).then_some((store.machine, version))
+        })
     }
 
     pub(super) fn intact_copy(&self, file: &FileRef) -> Option<Payload> {
-        self.world.cached_file(self.intact_stores(file).next()?.machine, &path_of(file.id))
+        self.world.cached_file(self.intact_copies(file).next()?.0, &path_of(file.id))
     }
 
     pub(super) fn restarts(&self) -> Vec<RestartFacts> {

@@ -92,9 +92,25 @@ pub(crate) struct Losses {
     pub(crate) had_unsynced: bool,
 }
 
+#[derive(Clone, Debug)]
+struct Inode {
+    content: Content,
+    /// Number of its names in the page cache.
+    links: u32,
+    /// Number of operations and faults that may have changed its contents or names.
+    edits: u64,
+}
+
+/// The name and contents of a file at one time.
+#[derive(Clone, Copy, Debug)]
+pub struct FileVersion {
+    inode: u32,
+    edits: u64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Files {
-    inodes: SortedMap<u32, Content>,
+    inodes: SortedMap<u32, Inode>,
     names: SortedMap<FileName, u32>,
     durable_names: SortedMap<FileName, u32>,
     /// Unsynced directory changes, each with whether a lying sync reported it as durable.
@@ -117,12 +133,23 @@ impl Files {
     }
 
     pub(crate) fn content(&self, file: &str) -> Option<&Content> {
-        self.inodes.get(self.names.get(file)?)
+        Some(&self.inodes.get(self.names.get(file)?)?.content)
+    }
+
+    /// Returns the checksum of a file, and the version that has it.
+    pub(crate) fn checksum(&self, file: &str) -> Option<(u64, FileVersion)> {
+        let inode = *self.names.get(file)?;
+        let Inode { content, edits, .. } = self.inodes.get(&inode)?;
+        Some((content.checksum(), FileVersion { inode, edits: *edits }))
+    }
+
+    pub(crate) fn is_unchanged(&self, version: FileVersion) -> bool {
+        self.inodes.get(&version.inode).is_some_and(|inode| inode.edits == version.edits)
     }
 
     /// Returns the durable contents under a durable name, which survive any power loss.
     pub(crate) fn durable(&self, file: &str) -> Option<Payload> {
-        self.inodes.get(self.durable_names.get(file)?).map(Content::durable)
+        self.inodes.get(self.durable_names.get(file)?).map(|inode| inode.content.durable())
     }
 
     /// Performs an action, altered by `failure` if there is one. Also returns whether the failure
@@ -186,20 +213,22 @@ impl Files {
             }
             DiskOp::Sync { file } => {
                 let inode = *self.names.get(file).ok_or(DiskError::NotFound)?;
-                self.inodes.get_mut(&inode).expect("a name has an inode").sync();
+                self.edit_inode(inode).content.sync();
                 if !self.damage_log.on_sync(inode) {
                     self.damage_log.record_damage(inode, file, DamageKind::NeverWritten, at);
                 }
             }
             DiskOp::Rename { from, to } => {
                 let inode = self.names.remove(from).ok_or(DiskError::NotFound)?;
-                self.names.insert(to.clone(), inode);
+                self.edit_inode(inode);
+if let Some(replaced) = self.names.insert(to.clone(), inode) { self.edit_inode(replaced).links -= 1; }
                 self.damage_log.on_rename(inode, to);
                 let change = DirChange::Rename { from: from.clone(), to: to.clone(), inode };
                 self.changes.push((change, false));
             }
             DiskOp::Remove { file } => {
-                self.names.remove(file).ok_or(DiskError::NotFound)?;
+                let inode = self.names.remove(file).ok_or(DiskError::NotFound)?;
+self.edit_inode(inode).links -= 1;
                 self.changes.push((DirChange::Remove { name: file.clone() }, false));
             }
             DiskOp::SyncDir => {
@@ -223,7 +252,14 @@ impl Files {
     }
 
     pub(crate) fn inode(&self, inode: u32) -> &Content {
-        self.inodes.get(&inode).expect("a name has an inode")
+        &self.inodes.get(&inode).expect("a name has an inode").content
+    }
+
+    /// Returns an inode for a change, which ends its [`FileVersion`].
+    fn edit_inode(&mut self, inode: u32) -> &mut Inode {
+        let inode = self.inodes.get_mut(&inode).expect("a name has an inode");
+        inode.edits += 1;
+        inode
     }
 
     /// Flips a bit of one of the files whose names start with `prefix`. Returns whether a bit
@@ -239,7 +275,7 @@ impl Files {
     pub(crate) fn rot_file(&mut self, file: &FileName, bit: u64, at: Instant) -> bool {
         self.edits += 1;
         let inode = *self.names.get(file).expect("it was just found");
-        let content = self.inodes.get_mut(&inode).expect("a name has an inode");
+        let content = &mut self.edit_inode(inode).content;
         let Some(durable) = content.rot(bit) else { return false };
         if durable {
             self.record_damage(inode, DamageKind::Rotted, at);
@@ -255,7 +291,7 @@ impl Files {
         data: &[u8],
         at: Instant,
     ) -> bool {
-        let content = self.inodes.get_mut(&inode).expect("a place is in a file");
+        let content = &mut self.edit_inode(inode).content;
         let changed = content.overwrite_durable(offset, data);
         if changed {
             self.record_damage(inode, DamageKind::Overwritten, at);
@@ -384,11 +420,11 @@ impl Files {
         let inode = *self.names.entry(file.clone()).or_insert_with(|| {
             let inode = self.next_inode;
             self.next_inode += 1;
-            self.inodes.insert(inode, Content::empty());
+            self.inodes.insert(inode, Inode { content: Content::empty(), links: 1, edits: 0 });
             self.changes.push((DirChange::Create { name: file.clone(), inode }, false));
             inode
         });
-        (inode, self.inodes.get_mut(&inode).expect("a name has an inode"))
+        (inode, &mut self.edit_inode(inode).content)
     }
 
     /// Makes one directory change durable.
@@ -418,14 +454,9 @@ impl Files {
         if self.inodes.len() == self.names.len() {
             return;
         }
-        let mut named = Vec::from_iter(self.names.values().copied());
-        named.sort_unstable();
-        self.inodes.retain(|inode, content| {
-            let is_named = named.binary_search(inode).is_ok();
-            if !is_named {
-                self.used -= content.size();
-            }
-            is_named
+        self.inodes.retain(|_, inode| {
+if inode.links == 0 { self.used -= inode.content.size(); }
+inode.links > 0
         });
     }
 
@@ -434,7 +465,7 @@ impl Files {
     pub(crate) fn lose_power(&mut self, mode: PowerLoss, draws: Draws, at: Instant) -> Losses {
         self.edits += 1;
         let changes = core::mem::take(&mut self.changes);
-        let dirty = |content: &Content| !content.is_clean();
+        let dirty = |inode: &Inode| !inode.content.is_clean();
         let had_unsynced = !changes.is_empty() || self.inodes.values().any(dirty);
         let mut losses = Losses { had_unsynced, ..Losses::default() };
         let (file_draws, dir_draws) =
@@ -442,7 +473,8 @@ impl Files {
         let claims = self.damage_log.on_power_loss();
         self.lose_names(changes, mode, dir_draws, &mut losses, at);
         self.names = self.durable_names.clone();
-        for (inode, content) in self.inodes.iter_mut() {
+        for (inode, Inode { content, links, edits }) in self.inodes.iter_mut() {
+(*links, *edits) = (0, *edits + 1);
             if content.is_clean() {
                 continue;
             }
@@ -457,7 +489,10 @@ impl Files {
                 self.damage_log.record_damage(*inode, name, DamageKind::NeverSynced, at);
             }
         }
-        self.used = self.inodes.values().map(Content::size).sum();
+        for inode in self.names.values() {
+self.inodes.get_mut(inode).into_iter().for_each(|inode| inode.links += 1);
+}
+self.used = self.inodes.values().map(|inode| inode.content.size()).sum();
         self.free_orphans();
         losses
     }

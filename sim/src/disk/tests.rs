@@ -380,3 +380,29 @@ fn a_full_disk_refuses() {
     let more = Action::SetLen { file: "a".into(), len: 11 };
     assert_eq!(disk.perform_blocking(fits.1, fits.1, ME, more).0, Err(DiskError::Full));
 }
+
+proptest! {
+    #[test]
+    fn an_unchanged_version_has_its_name_and_checksum(
+        acts in prop::collection::vec((act(), 0..32u64), 1..40),
+    ) {
+        let (mut files, mut model, mut seen) = (Files::default(), Model::default(), Vec::new());
+        let (draws, at) = (disk(1).draws, Instant::ZERO);
+        for (act, rotten) in acts {
+            match model.action(&act) {
+                _ if rotten < 4 => _ = files.rot("", rotten, 7, at),
+                Some((action, _)) => _ = files.perform(&action, None, u64::MAX, at),
+                None => _ = files.lose_power(PowerLoss::Scattered, draws, at),
+            }
+            for file in (0..4).map(name) {
+                let Some((checksum, version)) = files.checksum(&file) else { continue };
+                prop_assert!(files.is_unchanged(version));
+                seen.push((file, checksum, version));
+            }
+            seen.retain(|(.., version)| files.is_unchanged(*version));
+            for (file, checksum, _) in &seen {
+                prop_assert_eq!(files.content(file).map(Content::checksum), Some(*checksum));
+            }
+        }
+    }
+}

@@ -10,14 +10,24 @@ use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
 use stormglass_sim::machine::Device;
-use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::{ColdSort, SortedSet};
+use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::sorted::{ColdSort, SortedMap};
+use stormglass_sim::world::FileVersion;
 
 use super::loss_proofs;
 use crate::checkers::checker::StoredFile;
 use crate::checkers::checkpoints::files::FileDefect;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
+
+/// A copy of a file, in the version that had the right checksum.
+#[derive(Clone, Copy, Debug)]
+struct IntactCopy {
+    id: FileId,
+    checksum: u64,
+    store: MachineId,
+    version: FileVersion,
+}
 
 /// Knowledge about the files of the retained checkpoints.
 #[derive(Clone, Debug, Default)]
@@ -31,8 +41,8 @@ pub(crate) struct FileInspector {
     volatile: Vec<(FileId, NodeId)>,
     /// Number of edits to the stores' disks at the last check of checkpoint files.
     edits: u64,
-    /// The files (id and checksum) that had all replicas then.
-    intact: SortedSet<(FileId, u64)>,
+    /// By checkpoint, file and required replica: the copy that the last check found.
+    intact: SortedMap<CheckpointId, Vec<Option<IntactCopy>>>,
     /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
     all_intact: Option<CheckpointId>,
     /// One file of a subsumed checkpoint, which is watched until all stores have removed it.
@@ -118,12 +128,12 @@ impl FileInspector {
         for number in 0.. {
             let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
             let path = InlinePath::of(id);
-            let mut is_stored = false;
+            let (path, mut is_stored) = (path.as_str(), false);
             let stores = cluster.layout.iter_nodes(Role::Store);
-            for store in stores.filter(|store| cluster.world.has_file(store.machine, path.as_str()))
+            for store in stores.filter(|store| cluster.world.has_file(store.machine, path))
             {
                 is_stored = true;
-                if cluster.world.durable_file(store.machine, path.as_str()).is_none()
+                if cluster.world.durable_file(store.machine, path).is_none()
                     && !faults.may_have_lost_data(cluster, store)
                 {
                     self.volatile.push((id, store));
@@ -184,7 +194,6 @@ impl FileInspector {
         }
         // If the disks are unchanged, only the files of newer checkpoints need a check.
         if std::mem::replace(&mut self.edits, edits) != edits {
-            self.intact.clear();
             self.all_intact = None;
         }
         let damaged = self.find_damaged(cluster, faults);
@@ -192,8 +201,7 @@ impl FileInspector {
         damaged
     }
 
-    /// Checks the files that are not in `intact`, and adds the sound ones. Checkpoints up to
-    /// `all_intact` are skipped.
+    /// Checks the files of the checkpoints after `all_intact`.
     fn find_damaged(
         &mut self,
         cluster: &SimulatedCluster,
@@ -205,23 +213,21 @@ impl FileInspector {
             |metadata: &&Metadata| metadata.latest().map(|latest| latest.checkpoint) >= self.newest;
         let Some(metadata) = cluster.newest_metadata().filter(is_newest) else { return Vec::new() };
         let kept = metadata.retained().iter().chain(metadata.savepoints());
+        self.intact.retain(|id, _| kept.clone().any(|completed| completed.checkpoint == *id));
         let kept = kept.filter(|completed| {
             Some(completed.checkpoint) > self.all_intact
                 && !self.unreadable.contains(&completed.checkpoint)
         });
-        let files = kept.flat_map(|completed| files_of(completed).map(|file| (&**completed, file)));
-        let check = |(completed, file): (&CompletedCheckpoint, &FileRef)| {
-            let key = (file.id, file.checksum);
-            if self.intact.contains(&key) {
-                return None;
-            }
-            let flaw = check_file(cluster, faults, completed, file);
-            if flaw.is_none() {
-                self.intact.insert(key);
-            }
-            flaw
-        };
-        files.filter_map(check).collect()
+let replication = usize::from(cluster.setup.scenario.store.replication);
+let mut defects = Vec::new();
+for completed in kept {
+    let copies = self.intact.entry(completed.checkpoint).or_default();
+    copies.resize(files_of(completed).count() * replication, None);
+    for (file, copies) in files_of(completed).zip(copies.chunks_mut(replication)) {
+        defects.extend(check_file(cluster, faults, completed, file, copies));
+    }
+}
+defects
     }
 
     /// Returns a proof if a file of the checkpoint is lost on every store.
@@ -239,14 +245,27 @@ impl FileInspector {
     }
 }
 
+/// Checks that a file has an intact copy for each entry of `known`, and notes them there.
 fn check_file(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
     completed: &CompletedCheckpoint,
     file: &FileRef,
+known: &mut [Option<IntactCopy>],
 ) -> Option<FileDefect> {
-    let copies = cluster.intact_stores(file).count();
-    if copies >= usize::from(cluster.setup.scenario.store.replication) {
+    let FileRef { id, checksum, .. } = *file;
+    let is_unchanged = |copy: &IntactCopy| (copy.id, copy.checksum) == (id, checksum)
+        && cluster.world.is_file_unchanged(copy.store, copy.version);
+    if known.iter().all(|copy| copy.as_ref().is_some_and(is_unchanged)) {
+        return None;
+    }
+    known.fill(None);
+    let mut copies = 0;
+    for (copy, (store, version)) in known.iter_mut().zip(cluster.intact_copies(file)) {
+        *copy = Some(IntactCopy { id, checksum, store, version });
+        copies += 1;
+    }
+    if copies == known.len() {
         return None;
     }
     let gone = (copies == 0)
