@@ -56,6 +56,8 @@ pub(crate) struct Machine {
     pub(crate) pending_start: Option<Handle>,
     /// Time at which each core becomes free.
     cores: Vec<Instant>,
+    /// The latest of `cores`.
+    working_until: Instant,
     slowdowns: Vec<Slowdown>,
     cpu_time: Span,
     pub(crate) bytes_sent: u64,
@@ -64,8 +66,8 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     /// (port, index of the process), sorted by port.
     pub(crate) ports: Vec<(u16, u32)>,
-    /// The first of `ports`, which saves most messages a cache miss.
-    pub(crate) first_port: Option<(u16, u32)>,
+    /// By port: the first of `ports`, which saves most messages a search and a cache miss.
+    pub(crate) low_ports: [Option<u32>; 4],
 }
 
 impl Machine {
@@ -75,14 +77,14 @@ impl Machine {
             up: true,
             pending_start: None,
             cores: vec![Instant::ZERO; usize::from(spec.cores)],
-            slowdowns: Vec::new(),
+            working_until: Instant::ZERO, slowdowns: Vec::new(),
             cpu_time: Span::ZERO,
             bytes_sent: 0,
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
             card: Card::new(spec.nic),
             disk,
             ports: Vec::new(),
-            first_port: None,
+            low_ports: [None; 4],
             spec,
         }
     }
@@ -90,11 +92,7 @@ impl Machine {
     /// Returns the slot of the process at `port`.
     #[inline]
     pub(crate) fn slot_at(&self, port: u16) -> Option<u32> {
-        if let Some((first, slot)) = self.first_port
-            && first == port
-        {
-            return Some(slot);
-        }
+        if let Some(slot) = self.low_ports.get(usize::from(port)) { return *slot; }
         let at = self.ports.binary_search_by_key(&port, |&(port, _)| port).ok()?;
         let (_, slot) = self.ports[at];
         Some(slot)
@@ -113,6 +111,7 @@ impl Machine {
         let percent = slowest(&self.slowdowns, start);
         let scaled = if percent == 100 { duration } else { duration.scale(percent, 100) };
         *core = free + scaled;
+self.working_until = self.working_until.max(*core);
         self.cpu_time += duration;
         start + scaled
     }
@@ -135,7 +134,13 @@ impl Machine {
     /// Whether any core is busy.
     #[inline]
     pub(crate) fn is_working(&self, now: Instant) -> bool {
-        self.cores.iter().any(|free| *free > now)
+        self.working_until > now
+    }
+
+    /// Whether no core works and no device is busy.
+    #[inline]
+    pub(crate) fn is_idle(&self, now: Instant) -> bool {
+        !(self.is_working(now) || self.disk.is_busy(now) || self.card.limited && self.card.is_busy(now))
     }
 
     /// Adds a CPU slowdown. If several overlap, the slowest applies.
@@ -148,6 +153,7 @@ impl Machine {
     pub(crate) fn power_off(&mut self, now: Instant) {
         self.up = false;
         self.cores.fill(now);
+self.working_until = now;
         self.card.clear();
     }
 }

@@ -235,6 +235,17 @@ impl Net {
         if zone(from) == zone(to) { Span::ZERO } else { self.spec.between_zones }
     }
 
+    /// Returns the minimum latency between two machines, which acknowledgements and resets take.
+    #[inline]
+    pub(crate) fn min_latency(&self, from: MachineId, to: MachineId) -> Span {
+        let spec = &self.spec;
+        let time = match from == to {
+            true => spec.loopback,
+            false => spec.latency.shortest() + self.zone_latency(from, to),
+        };
+        time.max(Span(1))
+    }
+
     /// Returns the link between two machines, creating it if necessary.
     #[inline]
     pub(crate) fn link(&mut self, from: MachineId, to: MachineId, rng: &RngRoot) -> u32 {
@@ -396,11 +407,16 @@ impl Net {
 
     /// Draws the latency of a connection's next message, including retransmissions and ignoring
     /// impairments.
+    #[inline]
     pub(crate) fn sample_segment(&mut self, link: u32, departs: Instant) -> Span {
-        let link = &mut self.links[link as usize];
-        let number = link.sent;
-        link.sent += 1;
-        let mut time = self.spec.latency.draw(link.draws, number, LATENCY) + link.zone_latency;
+        let time = self.sample_latency(link);
+        if self.spec.loss_ppm == 0 { time } else { time + self.sample_losses(link, departs) }
+    }
+
+    /// Draws the time that retransmissions add to the link's last message.
+    fn sample_losses(&mut self, link: u32, departs: Instant) -> Span {
+        let link = &self.links[link as usize];
+        let (number, mut time) = (link.sent - 1, Span::ZERO);
         let (mut sent_at, mut timeout) = (departs, self.spec.retransmit);
         for attempt in 0..MAX_ATTEMPTS {
             if !link.draws.ppm(number, STREAM_LOSS + attempt, self.spec.loss_ppm) {

@@ -171,6 +171,12 @@ impl<K: Ord, V> core::ops::Index<&K> for SortedMap<K, V> {
 }
 
 impl<'a, K, V> MapEntry<'a, K, V> {
+    pub(crate) fn get(&self) -> Option<&V> {
+        self.position.ok().map(|at| &self.entries[at].1)
+    }
+    pub(crate) fn remove(self) {
+        if let Ok(at) = self.position { self.entries.remove(at); }
+    }
     /// Returns the value, first inserting the result of `make` if the entry is vacant.
     pub fn or_insert_with(self, make: impl FnOnce() -> V) -> &'a mut V {
         let at = match self.position {

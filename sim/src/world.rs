@@ -8,7 +8,6 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
-use core::cell::OnceCell;
 use core::hint::cold_path;
 
 use context::HandlerContext;
@@ -440,7 +439,6 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             log.record_delivery(me, &event);
         }
         let mut cx = HandlerContext {
-            local_now: OnceCell::new(),
             kernel,
             watcher: &mut self.watcher,
             me,
@@ -573,6 +571,10 @@ impl<P: Process, W> World<P, W> {
         let slot = self.kernel.slot(node)?;
         self.kernel.nodes[slot as usize].process.as_deref_mut()
     }
+    /// The live processes, in the order of [`World::nodes`].
+    pub fn processes(&self) -> impl Iterator<Item = (NodeId, &P)> {
+        self.kernel.nodes.iter().filter_map(|node| Some((node.id, node.process.as_deref()?)))
+    }
     /// Whether a process runs at an address.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.kernel.slot(node).is_some_and(|slot| self.kernel.nodes[slot as usize].alive)
@@ -610,6 +612,11 @@ impl<P: Process, W> World<P, W> {
         let machine = self.kernel.machines.get(usize::from(machine.0));
         machine.is_some_and(|machine| machine.is_working(self.kernel.now))
     }
+    /// Whether a machine neither [works](World::is_working) nor has a busy device.
+    pub fn is_idle(&self, machine: MachineId) -> bool {
+        let machine = self.kernel.machines.get(usize::from(machine.0));
+        machine.is_none_or(|machine| machine.is_idle(self.kernel.now))
+    }
     /// Whether a lane is working, waits for the disk, or has a backlog.
     pub fn is_lane_busy(&self, node: NodeId, lane: Lane) -> bool {
         let slot = self.kernel.slot(node).map(|slot| &self.kernel.nodes[slot as usize]);
@@ -625,6 +632,11 @@ impl<P: Process, W> World<P, W> {
     pub fn memory_held(&self, node: NodeId) -> u64 {
         let slot = self.kernel.slot(node);
         slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total())
+    }
+    /// Returns the first site that matches `filter`, among those at which a process holds memory.
+    pub fn find_memory_site(&self, node: NodeId, filter: impl Fn(&SiteOf<P>) -> bool) -> Option<SiteOf<P>> {
+        let sites = self.kernel.nodes[self.kernel.slot(node)? as usize].memory.sites();
+        sites.map(|site| <SiteOf<P>>::ALL[usize::from(site)]).find(filter)
     }
     /// The part of [`World::memory_held`] that is reserved at `site`.
     pub fn memory_held_at(&self, node: NodeId, site: SiteOf<P>) -> u64 {

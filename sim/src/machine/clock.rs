@@ -100,8 +100,17 @@ impl Clock {
     /// Returns the monotonic reading at true time `now`, which must not precede the latest drift.
     #[inline]
     pub(crate) fn monotonic(&self, now: Instant) -> Instant {
+        if self.is_exact() { now } else { self.drifted_monotonic(now) }
+    }
+
+    #[inline]
+    fn is_exact(&self) -> bool {
+        self.base_ppm == 0 && self.drift.is_none()
+    }
+
+    #[inline(never)]
+    fn drifted_monotonic(&self, now: Instant) -> Instant {
         match &self.drift {
-            None if self.base_ppm == 0 => now,
             None => Instant::ZERO + to_clock_time(now.since(Instant::ZERO), rate(self.base_ppm)),
             Some(Drift { start: (start, reading), end: (end, _), rate }) if now <= *end => {
                 *reading + to_clock_time(now.since(*start), *rate)
@@ -116,9 +125,11 @@ impl Clock {
     /// no further drift.
     #[inline]
     pub(crate) fn deadline(&self, now: Instant, after: Span) -> Instant {
-        if self.base_ppm == 0 && self.drift.is_none() {
-            return now + after;
-        }
+if self.is_exact() { now + after } else { self.drifted_deadline(now, after) }
+    }
+
+    #[inline(never)]
+    fn drifted_deadline(&self, now: Instant, after: Span) -> Instant {
         let target = self.monotonic(now) + after;
         let extrapolate = |(true_time, local): (Instant, Instant), rate| {
             true_time + to_true_time(target.since(local), rate)

@@ -53,6 +53,11 @@ impl Memory {
         self.total
     }
 
+    /// Returns the site of each reservation, in ascending order.
+    pub(crate) fn sites(&self) -> impl Iterator<Item = u16> {
+        self.reserved.keys().map(|(site, _)| *site)
+    }
+
     pub(crate) fn total_at(&self, site: u16) -> u64 {
         self.reserved.iter().filter(|((other, _), _)| *other == site).map(|(_, bytes)| bytes).sum()
     }
@@ -65,7 +70,8 @@ impl Memory {
         part: u32,
         bytes: u64,
     ) -> ReserveResult {
-        let previous = self.reserved.get(&(site, part)).copied().unwrap_or(0);
+        let entry = self.reserved.entry((site, part));
+let previous = entry.get().copied().unwrap_or(0);
         if bytes == previous {
             return ReserveResult::Granted;
         }
@@ -81,9 +87,9 @@ impl Memory {
             return ReserveResult::Refused(id);
         }
         match bytes {
-            0 => self.reserved.remove(&(site, part)),
-            _ => self.reserved.insert((site, part), bytes),
-        };
+            0 => entry.remove(),
+_ => *entry.or_default() = bytes,
+}
         self.total = self.total - previous + bytes;
         match self.exceeded(now).filter(|_| bytes > previous) {
             Some(id) => ReserveResult::Fatal(id),

@@ -1,7 +1,6 @@
 //! The world's implementation of [`Context`] and [`BlockingDisk`].
 
 use alloc::boxed::Box;
-use core::cell::OnceCell;
 
 use crate::disk::blocking::{DiskAccess, DiskLoan};
 use crate::disk::{Disk, ProcessId};
@@ -25,8 +24,6 @@ pub(crate) struct HandlerContext<'w, P: Process, W> {
     pub(crate) watcher: &'w mut W,
     pub(crate) me: NodeId,
     pub(crate) owner: ProcessId,
-    /// Reading of the machine's monotonic clock, counted from its last boot.
-    pub(crate) local_now: OnceCell<Instant>,
     /// Departure time of the next effect. Invariant: not before the current time.
     pub(crate) effect_time: Instant,
     pub(crate) stopped: bool,
@@ -96,10 +93,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         self.owner.incarnation
     }
     fn now(&self) -> Instant {
-        *self.local_now.get_or_init(|| {
-            let clock = &self.kernel.machines[usize::from(self.me.machine.0)].clock;
-            Instant(clock.monotonic(self.kernel.now).0 - clock.booted.0)
-        })
+        let clock = &self.kernel.machines[usize::from(self.me.machine.0)].clock;
+Instant(clock.monotonic(self.kernel.now).0 - clock.booted.0)
     }
     fn elapsed(&self) -> Instant {
         self.kernel.machines[usize::from(self.me.machine.0)].clock.monotonic(self.kernel.now)

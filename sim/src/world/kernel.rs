@@ -270,7 +270,7 @@ impl<P: Process> Kernel<P> {
         let machine = &mut self.machines[usize::from(node.machine.0)];
         let at = machine.ports.partition_point(|&(port, _)| port < node.port);
         machine.ports.insert(at, (node.port, slot));
-        machine.first_port = Some(machine.ports[0]);
+        if let Some(low) = machine.low_ports.get_mut(usize::from(node.port)) { *low = Some(slot); }
         self.nodes.push(Node {
             id: node,
             incarnation: 0,

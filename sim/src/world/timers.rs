@@ -73,6 +73,15 @@ impl<P: Process, W> World<P, W> {
         self.kernel.queue.reschedule_all(timers.iter().map(|(id, until)| (Handle(id.0), *until)));
     }
 
+    /// Returns each live process with the clock of its machine.
+    pub fn processes_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut P, MachineClock<'_>)> {
+        let machines = &self.kernel.machines;
+        self.kernel.nodes.iter_mut().filter_map(move |node| {
+            let clock = MachineClock(&machines[usize::from(node.id.machine.0)].clock);
+            Some((node.id, node.process.as_deref_mut()?, clock))
+        })
+    }
+
     /// # Panics
     /// If there is no such machine.
     pub fn clock(&self, machine: MachineId) -> MachineClock<'_> {

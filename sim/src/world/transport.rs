@@ -37,30 +37,10 @@ impl<P: Process> Kernel<P> {
         })
     }
 
-    /// Returns the minimum latency between two machines, which acknowledgements and resets take.
-    fn min_latency(&self, from: MachineId, to: MachineId) -> Span {
-        let spec = &self.net.spec;
-        let time = match from == to {
-            true => spec.loopback,
-            false => spec.latency.shortest() + self.net.zone_latency(from, to),
-        };
-        time.max(Span(1))
-    }
-
     /// Returns the machines of a pipe's sender and receiver.
     fn route(&mut self, id: u64, pipe: usize) -> (MachineId, MachineId) {
         let conn = self.conn(id);
         (conn.ends[pipe].node.machine, conn.ends[1 - pipe].node.machine)
-    }
-
-    /// Returns the machines of a pipe's sender and receiver if the fast path applies: no link was
-    /// ever cut, no message fault is armed, and nothing is held. This is the common case.
-    #[inline]
-    fn fast_route(&mut self, id: u64, pipe: usize) -> Option<(MachineId, MachineId)> {
-        let conn = self.conns.get(id).filter(|conn| conn.is_clear(pipe))?;
-        let (from, to) = (conn.ends[pipe].node.machine, conn.ends[1 - pipe].node.machine);
-        let fault_free = self.net.was_never_cut() && self.message_faults.is_empty();
-        (fault_free && self.is_reachable(from, to)).then_some((from, to))
     }
 
     /// Opens a connection from `node` to `to`.
@@ -93,15 +73,18 @@ impl<P: Process> Kernel<P> {
         incarnation: u32,
         departs: Instant,
         id: ConnId,
-        mut message: MessageOf<P>,
+message: MessageOf<P>,
     ) -> Result<(), WriteError<MessageOf<P>>> {
-        let own_end = self.conns.get(id.0).and_then(|c| c.end_of(node, incarnation));
-        let Some(pipe) = own_end else { return Err(WriteError::Gone(message)) };
         let size = message.wire_size();
-        let buffer = self.net.spec.send_buffer;
-        if let Some((from, to)) = self.fast_route(id.0, pipe) {
-            let (now, ack_latency) = (self.now, self.min_latency(to, from));
-            let state = &mut self.conn(id.0).pipes[pipe];
+        let Some(conn) = self.conns.get(id.0) else { return Err(WriteError::Gone(message)) };
+        let Some(pipe) = conn.end_of(node, incarnation) else { return Err(WriteError::Gone(message)) };
+        let (from, to) = (node.machine, conn.ends[1 - pipe].node.machine);
+        // The common case: no link was ever cut, no message fault is armed, and nothing is held.
+        if conn.is_clear(pipe) && self.net.was_never_cut() && self.message_faults.is_empty()
+            && self.machines.get(usize::from(to.0)).is_some_and(|machine| machine.up)
+        {
+            let (now, ack_latency) = (self.now, self.net.min_latency(to, from));
+            let (state, buffer) = (&mut conn.pipes[pipe], self.net.spec.send_buffer);
             state.acknowledge(now, Instant::ZERO, ack_latency);
             if state.unacked_bytes == 0 || state.unacked_bytes + size <= buffer {
                 state.unacked_bytes += size;
@@ -112,9 +95,15 @@ impl<P: Process> Kernel<P> {
                 return Ok(());
             }
         }
+self.write_disturbed(id, pipe, departs, message, size)
+    }
+
+    /// Slow path of [`Kernel::write`], for faults and full buffers.
+    #[inline(never)]
+    fn write_disturbed(&mut self, id: ConnId, pipe: usize, departs: Instant, mut message: MessageOf<P>, size: u64) -> Result<(), WriteError<MessageOf<P>>> {
         self.acknowledge(id.0, pipe);
-        let conn = self.conn(id.0);
-        let peer = conn.ends[1 - pipe].node;
+        let (buffer, conn) = (self.net.spec.send_buffer, self.conn(id.0));
+        let (node, peer) = (conn.ends[pipe].node, conn.ends[1 - pipe].node);
         if conn.pipes[pipe].unacked_bytes > 0 && conn.pipes[pipe].unacked_bytes + size > buffer {
             conn.pipes[pipe].is_full = true;
             conn.pipes[pipe].refused_bytes = size;
@@ -217,6 +206,7 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    #[inline(always)]
     fn send_segment(
         &mut self,
         id: u64,
@@ -278,7 +268,7 @@ impl<P: Process> Kernel<P> {
     /// acknowledgement. Returns `None` while acknowledgements cannot reach the sender.
     fn ack_timing(&mut self, id: u64, pipe: usize) -> Option<(Instant, Span)> {
         let (from, to) = self.route(id, pipe);
-        let time = self.min_latency(to, from);
+        let time = self.net.min_latency(to, from);
         if self.conn(id).silent {
             return None;
         }

@@ -14,7 +14,7 @@ impl<P: Process> Kernel<P> {
     /// Resets both ends of a connection and drops everything in flight.
     pub(super) fn abort_connection(&mut self, id: u64, departs: Instant) {
         let (one, other) = self.route(id, 0);
-        let at = departs.max(self.now) + self.min_latency(one, other);
+        let at = departs.max(self.now) + self.net.min_latency(one, other);
         let ends = self.conn(id).ends;
         for (end, peer) in [(ends[0], ends[1].node), (ends[1], ends[0].node)] {
             if matches!(end.phase, Phase::Opening | Phase::Open) && end.slot != NO_SLOT {
