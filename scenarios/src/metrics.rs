@@ -74,7 +74,7 @@ pub(crate) struct Metrics {
     /// Highest read position ever reached, by spout and partition.
     pub(crate) max_offsets: Vec<u64>,
     /// Number of records of each partition that had arrived at the last sample.
-    arrived: Vec<u64>,
+    pub(crate) arrived: Vec<u64>,
     /// Arrival time of the first record that is not counted in `arrived`.
     next_arrival: Instant,
     /// Cached lag of the last sample; `None` if it has changed since.

@@ -25,6 +25,11 @@ impl BusyTimes {
         }
         self.listed += 1;
     }
+
+    /// Lists a number of idle resources.
+    pub(crate) fn skip(&mut self, resources: usize) {
+        self.listed += resources;
+    }
 }
 
 /// The busy time of resources in one period.

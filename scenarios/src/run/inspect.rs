@@ -4,7 +4,6 @@
 use stormglass_api::ids::{Generation, Partition, Root};
 use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
-use stormglass_cluster::probes::Site;
 use stormglass_cluster::raft::{Membership, ReplicaId};
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_connectors::cassandra::node::TableNode;
@@ -141,8 +140,10 @@ impl Inspector {
         warnings::sample_watermarks(event_times, cluster);
         let files = self.files.damaged_files(cluster, faults);
         let calm_since = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
-        let latest = |nodes: &[NodeId]| nodes.iter().map(calm_since).max().unwrap_or(Instant::ZERO);
-        let stores = cluster.layout.nodes(Role::Store);
+let latest = |role| {
+let nodes = cluster.layout.iter_nodes(role);
+nodes.map(|node| calm_since(&node)).fold(Instant::ZERO, Ord::max)
+};
         let all_calm_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
         let executed = cluster.world.watcher().metrics.work_done();
         let is_idle = executed == self.executed && now.since(all_calm_since) > IDLE_AFTER;
@@ -163,12 +164,12 @@ impl Inspector {
             now,
             last_disturbed: &self.disturbed,
             quorum_since: quorum_since(cluster, &calm_since),
-            coordinators_healthy_since: latest(&cluster.layout.nodes(Role::Coordinator)),
-            stores_healthy_since: latest(&stores),
+            coordinators_healthy_since: latest(Role::Coordinator),
+            stores_healthy_since: latest(Role::Store),
             all_healthy_since: all_calm_since,
             retransmissions: cluster.world.retransmissions().clone(),
-            idle_stores: idle_stores(cluster, &stores),
-            uploads: uploads(cluster, &stores),
+            idle_stores: idle_stores(cluster),
+            uploads: uploads(cluster),
             ackers: ackers(cluster, &workers),
             executed,
             stalled_tasks: stalled_tasks(cluster, &workers),
@@ -256,12 +257,13 @@ fn affects(
         || action.to().is_some_and(|to| to.role().is_none_or(has_role))
 }
 
-fn idle_stores(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<(NodeId, u64)> {
-    let idle = stores.iter().filter(|node| match cluster.world.process(**node) {
+fn idle_stores(cluster: &SimulatedCluster) -> Vec<(NodeId, u64)> {
+let stores = cluster.layout.iter_nodes(Role::Store);
+    let idle = stores.filter(|node| match cluster.world.process(*node) {
         Some(Node::Store(store)) => !store.is_writing(),
         _ => false,
     });
-    idle.map(|node| (*node, cluster.world.memory_held(*node))).collect()
+    idle.map(|node| (node, cluster.world.memory_held(node))).collect()
 }
 
 fn table_nodes(cluster: &SimulatedCluster) -> Vec<(NodeId, LatestRows)> {
@@ -273,9 +275,9 @@ fn table_nodes(cluster: &SimulatedCluster) -> Vec<(NodeId, LatestRows)> {
     rows.collect()
 }
 
-fn uploads(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<UploadStatus> {
+fn uploads(cluster: &SimulatedCluster) -> Vec<UploadStatus> {
     let mut uploads = Vec::new();
-    for &node in stores {
+    for node in cluster.layout.iter_nodes(Role::Store) {
         let Some(Node::Store(store)) = cluster.world.process(node) else { continue };
         uploads.extend(
             store.uploads().map(|((file, number), parts, at)| (node, file, number, parts, at)),
@@ -395,14 +397,11 @@ fn runnable_tasks(
 }
 
 fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
-    let mut holders = cluster.workers().filter(|(node, _)| cluster.world.memory_held(*node) > 0);
-    holders.find_map(|(node, worker)| {
-        Site::ALL.iter().find_map(|&site| {
-            let bytes = cluster.world.memory_held_at(node, site);
-            let is_leaked = bytes > 0 && !worker.needs_memory(site);
-            is_leaked.then_some(LeakedMemory { worker: node, site, bytes })
-        })
-    })
+cluster.workers().find_map(|(node, worker)| {
+let site = cluster.world.find_memory_site(node, |site| !worker.needs_memory(*site))?;
+let bytes = cluster.world.memory_held_at(node, site);
+Some(LeakedMemory { worker: node, site, bytes })
+})
 }
 
 fn placement(cluster: &SimulatedCluster) -> Option<Placement> {

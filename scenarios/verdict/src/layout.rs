@@ -38,6 +38,8 @@ pub struct ClusterLayout {
     zones: u16,
     /// Address of the first supervisor, if the workers share the machines of another topology.
     shared_supervisor: Option<NodeId>,
+    /// By role: its [`ClusterLayout::count_members`], which each inspection needs many times.
+    members: [(NodeId, u16, u16); Role::ALL.len()],
     /// `None` for the first job of a world.
     guest: Option<Arc<Guest>>,
     pub shared_topics: SharedTopics,
@@ -87,16 +89,19 @@ impl ClusterLayout {
             racks: cluster.racks,
             zones: cluster.zones,
             shared_supervisor: None,
-            guest: None,
+members: [(NodeId::new(0, 0), 0, 0); Role::ALL.len()],
+ guest: None,
             shared_topics: SharedTopics::default(),
             topic_duration: Span::ZERO,
-        }
+        }.with_offset(0)
     }
 
     /// Shifts the layout for a world in which `machines` other machines come first.
     #[must_use]
-    pub fn with_offset(self, machines: u16) -> Self {
-        ClusterLayout { first_machine: machines, ..self }
+    pub fn with_offset(mut self, machines: u16) -> Self {
+self.first_machine = machines;
+for &role in Role::ALL { self.members[role as usize] = self.count_members(role); }
+self
     }
 
     pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
@@ -134,7 +139,7 @@ impl ClusterLayout {
         earlier: &[(&ClusterLayout, &Topology)],
         machines: u16,
     ) -> Self {
-        let mut layout = ClusterLayout::new(scenario).with_offset(machines);
+        let mut layout = ClusterLayout::new(scenario);
         let (first, _) = earlier[0];
         if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
             let machine = first.first_supervisor().machine;
@@ -143,7 +148,7 @@ impl ClusterLayout {
                 .map(|(cluster, _)| cluster.first_supervisor().port + cluster.slots + 1);
             layout.shared_supervisor = ends.max().map(|port| NodeId { machine, port });
         }
-        let mut hosts = Vec::new();
+        let (layout, mut hosts) = (layout.with_offset(machines), Vec::new());
         for service in topology.services() {
             let own = layout.service_nodes(&service.name);
             let equal = earlier.iter().filter(|(_, topology)| {
@@ -178,7 +183,7 @@ impl ClusterLayout {
     /// Whether a process belongs to this topology.
     #[inline]
     pub fn contains(&self, node: NodeId) -> bool {
-        let first = self.first_supervisor();
+        let (first, ..) = self.members[Role::Supervisor as usize];
         if self.worker_machines().contains(&node.machine.0) {
             return (first.port..=first.port + self.slots).contains(&node.port);
         }
@@ -209,7 +214,7 @@ impl ClusterLayout {
 
     #[inline]
     pub fn worker_machines(&self) -> std::ops::Range<u16> {
-        let first = self.first_supervisor().machine.0;
+        let first = self.members[Role::Supervisor as usize].0.machine.0;
         first..first + self.workers
     }
 
@@ -218,8 +223,9 @@ impl ClusterLayout {
         self.own_machines().map(MachineId)
     }
 
+    #[inline]
     const fn own_machines(&self) -> std::ops::Range<u16> {
-        self.first_machine..self.first_writer() + self.writers
+        self.first_machine..self.members[Role::Writer as usize].0.machine.0 + self.writers
     }
 
     const fn first_service(&self) -> u16 {
@@ -277,8 +283,7 @@ impl ClusterLayout {
 
     /// Returns the first process of a role, the number of its processes, and their number per
     /// machine.
-    #[inline]
-    const fn members(&self, role: Role) -> (NodeId, u16, u16) {
+    const fn count_members(&self, role: Role) -> (NodeId, u16, u16) {
         let (worker, client) = (self.first_worker(), self.first_client());
         let operator = client + self.clients;
         let (first, members) = match role {
@@ -305,7 +310,7 @@ impl ClusterLayout {
     /// Returns the `number`-th process of a role, counted from 1, if it exists.
     pub fn node(&self, role: Role, number: u32) -> Option<NodeId> {
         let number = u16::try_from(number).ok()?.checked_sub(1)?;
-        let (first, members, per_machine) = self.members(role);
+        let (first, members, per_machine) = self.members[role as usize];
         (number < members)
             .then(|| placed(self.guest.as_deref(), nth_node(first, number, per_machine)))
     }
@@ -351,7 +356,7 @@ impl ClusterLayout {
     /// Returns the role of a process and its number within that role.
     pub fn role_of(&self, node: NodeId) -> Option<(Role, u32)> {
         Role::ALL.iter().find_map(|role| {
-            let (first, members, per_machine) = self.members(*role);
+            let (first, members, per_machine) = self.members[*role as usize];
             let is_node = |number| {
                 placed(self.guest.as_deref(), nth_node(first, number, per_machine)) == node
             };
@@ -402,7 +407,7 @@ impl ClusterLayout {
     /// Iterates over the processes of a role, ordered by number.
     #[inline]
     pub fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
-        let (first, members, per_machine) = self.members(role);
+        let (first, members, per_machine) = self.members[role as usize];
         let guest = self.guest.clone();
         (0..members).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
     }

@@ -314,8 +314,8 @@ impl QuietTime {
             }
             self.timers.push((timer, role));
         }
-        let work = world.nodes().filter_map(|node| {
-            let at = world.process(node)?.next_work().filter(|_| cluster.layout.contains(node))?;
+        let work = world.processes().filter_map(|(node, process)| {
+            let at = process.next_work().filter(|_| cluster.layout.contains(node))?;
             let clock = world.clock(node.machine);
             Some(clock.after(now, at.since(clock.uptime(now))))
         });
@@ -385,13 +385,10 @@ impl QuietTime {
             postponed.push((timer.id, until));
         }
         world.postpone_timers(&postponed);
-        for node in Vec::from_iter(world.nodes()).into_iter().filter(|node| layout.contains(*node))
-        {
-            let length = world.clock(node.machine).measure(now, end);
-            if let Some(process) = world.process_mut(node) {
-                process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });
-            }
-        }
+        for (_, process, clock) in world.processes_mut().filter(|(node, ..)| layout.contains(*node)) {
+let length = clock.measure(now, end);
+process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });
+}
         let observer = world.watcher_mut();
         observer.checkers.on_skip(skip);
         if observer.activity.idle_checkpoints >= self.needed_checkpoints + UNTIL_EMPTY {
@@ -429,9 +426,9 @@ fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), Machine
     let SimulatedCluster { world, layout, setup, .. } = cluster;
     let mut media = setup.scenario.topic_places().map(|place| place.medium);
     let is_brokerless = media.any(|medium| !medium.is_none_or(Medium::is_on_broker));
-    let hosts = world.nodes().filter(|node| match world.process(*node) {
-        Some(Node::Service(_)) => layout.contains(*node),
-        Some(Node::Worker(_)) => is_brokerless,
+    let hosts = world.processes().filter(|(node, process)| match process {
+Node::Service(_) => layout.contains(*node),
+Node::Worker(_) => is_brokerless,
         _ => false,
     });
     let reading = |machine| {
@@ -440,7 +437,7 @@ fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), Machine
             machine,
         ))
     };
-    hosts.filter_map(|node| reading(node.machine)).collect()
+    hosts.filter_map(|(node, _)| reading(node.machine)).collect()
 }
 
 /// Returns the first true time at which any clock reaches the arrival of a record.
@@ -451,10 +448,12 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
         .log
         .partitions
         .iter()
-        .filter(|log| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
+        .zip(&world.watcher().metrics.arrived).filter(|(log, _)| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
     let mut first = Instant::FAR;
     for (&(elapsed, _), machine) in input_clocks(cluster).iter() {
-        for arrival in logs.clone().filter_map(|log| log.arrival(log.end_at(elapsed))) {
+        for (log, known) in logs.clone() {
+let end = log.end_within(*known, log.len(), elapsed);
+let Some(arrival) = log.arrival(end) else { continue };
             first = first.min(world.clock(*machine).after(world.now(), arrival.since(elapsed)));
         }
     }
