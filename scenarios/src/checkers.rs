@@ -298,6 +298,9 @@ impl Checkers {
                 self.on_snapshots(at, node, batch);
             }
             Observation::Stepped { .. } => self.on_checkpoint_step(at, node, batch),
+Observation::Accepted { .. } => self.on_accepted(at, node, batch),
+Observation::Raft(_) => self.on_frequent(Frequent::Raft, at, node, batch),
+Observation::Applied { .. } => self.on_frequent(Frequent::Applied, at, node, batch),
             _ => self.on_other(at, node, observation),
         }
     }
@@ -306,6 +309,12 @@ impl Checkers {
     #[inline]
     pub(crate) fn on_heartbeat(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.on_frequent(Frequent::Heard, at, node, batch);
+    }
+
+    /// Fast path for [`Observation::Accepted`], which follows each request to a fenced resource.
+    #[inline]
+    pub(crate) fn on_accepted(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        self.on_frequent(Frequent::Accepted, at, node, batch);
     }
 
     /// Fast path for [`Observation::GroupCut`] or [`Observation::OperatorCut`]. Each checkpoint
@@ -353,12 +362,12 @@ impl Checkers {
         self.common.on_frequent(kind, at, node, batch, &mut self.findings);
     }
 
+    /// Handles a task's snapshot, source position or acknowledgement, or an infrequent observation.
     #[inline(never)]
-    fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
+    pub(crate) fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
         let batch = std::slice::from_ref(observation);
         let witness = Witness { at, node, observation: *observation };
         match observation {
-            Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, batch),
             Observation::Cut { .. } => self.on_frequent(Frequent::Cut, at, node, batch),
             Observation::Position { .. } => self.on_frequent(Frequent::Position, at, node, batch),
             Observation::CheckpointAcked { .. } => {

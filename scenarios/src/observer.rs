@@ -337,7 +337,6 @@ impl RunObserver {
             Observation::Ended { .. }
                 | Observation::Answered { .. }
                 | Observation::RowSaved { .. }
-                | Observation::Accepted { .. }
                 | Observation::PreCommitted { .. }
                 | Observation::Published { .. }
                 | Observation::Appended { .. }
@@ -491,6 +490,10 @@ impl Watcher<Node> for RunObserver {
                 }
                 return self.track_checkpoint(at, observation);
             }
+Observation::Accepted { .. } => {
+if self.is_judging { self.checkers.on_accepted(at.time, at.node, batch); }
+return self.count_and_fire(at, observation, self.awaits_phase);
+}
             Observation::Cut { .. }
             | Observation::Position { .. }
             | Observation::CheckpointAcked { .. } => return self.on_task_snapshot(at, observation),
@@ -704,7 +707,7 @@ impl RunObserver {
         }
         self.add_to_trace(at, std::slice::from_ref(observation));
         if self.is_judging {
-            self.checkers.on_observation(at.time, at.node, observation);
+            self.checkers.on_other(at.time, at.node, observation);
             self.metrics.on_observation(at, observation, &self.protocols);
         }
         self.track_checkpoint(at, observation)

@@ -310,8 +310,8 @@ impl ClusterSnapshot<'_> {
     }
 }
 
-/// Kinds of [`Observation`] that are reported per tuple, per heartbeat, or per task and checkpoint.
-/// They cost nothing in checkers that do not read them.
+/// Kinds of [`Observation`] that are reported per tuple, per heartbeat, per log entry, or per task
+/// and checkpoint. They cost nothing in checkers that do not read them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frequent {
     Executed,
@@ -324,6 +324,8 @@ pub(crate) enum Frequent {
     OperatorCut,
     Position,
     CheckpointAcked,
+    Raft,
+    Applied,
 }
 
 impl Frequent {

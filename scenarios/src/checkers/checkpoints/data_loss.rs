@@ -17,7 +17,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witnes
 use stormglass_verdict::pending::UnfinishedRun;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::checker::{Frequent, Checker, FaultEffects, RunDescription};
 
 /// Matches checkpoints that were declared unreadable with proofs of data loss.
 #[derive(Clone, Debug)]
@@ -37,6 +37,7 @@ pub(crate) struct LossProofs {
 
 impl Checker for LossProofs {
     const INVARIANTS: &[Invariant] = &[Invariant::RestoreLatest];
+    const READS: &[Frequent] = &[Frequent::Raft];
 
     fn new(run: &RunDescription) -> Self {
         let (coordinators, topology) = (run.coordinators.clone(), &run.dataflow.topology);

@@ -26,7 +26,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::tolerated_failures::is_failure;
-use crate::checkers::checker::{
+use crate::checkers::checker::{Frequent, 
     Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
 };
 use crate::checkers::serving_leader::ServingLeader;
@@ -76,6 +76,7 @@ struct PendingCheckpoint {
 
 impl Checker for ScheduleChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::CheckpointSchedule, Invariant::Tolerance];
+    const READS: &[Frequent] = &[Frequent::Raft, Frequent::Applied];
 
     fn new(run: &RunDescription) -> Self {
         ScheduleChecker {

@@ -14,7 +14,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
+use crate::checkers::checker::{Frequent, Checker, RunDescription, ServiceAddresses};
 use crate::checkers::succession::Succession;
 
 #[derive(Clone, Debug)]
@@ -44,6 +44,7 @@ impl ServiceRules {
 
 impl Checker for ServiceRules {
     const INVARIANTS: &[Invariant] = &[Invariant::ServiceRules];
+    const READS: &[Frequent] = &[Frequent::Raft, Frequent::Applied];
 
     fn new(run: &RunDescription) -> Self {
         let topology = &run.dataflow.topology;

@@ -14,7 +14,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, MembershipSize, RunDescription};
+use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, MembershipSize, RunDescription};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {
@@ -27,6 +27,7 @@ pub(crate) struct CatchUpChecker {
 
 impl Checker for CatchUpChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Available];
+    const READS: &[Frequent] = &[Frequent::Raft];
 
     fn new(run: &RunDescription) -> Self {
         let scenario = &*run.scenario;

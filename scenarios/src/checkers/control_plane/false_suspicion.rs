@@ -34,7 +34,7 @@ pub(crate) struct SuspicionChecker {
 
 impl Checker for SuspicionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::FairSuspicion];
-    const READS: &[Frequent] = &[Frequent::Heard];
+    const READS: &[Frequent] = &[Frequent::Heard, Frequent::Raft];
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;

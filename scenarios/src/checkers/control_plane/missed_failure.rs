@@ -36,7 +36,7 @@ pub(crate) struct DetectionChecker {
 
 impl Checker for DetectionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Detection];
-    const READS: &[Frequent] = &[Frequent::Heard];
+    const READS: &[Frequent] = &[Frequent::Heard, Frequent::Raft];
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;

@@ -19,7 +19,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, MembershipSize, RunDescription};
+use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, MembershipSize, RunDescription};
 
 mod durable;
 mod log;
@@ -95,6 +95,7 @@ impl Checker for RaftChecker {
         Invariant::DurableQuorum,
         Invariant::OneChange,
     ];
+    const READS: &[Frequent] = &[Frequent::Raft, Frequent::Applied];
 
     fn new(run: &RunDescription) -> Self {
         RaftChecker::with_replicas(run.coordinators.clone())

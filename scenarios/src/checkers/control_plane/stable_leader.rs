@@ -15,7 +15,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::catch_up::{is_unhindered, step_time};
-use crate::checkers::checker::{
+use crate::checkers::checker::{Frequent, 
     Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
 };
 use crate::checkers::serving_leader::ServingLeader;
@@ -53,6 +53,7 @@ struct Transfer {
 
 impl Checker for StableLeaderChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Available];
+    const READS: &[Frequent] = &[Frequent::Raft, Frequent::Applied];
 
     fn new(run: &RunDescription) -> Self {
         let Scenario { raft, state, .. } = &*run.scenario;
