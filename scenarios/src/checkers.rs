@@ -298,9 +298,9 @@ impl Checkers {
                 self.on_snapshots(at, node, batch);
             }
             Observation::Stepped { .. } => self.on_checkpoint_step(at, node, batch),
-Observation::Accepted { .. } => self.on_accepted(at, node, batch),
-Observation::Raft(_) => self.on_frequent(Frequent::Raft, at, node, batch),
-Observation::Applied { .. } => self.on_frequent(Frequent::Applied, at, node, batch),
+            Observation::Accepted { .. } => self.on_accepted(at, node, batch),
+            Observation::Raft(_) => self.on_frequent(Frequent::Raft, at, node, batch),
+            Observation::Applied { .. } => self.on_frequent(Frequent::Applied, at, node, batch),
             _ => self.on_other(at, node, observation),
         }
     }

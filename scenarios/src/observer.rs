@@ -490,10 +490,12 @@ impl Watcher<Node> for RunObserver {
                 }
                 return self.track_checkpoint(at, observation);
             }
-Observation::Accepted { .. } => {
-if self.is_judging { self.checkers.on_accepted(at.time, at.node, batch); }
-return self.count_and_fire(at, observation, self.awaits_phase);
-}
+            Observation::Accepted { .. } => {
+                if self.is_judging {
+                    self.checkers.on_accepted(at.time, at.node, batch);
+                }
+                return self.count_and_fire(at, observation, self.awaits_phase);
+            }
             Observation::Cut { .. }
             | Observation::Position { .. }
             | Observation::CheckpointAcked { .. } => return self.on_task_snapshot(at, observation),

@@ -211,7 +211,9 @@ impl Disk {
 
     /// Counts a hit if the matched failure took effect, and re-arms the failure otherwise.
     fn record_injection(&mut self, injection: &Injection, took_effect: bool) {
-        if let Injection::Failure(failure) = injection { self.record_failure(failure, took_effect); }
+        if let Injection::Failure(failure) = injection {
+            self.record_failure(failure, took_effect);
+        }
     }
 
     #[cold]
@@ -630,7 +632,7 @@ impl Disk {
         if self.log.front().is_none_or(|e| e.completes > now) {
             return Cow::Borrowed(&self.files);
         }
-Cow::Owned(self.settled(now).files)
+        Cow::Owned(self.settled(now).files)
     }
 }
 

@@ -77,7 +77,8 @@ impl Machine {
             up: true,
             pending_start: None,
             cores: vec![Instant::ZERO; usize::from(spec.cores)],
-            working_until: Instant::ZERO, slowdowns: Vec::new(),
+            working_until: Instant::ZERO,
+            slowdowns: Vec::new(),
             cpu_time: Span::ZERO,
             bytes_sent: 0,
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
@@ -92,7 +93,9 @@ impl Machine {
     /// Returns the slot of the process at `port`.
     #[inline]
     pub(crate) fn slot_at(&self, port: u16) -> Option<u32> {
-        if let Some(slot) = self.low_ports.get(usize::from(port)) { return *slot; }
+        if let Some(slot) = self.low_ports.get(usize::from(port)) {
+            return *slot;
+        }
         let at = self.ports.binary_search_by_key(&port, |&(port, _)| port).ok()?;
         let (_, slot) = self.ports[at];
         Some(slot)
@@ -111,7 +114,7 @@ impl Machine {
         let percent = slowest(&self.slowdowns, start);
         let scaled = if percent == 100 { duration } else { duration.scale(percent, 100) };
         *core = free + scaled;
-self.working_until = self.working_until.max(*core);
+        self.working_until = self.working_until.max(*core);
         self.cpu_time += duration;
         start + scaled
     }
@@ -140,7 +143,9 @@ self.working_until = self.working_until.max(*core);
     /// Whether no core works and no device is busy.
     #[inline]
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
-        !(self.is_working(now) || self.disk.is_busy(now) || self.card.limited && self.card.is_busy(now))
+        !(self.is_working(now)
+            || self.disk.is_busy(now)
+            || self.card.limited && self.card.is_busy(now))
     }
 
     /// Adds a CPU slowdown. If several overlap, the slowest applies.
@@ -153,7 +158,7 @@ self.working_until = self.working_until.max(*core);
     pub(crate) fn power_off(&mut self, now: Instant) {
         self.up = false;
         self.cores.fill(now);
-self.working_until = now;
+        self.working_until = now;
         self.card.clear();
     }
 }

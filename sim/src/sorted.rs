@@ -175,7 +175,9 @@ impl<'a, K, V> MapEntry<'a, K, V> {
         self.position.ok().map(|at| &self.entries[at].1)
     }
     pub(crate) fn remove(self) {
-        if let Ok(at) = self.position { self.entries.remove(at); }
+        if let Ok(at) = self.position {
+            self.entries.remove(at);
+        }
     }
     /// Returns the value, first inserting the result of `make` if the entry is vacant.
     pub fn or_insert_with(self, make: impl FnOnce() -> V) -> &'a mut V {

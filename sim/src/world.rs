@@ -634,7 +634,11 @@ impl<P: Process, W> World<P, W> {
         slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total())
     }
     /// Returns the first site that matches `filter`, among those at which a process holds memory.
-    pub fn find_memory_site(&self, node: NodeId, filter: impl Fn(&SiteOf<P>) -> bool) -> Option<SiteOf<P>> {
+    pub fn find_memory_site(
+        &self,
+        node: NodeId,
+        filter: impl Fn(&SiteOf<P>) -> bool,
+    ) -> Option<SiteOf<P>> {
         let sites = self.kernel.nodes[self.kernel.slot(node)? as usize].memory.sites();
         sites.map(|site| <SiteOf<P>>::ALL[usize::from(site)]).find(filter)
     }

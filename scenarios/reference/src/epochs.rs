@@ -26,7 +26,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, Generation, KeyGroup, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
 use stormglass_api::time::{BEGINNING, END, TimeDomain};
@@ -38,7 +38,7 @@ use stormglass_verdict::finding::Finding;
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::Findings;
 
-use crate::dataflow::{Dataflow, KeyGroupAssigner, owner};
+use crate::dataflow::{Dataflow, KeyGroupAssigner, owned_groups, owner};
 use crate::event_time::{LateEntry, SpoutWatermarks};
 use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
 use crate::grouping::GroupingRouter;
@@ -516,26 +516,23 @@ impl Oracle {
             let subject = || dataflow.subject_of(component.id);
             let mut missing = vec![true; usize::from(table.group_count())];
             let mut unmatched_keys = table.key_count();
-            for task in component.tasks() {
-                for event in history
-                    .task(task)
-                    .into_iter()
-                    .flat_map(|history| history.snapshot_events(checkpoint))
-                {
-                    let Observation::GroupCut { group, keys, print: found, .. } = event.observation
-                    else {
-                        continue;
-                    };
-                    let group = group.0;
+            let groups = dataflow.topology.max_parallelism();
+            let reports = (0..).zip(component.tasks()).flat_map(|(index, task)| {
+                let cuts = history.task(task).into_iter().flat_map(|it| it.group_cuts(checkpoint));
+                cuts.map(move |cuts| (index, task, cuts))
+            });
+            for (index, task, cuts) in reports {
+                let owned = owned_groups(index, component.parallelism, groups);
+                for &cut in &cuts.groups {
+                    let (KeyGroup(group), keys, found) = cut;
                     let (expected_keys, expected) = table.group_fingerprint(group);
                     if let Some(missing) = missing.get_mut(usize::from(group)) {
                         unmatched_keys -=
                             if std::mem::take(missing) { expected_keys as usize } else { 0 };
                     }
-                    let groups = dataflow.topology.max_parallelism();
-                    let index = owner(group, component.parallelism, groups);
-                    let owner = TaskId(component.first_task.0 + index);
-                    if (owner, expected_keys, expected) != (task, keys, found) {
+                    if !owned.contains(&group) || (expected_keys, expected) != (keys, found) {
+                        let index = owner(group, component.parallelism, groups);
+                        let owner = TaskId(component.first_task.0 + index);
                         let finding = Finding::KeyGroupDiffers {
                             task,
                             owner,
@@ -546,7 +543,7 @@ impl Oracle {
                             expected_keys,
                             expected,
                         };
-                        findings.report(subject(), finding, [*event]);
+                        findings.report(subject(), finding, [cuts.witness(cut)]);
                     }
                 }
             }

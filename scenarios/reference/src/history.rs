@@ -80,6 +80,26 @@ pub struct ChannelState {
     pub witness: Witness,
 }
 
+/// The key groups that a task has reported together for one snapshot.
+#[derive(Clone, Debug)]
+pub(crate) struct GroupCuts {
+    checkpoint: CheckpointId,
+    first: Witness,
+    /// Each group with its number of keys and its fingerprint.
+    pub(crate) groups: Vec<(KeyGroup, u32, u64)>,
+}
+
+impl GroupCuts {
+    /// Returns the observation of one of the groups.
+    pub(crate) fn witness(&self, cut: (KeyGroup, u32, u64)) -> Witness {
+        let mut witness = self.first;
+        if let Observation::GroupCut { group, keys, print, .. } = &mut witness.observation {
+            (*group, *keys, *print) = cut;
+        }
+        witness
+    }
+}
+
 /// The history of one task in the newest generation.
 #[derive(Clone, Debug)]
 pub struct TaskHistory {
@@ -92,7 +112,8 @@ pub struct TaskHistory {
     /// Nondeterministic values that the executions consumed, in order.
     pub(crate) nondet_values: ChunkedQueue<u64>,
     cuts: Vec<CutPosition>,
-    /// Observations about the task's snapshots: their contents and acknowledgements.
+    group_cuts: Vec<GroupCuts>,
+    /// Other observations about the task's snapshots: their contents and acknowledgements.
     snapshot_events: Vec<(Witness, CheckpointId)>,
     reads: Vec<StateRead>,
 }
@@ -106,6 +127,7 @@ impl Default for TaskHistory {
             has_unused_streams: false,
             nondet_values: ChunkedQueue::default(),
             cuts: Vec::new(),
+            group_cuts: Vec::new(),
             snapshot_events: Vec::new(),
             reads: Vec::new(),
         }
@@ -117,7 +139,10 @@ impl TaskHistory {
     pub fn cut(&self, checkpoint: CheckpointId) -> Option<CutPosition> {
         self.cuts.iter().find(|cut| cut.checkpoint == checkpoint).copied()
     }
-    /// Returns the observations about the task's snapshot for a checkpoint.
+    pub(crate) fn group_cuts(&self, checkpoint: CheckpointId) -> impl Iterator<Item = &GroupCuts> {
+        self.group_cuts.iter().filter(move |cuts| cuts.checkpoint == checkpoint)
+    }
+    /// Returns the other observations about the task's snapshot for a checkpoint.
     pub(crate) fn snapshot_events(
         &self,
         checkpoint: CheckpointId,
@@ -145,7 +170,7 @@ impl TaskHistory {
         })
     }
     /// Whether the task has no executions before its snapshot, no state reads and no channel state.
-    fn was_idle(&self, checkpoint: CheckpointId) -> bool {
+    pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
         let start = self.entries.start();
         self.cut(checkpoint).is_none_or(|cut| cut.entries == start)
             && self.reads.is_empty()
@@ -161,6 +186,7 @@ impl TaskHistory {
 
     fn drop_checkpoints(&mut self, mut should_drop: impl FnMut(CheckpointId) -> bool) {
         self.cuts.retain(|cut| !should_drop(cut.checkpoint));
+        self.group_cuts.retain(|cuts| !should_drop(cuts.checkpoint));
         self.snapshot_events.retain(|(_, id)| !should_drop(*id));
     }
 }
@@ -172,6 +198,8 @@ pub struct History {
     pub spared: SparedHistory,
     /// By task number. Numbers start at 1, so the first entry is unused.
     tasks: Vec<TaskHistory>,
+    /// Whether any task has ever reported in-flight tuples.
+    pub(crate) has_channel_state: bool,
     /// The answers to hosted bolts, by their fingerprints.
     pub hosted: BTreeMap<u64, Arc<HostedEffects>>,
 }
@@ -264,9 +292,15 @@ impl History {
         ) = batch.first()
             && let Some(history) = self.current_mut(task, generation)
         {
-            history.snapshot_events.extend(
-                batch.iter().map(|&observation| (Witness { at, node, observation }, checkpoint)),
-            );
+            let first = Witness { at, node, observation: batch[0] };
+            if let [Observation::OperatorCut { .. }] = batch {
+                return history.snapshot_events.push((first, checkpoint));
+            }
+            let groups = batch.iter().map(|observation| match *observation {
+                Observation::GroupCut { group, keys, print, .. } => (group, keys, print),
+                _ => unreachable!("only key groups are reported together"),
+            });
+            history.group_cuts.push(GroupCuts { checkpoint, first, groups: groups.collect() });
         }
     }
 
@@ -293,6 +327,7 @@ impl History {
             }
             Observation::Position { task, generation, checkpoint, .. }
             | Observation::InFlight { task, generation, checkpoint, .. } => {
+                self.has_channel_state |= matches!(event.observation, Observation::InFlight { .. });
                 let Some(history) = self.current_mut(task, generation) else { return };
                 history.snapshot_events.push((*event, checkpoint));
             }

@@ -223,7 +223,10 @@ impl SimulatedCluster {
     }
 
     /// Returns the copies of a checkpoint file that their stores would read intact.
-    pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = (MachineId, FileVersion)> {
+    pub(super) fn intact_copies(
+        &self,
+        file: &FileRef,
+    ) -> impl Iterator<Item = (MachineId, FileVersion)> {
         let (path, expected) = (InlinePath::of(file.id), file.checksum);
         self.layout.iter_nodes(Role::Store).filter_map(move |store| {
             let (checksum, version) = self.world.file_checksum(store.machine, path.as_str())?;

@@ -140,10 +140,10 @@ impl Inspector {
         warnings::sample_watermarks(event_times, cluster);
         let files = self.files.damaged_files(cluster, faults);
         let calm_since = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
-let latest = |role| {
-let nodes = cluster.layout.iter_nodes(role);
-nodes.map(|node| calm_since(&node)).fold(Instant::ZERO, Ord::max)
-};
+        let latest = |role| {
+            let nodes = cluster.layout.iter_nodes(role);
+            nodes.map(|node| calm_since(&node)).fold(Instant::ZERO, Ord::max)
+        };
         let all_calm_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
         let executed = cluster.world.watcher().metrics.work_done();
         let is_idle = executed == self.executed && now.since(all_calm_since) > IDLE_AFTER;
@@ -258,7 +258,7 @@ fn affects(
 }
 
 fn idle_stores(cluster: &SimulatedCluster) -> Vec<(NodeId, u64)> {
-let stores = cluster.layout.iter_nodes(Role::Store);
+    let stores = cluster.layout.iter_nodes(Role::Store);
     let idle = stores.filter(|node| match cluster.world.process(*node) {
         Some(Node::Store(store)) => !store.is_writing(),
         _ => false,
@@ -397,11 +397,11 @@ fn runnable_tasks(
 }
 
 fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
-cluster.workers().find_map(|(node, worker)| {
-let site = cluster.world.find_memory_site(node, |site| !worker.needs_memory(*site))?;
-let bytes = cluster.world.memory_held_at(node, site);
-Some(LeakedMemory { worker: node, site, bytes })
-})
+    cluster.workers().find_map(|(node, worker)| {
+        let site = cluster.world.find_memory_site(node, |site| !worker.needs_memory(*site))?;
+        let bytes = cluster.world.memory_held_at(node, site);
+        Some(LeakedMemory { worker: node, site, bytes })
+    })
 }
 
 fn placement(cluster: &SimulatedCluster) -> Option<Placement> {

@@ -89,19 +89,22 @@ impl ClusterLayout {
             racks: cluster.racks,
             zones: cluster.zones,
             shared_supervisor: None,
-members: [(NodeId::new(0, 0), 0, 0); Role::ALL.len()],
- guest: None,
+            members: [(NodeId::new(0, 0), 0, 0); Role::ALL.len()],
+            guest: None,
             shared_topics: SharedTopics::default(),
             topic_duration: Span::ZERO,
-        }.with_offset(0)
+        }
+        .with_offset(0)
     }
 
     /// Shifts the layout for a world in which `machines` other machines come first.
     #[must_use]
     pub fn with_offset(mut self, machines: u16) -> Self {
-self.first_machine = machines;
-for &role in Role::ALL { self.members[role as usize] = self.count_members(role); }
-self
+        self.first_machine = machines;
+        for &role in Role::ALL {
+            self.members[role as usize] = self.count_members(role);
+        }
+        self
     }
 
     pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {

@@ -221,14 +221,16 @@ impl Files {
             DiskOp::Rename { from, to } => {
                 let inode = self.names.remove(from).ok_or(DiskError::NotFound)?;
                 self.edit_inode(inode);
-if let Some(replaced) = self.names.insert(to.clone(), inode) { self.edit_inode(replaced).links -= 1; }
+                if let Some(replaced) = self.names.insert(to.clone(), inode) {
+                    self.edit_inode(replaced).links -= 1;
+                }
                 self.damage_log.on_rename(inode, to);
                 let change = DirChange::Rename { from: from.clone(), to: to.clone(), inode };
                 self.changes.push((change, false));
             }
             DiskOp::Remove { file } => {
                 let inode = self.names.remove(file).ok_or(DiskError::NotFound)?;
-self.edit_inode(inode).links -= 1;
+                self.edit_inode(inode).links -= 1;
                 self.changes.push((DirChange::Remove { name: file.clone() }, false));
             }
             DiskOp::SyncDir => {
@@ -455,8 +457,10 @@ self.edit_inode(inode).links -= 1;
             return;
         }
         self.inodes.retain(|_, inode| {
-if inode.links == 0 { self.used -= inode.content.size(); }
-inode.links > 0
+            if inode.links == 0 {
+                self.used -= inode.content.size();
+            }
+            inode.links > 0
         });
     }
 
@@ -474,7 +478,7 @@ inode.links > 0
         self.lose_names(changes, mode, dir_draws, &mut losses, at);
         self.names = self.durable_names.clone();
         for (inode, Inode { content, links, edits }) in self.inodes.iter_mut() {
-(*links, *edits) = (0, *edits + 1);
+            (*links, *edits) = (0, *edits + 1);
             if content.is_clean() {
                 continue;
             }
@@ -490,9 +494,9 @@ inode.links > 0
             }
         }
         for inode in self.names.values() {
-self.inodes.get_mut(inode).into_iter().for_each(|inode| inode.links += 1);
-}
-self.used = self.inodes.values().map(|inode| inode.content.size()).sum();
+            self.inodes.get_mut(inode).into_iter().for_each(|inode| inode.links += 1);
+        }
+        self.used = self.inodes.values().map(|inode| inode.content.size()).sum();
         self.free_orphans();
         losses
     }

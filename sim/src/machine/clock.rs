@@ -125,7 +125,7 @@ impl Clock {
     /// no further drift.
     #[inline]
     pub(crate) fn deadline(&self, now: Instant, after: Span) -> Instant {
-if self.is_exact() { now + after } else { self.drifted_deadline(now, after) }
+        if self.is_exact() { now + after } else { self.drifted_deadline(now, after) }
     }
 
     #[inline(never)]

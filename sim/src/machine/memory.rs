@@ -71,7 +71,7 @@ impl Memory {
         bytes: u64,
     ) -> ReserveResult {
         let entry = self.reserved.entry((site, part));
-let previous = entry.get().copied().unwrap_or(0);
+        let previous = entry.get().copied().unwrap_or(0);
         if bytes == previous {
             return ReserveResult::Granted;
         }
@@ -88,8 +88,8 @@ let previous = entry.get().copied().unwrap_or(0);
         }
         match bytes {
             0 => entry.remove(),
-_ => *entry.or_default() = bytes,
-}
+            _ => *entry.or_default() = bytes,
+        }
         self.total = self.total - previous + bytes;
         match self.exceeded(now).filter(|_| bytes > previous) {
             Some(id) => ReserveResult::Fatal(id),

@@ -94,7 +94,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     }
     fn now(&self) -> Instant {
         let clock = &self.kernel.machines[usize::from(self.me.machine.0)].clock;
-Instant(clock.monotonic(self.kernel.now).0 - clock.booted.0)
+        Instant(clock.monotonic(self.kernel.now).0 - clock.booted.0)
     }
     fn elapsed(&self) -> Instant {
         self.kernel.machines[usize::from(self.me.machine.0)].clock.monotonic(self.kernel.now)

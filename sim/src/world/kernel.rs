@@ -270,7 +270,9 @@ impl<P: Process> Kernel<P> {
         let machine = &mut self.machines[usize::from(node.machine.0)];
         let at = machine.ports.partition_point(|&(port, _)| port < node.port);
         machine.ports.insert(at, (node.port, slot));
-        if let Some(low) = machine.low_ports.get_mut(usize::from(node.port)) { *low = Some(slot); }
+        if let Some(low) = machine.low_ports.get_mut(usize::from(node.port)) {
+            *low = Some(slot);
+        }
         self.nodes.push(Node {
             id: node,
             incarnation: 0,

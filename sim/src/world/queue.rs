@@ -649,11 +649,11 @@ impl<T> Queue<T> {
             }
         }
         if is_all_open {
-// Most items keep their order, so each is inserted near the end.
-let empty = Vec::with_capacity(self.open.capacity());
-for key in mem::replace(&mut self.open, empty) {
-    self.insert_open(self.cells[cell_of(key)].key);
-}
+            // Most items keep their order, so each is inserted near the end.
+            let empty = Vec::with_capacity(self.open.capacity());
+            for key in mem::replace(&mut self.open, empty) {
+                self.insert_open(self.cells[cell_of(key)].key);
+            }
         }
     }
 

@@ -73,14 +73,18 @@ impl<P: Process> Kernel<P> {
         incarnation: u32,
         departs: Instant,
         id: ConnId,
-message: MessageOf<P>,
+        message: MessageOf<P>,
     ) -> Result<(), WriteError<MessageOf<P>>> {
         let size = message.wire_size();
         let Some(conn) = self.conns.get(id.0) else { return Err(WriteError::Gone(message)) };
-        let Some(pipe) = conn.end_of(node, incarnation) else { return Err(WriteError::Gone(message)) };
+        let Some(pipe) = conn.end_of(node, incarnation) else {
+            return Err(WriteError::Gone(message));
+        };
         let (from, to) = (node.machine, conn.ends[1 - pipe].node.machine);
         // The common case: no link was ever cut, no message fault is armed, and nothing is held.
-        if conn.is_clear(pipe) && self.net.was_never_cut() && self.message_faults.is_empty()
+        if conn.is_clear(pipe)
+            && self.net.was_never_cut()
+            && self.message_faults.is_empty()
             && self.machines.get(usize::from(to.0)).is_some_and(|machine| machine.up)
         {
             let (now, ack_latency) = (self.now, self.net.min_latency(to, from));
@@ -95,12 +99,19 @@ message: MessageOf<P>,
                 return Ok(());
             }
         }
-self.write_disturbed(id, pipe, departs, message, size)
+        self.write_disturbed(id, pipe, departs, message, size)
     }
 
     /// Slow path of [`Kernel::write`], for faults and full buffers.
     #[inline(never)]
-    fn write_disturbed(&mut self, id: ConnId, pipe: usize, departs: Instant, mut message: MessageOf<P>, size: u64) -> Result<(), WriteError<MessageOf<P>>> {
+    fn write_disturbed(
+        &mut self,
+        id: ConnId,
+        pipe: usize,
+        departs: Instant,
+        mut message: MessageOf<P>,
+        size: u64,
+    ) -> Result<(), WriteError<MessageOf<P>>> {
         self.acknowledge(id.0, pipe);
         let (buffer, conn) = (self.net.spec.send_buffer, self.conn(id.0));
         let (node, peer) = (conn.ends[pipe].node, conn.ends[1 - pipe].node);

@@ -276,6 +276,11 @@ impl Oracle {
         let generation = replay.history.generation_of(replay.task);
         let instance = &mut self.instances[usize::from(replay.task.0)];
         instance.set_up(&replay);
+        if matches!(instance.code, Some(UserCode::Bolt(_)))
+            && replay.task_history.was_idle(replay.checkpoint)
+        {
+            return replay.check_in_flight(&scratch.channels);
+        }
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
         let nondet_values = replay.nondet_values();
         let emitter = Emitter {

@@ -122,6 +122,9 @@ impl EpochReplay<'_> {
         }
         for (from, at) in self.input_channels() {
             let unconsumed = &channels[at].sent[channels[at].next..];
+            if unconsumed.is_empty() && !self.history.has_channel_state {
+                continue;
+            }
             let saved: Vec<(TaskId, ChannelState)> = [self.task, from]
                 .into_iter()
                 .filter_map(|saver| Some((saver, self.history.task(saver)?)))

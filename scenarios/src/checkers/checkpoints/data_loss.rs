@@ -17,7 +17,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witnes
 use stormglass_verdict::pending::UnfinishedRun;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Frequent, Checker, FaultEffects, RunDescription};
+use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 
 /// Matches checkpoints that were declared unreadable with proofs of data loss.
 #[derive(Clone, Debug)]

@@ -26,8 +26,8 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::tolerated_failures::is_failure;
-use crate::checkers::checker::{Frequent, 
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
 };
 use crate::checkers::serving_leader::ServingLeader;
 

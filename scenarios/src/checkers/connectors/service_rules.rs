@@ -14,7 +14,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Frequent, Checker, RunDescription, ServiceAddresses};
+use crate::checkers::checker::{Checker, Frequent, RunDescription, ServiceAddresses};
 use crate::checkers::succession::Succession;
 
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
 /// Time allowed for a client to try the coordinators in turn until it finds the leader.
 const LEADER_SEARCH: Span = Span::secs(2);

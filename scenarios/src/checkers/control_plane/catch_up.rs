@@ -14,7 +14,9 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, MembershipSize, RunDescription};
+use crate::checkers::checker::{
+    Checker, ClusterSnapshot, Frequent, MembershipSize, RunDescription,
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {

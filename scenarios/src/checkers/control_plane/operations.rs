@@ -19,7 +19,7 @@ use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::catch_up::{is_unhindered, step_time};
-use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 use crate::checkers::serving_leader::ServingLeader;
 
 /// Time in which the operator tries all coordinators, even if a message is dropped.

@@ -19,7 +19,9 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Frequent, Checker, ClusterSnapshot, MembershipSize, RunDescription};
+use crate::checkers::checker::{
+    Checker, ClusterSnapshot, Frequent, MembershipSize, RunDescription,
+};
 
 mod durable;
 mod log;

@@ -15,8 +15,8 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::catch_up::{is_unhindered, step_time};
-use crate::checkers::checker::{Frequent, 
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+use crate::checkers::checker::{
+    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
 };
 use crate::checkers::serving_leader::ServingLeader;
 

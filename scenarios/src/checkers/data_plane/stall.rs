@@ -72,7 +72,8 @@ pub(crate) struct StallChecker {
 
 impl Checker for StallChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoStall];
-    const READS: &[Frequent] = &[Frequent::Stepped, Frequent::Cut, Frequent::Raft, Frequent::Applied];
+    const READS: &[Frequent] =
+        &[Frequent::Stepped, Frequent::Cut, Frequent::Raft, Frequent::Applied];
 
     fn new(run: &RunDescription) -> Self {
         // A single batch or snapshot may take a long time.

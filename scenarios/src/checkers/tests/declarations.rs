@@ -49,11 +49,13 @@ fn a_checker_declares_the_frequent_observations_that_it_matches() {
         let module = checker.split("::").next().unwrap().trim();
         let mut code = groups.map(|group| code_of(&checkers_path(group).join(module))).concat();
         assert!(code.contains("impl Checker for"), "{checker} is in none of {groups:?}");
-if code.contains("ServingLeader") { code += &code_of(&checkers_path("serving_leader")); }
-if module == "service_rules" {
-// The checkers of connectors may match these.
-code += "Observation::Raft | Observation::Applied";
-}
+        if code.contains("ServingLeader") {
+            code += &code_of(&checkers_path("serving_leader"));
+        }
+        if module == "service_rules" {
+            // The checkers of connectors may match these.
+            code += "Observation::Raft | Observation::Applied";
+        }
         let declared = declared.iter().map(|kind| format!("{kind:?}")).collect();
         assert_eq!(frequent_matches(&code), declared, "`READS` of {checker}");
     }

@@ -130,8 +130,7 @@ impl FileInspector {
             let path = InlinePath::of(id);
             let (path, mut is_stored) = (path.as_str(), false);
             let stores = cluster.layout.iter_nodes(Role::Store);
-            for store in stores.filter(|store| cluster.world.has_file(store.machine, path))
-            {
+            for store in stores.filter(|store| cluster.world.has_file(store.machine, path)) {
                 is_stored = true;
                 if cluster.world.durable_file(store.machine, path).is_none()
                     && !faults.may_have_lost_data(cluster, store)
@@ -218,16 +217,16 @@ impl FileInspector {
             Some(completed.checkpoint) > self.all_intact
                 && !self.unreadable.contains(&completed.checkpoint)
         });
-let replication = usize::from(cluster.setup.scenario.store.replication);
-let mut defects = Vec::new();
-for completed in kept {
-    let copies = self.intact.entry(completed.checkpoint).or_default();
-    copies.resize(files_of(completed).count() * replication, None);
-    for (file, copies) in files_of(completed).zip(copies.chunks_mut(replication)) {
-        defects.extend(check_file(cluster, faults, completed, file, copies));
-    }
-}
-defects
+        let replication = usize::from(cluster.setup.scenario.store.replication);
+        let mut defects = Vec::new();
+        for completed in kept {
+            let copies = self.intact.entry(completed.checkpoint).or_default();
+            copies.resize(files_of(completed).count() * replication, None);
+            for (file, copies) in files_of(completed).zip(copies.chunks_mut(replication)) {
+                defects.extend(check_file(cluster, faults, completed, file, copies));
+            }
+        }
+        defects
     }
 
     /// Returns a proof if a file of the checkpoint is lost on every store.
@@ -251,11 +250,13 @@ fn check_file(
     faults: &FaultInjector,
     completed: &CompletedCheckpoint,
     file: &FileRef,
-known: &mut [Option<IntactCopy>],
+    known: &mut [Option<IntactCopy>],
 ) -> Option<FileDefect> {
     let FileRef { id, checksum, .. } = *file;
-    let is_unchanged = |copy: &IntactCopy| (copy.id, copy.checksum) == (id, checksum)
-        && cluster.world.is_file_unchanged(copy.store, copy.version);
+    let is_unchanged = |copy: &IntactCopy| {
+        (copy.id, copy.checksum) == (id, checksum)
+            && cluster.world.is_file_unchanged(copy.store, copy.version)
+    };
     if known.iter().all(|copy| copy.as_ref().is_some_and(is_unchanged)) {
         return None;
     }

@@ -26,8 +26,8 @@ const LONG_TRANSFER: Span = Span::secs(5);
 pub(crate) fn sample(load: &mut LoadSampler, cluster: &SimulatedCluster, now: Instant) {
     let world = &cluster.world;
     load.peak_memory = load.peak_memory.max(world.memory_in_use());
-let workers = world.processes().filter_map(|(node, process)| match process {
-Node::Worker(worker) if cluster.layout.contains(node) => Some(&**worker),
+    let workers = world.processes().filter_map(|(node, process)| match process {
+        Node::Worker(worker) if cluster.layout.contains(node) => Some(&**worker),
         _ => None,
     });
     let work = world.watcher().metrics.work_done();
@@ -158,10 +158,10 @@ fn add_machines(busy: &mut BusyTimes, cluster: &SimulatedCluster) {
         let node = ClusterLayout::service(machine);
         // Deployments that time out go to the workers in turn, so the first stands for all.
         let stands_for_all = machine.0 == workers.start && is_starting(cluster);
-if !stands_for_all && world.is_idle(machine) {
-busy.skip(Device::ALL.len() + 1);
-continue;
-}
+        if !stands_for_all && world.is_idle(machine) {
+            busy.skip(Device::ALL.len() + 1);
+            continue;
+        }
         for device in Device::ALL {
             let is_busy = match stands_for_all {
                 true => workers.clone().any(|worker| world.is_busy(MachineId(worker), device)),

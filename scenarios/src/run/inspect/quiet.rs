@@ -385,10 +385,11 @@ impl QuietTime {
             postponed.push((timer.id, until));
         }
         world.postpone_timers(&postponed);
-        for (_, process, clock) in world.processes_mut().filter(|(node, ..)| layout.contains(*node)) {
-let length = clock.measure(now, end);
-process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });
-}
+        for (_, process, clock) in world.processes_mut().filter(|(node, ..)| layout.contains(*node))
+        {
+            let length = clock.measure(now, end);
+            process.on_skip(QuietSkip { length, checkpoint_delay: leader_delay });
+        }
         let observer = world.watcher_mut();
         observer.checkers.on_skip(skip);
         if observer.activity.idle_checkpoints >= self.needed_checkpoints + UNTIL_EMPTY {
@@ -427,8 +428,8 @@ fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), Machine
     let mut media = setup.scenario.topic_places().map(|place| place.medium);
     let is_brokerless = media.any(|medium| !medium.is_none_or(Medium::is_on_broker));
     let hosts = world.processes().filter(|(node, process)| match process {
-Node::Service(_) => layout.contains(*node),
-Node::Worker(_) => is_brokerless,
+        Node::Service(_) => layout.contains(*node),
+        Node::Worker(_) => is_brokerless,
         _ => false,
     });
     let reading = |machine| {
@@ -448,12 +449,13 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
         .log
         .partitions
         .iter()
-        .zip(&world.watcher().metrics.arrived).filter(|(log, _)| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
+        .zip(&world.watcher().metrics.arrived)
+        .filter(|(log, _)| setup.upstream.is_none() || log.end() == PartitionEnd::Known);
     let mut first = Instant::FAR;
     for (&(elapsed, _), machine) in input_clocks(cluster).iter() {
         for (log, known) in logs.clone() {
-let end = log.end_within(*known, log.len(), elapsed);
-let Some(arrival) = log.arrival(end) else { continue };
+            let end = log.end_within(*known, log.len(), elapsed);
+            let Some(arrival) = log.arrival(end) else { continue };
             first = first.min(world.clock(*machine).after(world.now(), arrival.since(elapsed)));
         }
     }
