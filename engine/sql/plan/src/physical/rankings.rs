@@ -16,7 +16,7 @@ use super::aggregates::{hides_monotonicity, window_end_column};
 use super::bolts::BoltInput;
 use super::facts::{OverCallSite, StateContent};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream, prepend};
+use super::{PhysicalPlanner, PlanResult, Stream, prepend, traits_of};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::upsert_keys::is_constant;
 use crate::relation::{Operator, Relation};
@@ -28,6 +28,13 @@ pub(super) fn filters_results(relation: &Relation) -> bool {
         Operator::Step(Step::Filter(_)) => true,
         Operator::Group { .. } | Operator::Rank { .. } => false,
         _ => relation.inputs.iter().any(filters_results),
+    }
+}
+
+fn is_projected_group(relation: &Relation) -> bool {
+    match relation.operator {
+        Operator::Step(Step::Project(_) | Step::Extend(_)) => is_projected_group(&relation.inputs[0]),
+        _ => matches!(relation.operator, Operator::Group { .. }),
     }
 }
 
@@ -105,7 +112,8 @@ impl PhysicalPlanner<'_> {
             unreachable!("the relation is a ranking");
         };
         let child = &relation.inputs[0];
-        let input = self.plan(child, &[])?;
+        let needs = self.ranks_upserts(child, partition, order).then_some(Step::DropUpdateBefore);
+        let input = self.plan(child, needs.as_slice())?;
         self.is_order_sensitive = true;
         let ChangelogTraits { has_updates, follows_watermark, .. } = input.changes;
         let is_windowed = follows_watermark && relation.windowing(self.tables).is_some();
@@ -191,6 +199,17 @@ impl PhysicalPlanner<'_> {
         let name =
             self.add_bolt("rank", operator, &[input.by(partition)], &relation.columns, steps);
         Ok(Stream::new(name, changes, steps))
+    }
+
+    /// Whether a top-N finds the old results of an aggregate by their key. As in Flink, it then
+    /// gets no `-U`. No trait depends on that, so a probe need not ask.
+    fn ranks_upserts(&self, child: &Relation, partition: &[usize], order: &[Order]) -> bool {
+        !self.is_probe
+            && is_projected_group(child)
+            && traits_of(self.job, self.insert, child).is_some_and(|input| {
+                let strategy = rank_strategy(child, &input, partition, order);
+                matches!(strategy, RankStrategy::UpdateFast(_) | RankStrategy::UpdateStoreAll(_))
+            })
     }
 
     /// Adds the bolt that keeps the first or the last row of each key, with the row number 1.
