@@ -7,7 +7,7 @@ use stormglass_sim::hash::QuickMixer;
 use crate::codec::{Decode, Encode, Reader, Sink};
 use crate::ids::{Child, ComponentId, Generation, Root, StreamId, Tree};
 use crate::topology::stream::Fields;
-use crate::value::{Value, fingerprint, prefetch_values, push_new};
+use crate::value::{Value, fingerprint, prefetch, prefetch_values, push_new};
 
 /// Header of a tuple: the engine's metadata about it. 24 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -159,8 +159,9 @@ impl OpenBatch {
     pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
         // Of a long batch, `with_capacity` has loaded only the start into the CPU cache.
-        if let Some(later) = self.values.spare_capacity_mut().get(48..48 + values.len()) {
-            prefetch_values(later);
+        if let Some(later) = self.values.spare_capacity_mut().get(48..52) {
+            prefetch(later.as_ptr());
+            prefetch(later.as_ptr().wrapping_byte_add(64));
         }
         self.heads.push((head, 0));
         let mut size = 0_u64;
