@@ -199,11 +199,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// As [`Emitter::call`]. A traced run also reports the step with its kind and key.
     #[inline(always)]
-    pub(crate) fn step<T>(
+    pub(crate) fn step(
         &mut self,
         describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
-        user_code: impl FnOnce(&mut Self) -> T,
-    ) -> T {
+        user_code: impl FnOnce(&mut Self) -> Outcome,
+    ) -> Outcome {
         if self.traces_values {
             if self.env.cx.traces_values() {
                 return self.traced_step(describe, user_code);
@@ -215,7 +215,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if self.is_traced {
             self.count_step();
         }
-        result
+        // Only an error is moved: the copy of a whole outcome would wait for all earlier writes.
+        result?;
+        Ok(())
     }
 
     #[cold]

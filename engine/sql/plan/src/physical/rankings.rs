@@ -33,7 +33,9 @@ pub(super) fn filters_results(relation: &Relation) -> bool {
 
 fn is_projected_group(relation: &Relation) -> bool {
     match relation.operator {
-        Operator::Step(Step::Project(_) | Step::Extend(_)) => is_projected_group(&relation.inputs[0]),
+        Operator::Step(Step::Project(_) | Step::Extend(_)) => {
+            is_projected_group(&relation.inputs[0])
+        }
         _ => matches!(relation.operator, Operator::Group { .. }),
     }
 }
