@@ -430,7 +430,7 @@ impl Worker {
         }
     }
 
-    fn on_reply(&mut self, from: NodeId, message: &Envelope, cx: &mut Cx) {
+    fn on_reply(&mut self, from: NodeId, message: &Arc<Envelope>, cx: &mut Cx) {
         self.on_client_event(message.client, ClientEvent::Reply { from, message }, cx);
     }
 

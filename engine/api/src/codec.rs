@@ -32,8 +32,8 @@ const INITIAL_CAPACITY: usize = 256;
 pub trait Sink {
     /// Writes a number that is `bytes` wide (1 to 8).
     fn number(&mut self, n: u64, bytes: usize);
-    /// Hints at the number of bytes that will follow.
-    fn size_hint(&mut self, _: usize) {}
+    /// Writes the items of a list, without their number.
+    fn items(&mut self, items: &[impl Encode]);
     fn bytes(&mut self, data: &[u8]);
     /// Writes a large value. A digest calls only `fingerprint`, and a byte buffer only `write`.
     fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>));
@@ -50,9 +50,10 @@ pub trait Encode {
     /// Mixes the fields into a digest.
     #[inline]
     fn digest(&self, into: &mut Mixer) {
-        let mut digest = DigestSink { mixer: into, word: 0, bits: 0 };
+        let mut digest = DigestSink { mixer: *into, word: 0, bits: 0 };
         self.put(&mut digest);
         digest.flush();
+        *into = digest.mixer;
     }
 }
 
@@ -79,12 +80,16 @@ impl Sink for Vec<u8> {
     fn number(&mut self, n: u64, bytes: usize) {
         self.extend_from_slice(&n.to_le_bytes()[..bytes]);
     }
+    #[inline]
     fn bytes(&mut self, data: &[u8]) {
         self.number(data.len() as u64, 4);
         self.extend_from_slice(data);
     }
-    fn size_hint(&mut self, bytes: usize) {
-        self.reserve(bytes);
+    fn items(&mut self, items: &[impl Encode]) {
+        self.reserve(size_of_val(items));
+        for item in items {
+            item.put(self);
+        }
     }
     fn bulk(&mut self, _: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>)) {
         write(self);
@@ -93,13 +98,14 @@ impl Sink for Vec<u8> {
 
 /// Packs numbers into the words of a digest.
 #[derive(Debug)]
-pub struct DigestSink<'a> {
-    mixer: &'a mut Mixer,
+pub struct DigestSink {
+    mixer: Mixer,
     word: u64,
+    /// Number of bits in `word`, below 64.
     bits: usize,
 }
 
-impl DigestSink<'_> {
+impl DigestSink {
     #[inline(always)]
     fn flush(&mut self) {
         if self.bits > 0 {
@@ -109,24 +115,34 @@ impl DigestSink<'_> {
     }
 }
 
-impl Sink for DigestSink<'_> {
+impl Sink for DigestSink {
     // When inlined, the number of free bits in the word is a constant, so the branches vanish.
     #[inline(always)]
     fn number(&mut self, n: u64, bytes: usize) {
-        let (before, end) = (self.bits, self.bits + 8 * bytes);
+        // The remainder lets the compiler see that nothing overflows.
+        let before = self.bits % 64;
+        let end = before + 8 * bytes;
         self.word |= n << before;
-        self.bits = end;
+        self.bits = end % 64;
         if end >= 64 {
             self.mixer.word(self.word);
             // Carry over the bits that did not fit.
-            self.word = if end > 64 { n >> (64 - before) } else { 0 };
-            self.bits = end - 64;
+            self.word = n >> 1 >> (63 - before);
         }
+    }
+    fn items(&mut self, items: &[impl Encode]) {
+        // A local copy stays in registers.
+        let mut local = DigestSink { ..*self };
+        for item in items {
+            item.put(&mut local);
+        }
+        *self = local;
     }
     fn bytes(&mut self, data: &[u8]) {
         self.flush();
         self.mixer.text(0, data);
     }
+    #[inline]
     fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, _: impl FnOnce(&mut Vec<u8>)) {
         self.number(fingerprint(), 8);
     }
@@ -368,12 +384,14 @@ impl<T: Encode, E: Encode> Encode for Result<T, E> {
 impl<T: Encode> Encode for [T] {
     #[inline]
     fn put(&self, to: &mut impl Sink) {
-        to.size_hint(size_of_val(self));
         to.number(self.len() as u64, 4);
-        self.iter().for_each(|item| item.put(to));
+        if !self.is_empty() {
+            to.items(self);
+        }
     }
 }
 impl<T: Encode> Encode for Vec<T> {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         self[..].put(to);
     }
@@ -428,9 +446,27 @@ impl<A: Decode, B: Decode, C: Decode> Decode for (A, B, C) {
     }
 }
 impl<A: Encode, B: Encode, C: Encode> Encode for (A, B, C) {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         self.0.put(to);
         self.1.put(to);
         self.2.put(to);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_digest_of_numbers_mixes_the_words_of_their_encoding(list: Vec<(bool, u64, i32)>) {
+            let (mut digest, mut expected) = (Mixer::new(), Mixer::new());
+            list.digest(&mut digest);
+            for word in list.encode().chunks(8) {
+                expected.word(Reader(word).number(word.len()).expect("it has that width"));
+            }
+            assert_eq!(digest, expected);
+        }
     }
 }

@@ -115,6 +115,7 @@ const TO_BOLT: u32 = 1 << 31;
 
 /// Encodes all tuples, or only their fingerprint, as the sink requires.
 impl Encode for Batch {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         let encode_tuples = |out: &mut Vec<u8>| {
             (self.len() as u32 | if self.to_bolt { TO_BOLT } else { 0 }).put(out);

@@ -394,7 +394,7 @@ pub enum Message {
 impl Message {
     /// Creates a reply to a client, or with [`ClientId::SERVICE`] a message to another service.
     pub fn service(client: ClientId, body: impl MessageBody) -> Message {
-        Message::Service(Arc::new(Envelope::new(client, client.lane, body)))
+        Message::Service(Envelope::new(client, client.lane, body))
     }
 }
 

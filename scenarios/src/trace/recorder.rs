@@ -393,7 +393,7 @@ impl TraceRecorder {
     }
 
     /// Records the reply of a service, if it goes to a sink.
-    pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Envelope) {
+    pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Arc<Envelope>) {
         let task = reply.client.task;
         let is_sink = matches!(self.trace.topology.component_of(task).kind, ComponentKind::Sink(_));
         if is_sink && !self.trace.is_brief && self.trace.answers.len() < MAX_ANSWERS {

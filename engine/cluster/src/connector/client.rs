@@ -20,7 +20,7 @@ use crate::services::link::Link;
 pub enum ClientEvent<'a> {
     Reply {
         from: NodeId,
-        message: &'a Envelope,
+        message: &'a Arc<Envelope>,
     },
     /// A connection was lost or refused. Its unanswered requests may or may not have arrived.
     Disconnected {
@@ -106,7 +106,7 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
     }
 
     fn request(&self, body: impl MessageBody) -> Message {
-        Message::Service(Arc::new(Envelope::new(self.id, Lane(0), body)))
+        Message::Service(Envelope::new(self.id, Lane(0), body))
     }
 
     /// Closes the connection to `node`. No further event of it arrives.

@@ -1,8 +1,8 @@
 //! The one message of all connectors: an envelope around a request or a reply of any type.
 
-use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::any::Any;
+use core::any::{Any, TypeId};
 use core::fmt;
 
 use stormglass_api::codec::{Encode, Sink};
@@ -37,15 +37,18 @@ impl ClientId {
 }
 
 /// A [`MessageBody`] with the client that it comes from or goes to.
-pub struct Envelope {
+pub struct Envelope<B: ?Sized = dyn AnyBody> {
     pub client: ClientId,
     /// Thread of the receiving process.
     pub(super) lane: Lane,
-    body: Box<dyn AnyBody>,
+    /// Lets a receiver rule out a type without a virtual call.
+    body_type: TypeId,
+    body: B,
 }
 
 /// The part of [`MessageBody`] that works behind a trait object.
-trait AnyBody: Any + fmt::Debug + Send + Sync {
+#[doc(hidden)]
+pub trait AnyBody: Any + fmt::Debug + Send + Sync {
     fn wire_size(&self) -> u64;
     fn fingerprint(&self) -> u64;
     fn write(&self, out: &mut Vec<u8>);
@@ -66,12 +69,12 @@ impl<T: MessageBody> AnyBody for T {
 }
 
 impl Envelope {
-    pub fn new(client: ClientId, lane: Lane, body: impl MessageBody) -> Self {
-        Envelope { client, lane, body: Box::new(body) }
+    pub fn new<T: MessageBody>(client: ClientId, lane: Lane, body: T) -> Arc<Self> {
+        Arc::new(Envelope::<T> { client, lane, body_type: TypeId::of::<T>(), body })
     }
 
     pub fn body<T: MessageBody>(&self) -> Option<&T> {
-        (&*self.body as &dyn Any).downcast_ref()
+        (self.body_type == TypeId::of::<T>()).then_some(&self.body as &dyn Any)?.downcast_ref()
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -82,11 +85,12 @@ impl Envelope {
 /// Shows the body, after which explanations name the message.
 impl fmt::Debug for Envelope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}, {:?}", self.body, self.client)
+        write!(f, "{:?}, {:?}", &self.body, self.client)
     }
 }
 
 impl Encode for Envelope {
+    #[inline]
     fn put(&self, to: &mut impl Sink) {
         self.client.put(to);
         to.bulk(|| self.body.fingerprint(), |out| self.body.write(out));

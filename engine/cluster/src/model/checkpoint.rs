@@ -17,6 +17,7 @@ use crate::model::files::{FileId, SnapshotHandle};
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Encode, Decode, Names, IsFact,
 )]
 #[form = "purpose"]
+#[hot]
 pub enum CheckpointKind {
     /// Taken to recover from failures. Later checkpoints may share its files.
     #[default]
