@@ -265,7 +265,9 @@ impl Store {
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<DiskReply, DiskError>, cx: &mut Cx) {
-        if let Some((purpose, before)) = self.reading.remove(&ticket) {
+        if let Some((name, step)) = self.writes.tickets.remove(&ticket) {
+self.on_write_step(name, step, result.is_ok(), cx);
+} else if let Some((purpose, before)) = self.reading.remove(&ticket) {
             let (_, expected) = purpose.file();
             let suspect = match &result {
                 Ok(DiskReply::Data(data)) if checksum(data) != expected => Some(data.clone()),
@@ -312,8 +314,8 @@ impl Store {
             if result.is_ok() {
                 cx.send(to, Message::BlockDeleted { id, store: self.own_index(cx) });
             }
-        } else if !self.on_upload_step(ticket, result.is_ok(), cx) {
-            self.on_write_step(ticket, result.is_ok(), cx);
+        } else {
+            self.on_upload_step(ticket, result.is_ok(), cx);
         }
     }
 
@@ -386,15 +388,16 @@ impl Store {
                 && !order.keep.contains(id)
         };
         self.lookups.forget(is_unreferenced);
-        let (mut kept, mut removed) = (Vec::with_capacity(files.len()), 0);
+let reports_inventory = self.cluster.stores.len() > 1;
+        let (mut kept, mut removed) = (Vec::new(), 0);
         for file in files {
             match id_of(&file) {
                 Some(id) if is_unreferenced(&id) => {
                     removed += 1;
                     cx.disk(MAIN, DiskOp::Remove { file });
                 }
-                Some(id) => kept.push(id),
-                None => {}
+                Some(id) if reports_inventory => kept.push(id),
+                _ => {}
             }
         }
         if removed > 0 {
@@ -402,7 +405,7 @@ impl Store {
             let discarded = FileEvent::Discarded { up_to, generation, files: removed };
             cx.observe(Observation::Files(discarded));
         }
-        if self.cluster.stores.len() > 1 {
+        if reports_inventory {
             self.replies.write(conn, Message::Inventory { up_to, files: kept.into() }, cx);
         }
     }

@@ -25,7 +25,7 @@ use crate::checkpoint_store::bugs;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PipelineWrites {
     active: SortedMap<WriteId, PipelineWrite>,
-    tickets: SortedMap<DiskTicket, (WriteId, DiskStep)>,
+    pub(super) tickets: SortedMap<DiskTicket, (WriteId, DiskStep)>,
     /// Bytes buffered for the disk.
     unwritten: u64,
 }
@@ -53,7 +53,7 @@ struct PipelineWrite {
 
 /// A pending disk operation of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum DiskStep {
+pub(super) enum DiskStep {
     /// Append of this number of bytes.
     Append(u64),
     /// Append of this number of bytes to an aborted file.
@@ -184,8 +184,7 @@ impl Store {
     }
 
     /// Handles a completed or failed disk operation of a write.
-    pub(crate) fn on_write_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) {
-        let Some((name, step)) = self.writes.tickets.remove(&ticket) else { return };
+    pub(super) fn on_write_step(&mut self, name: WriteId, step: DiskStep, succeeded: bool, cx: &mut Cx) {
         if let DiskStep::Append(bytes) | DiskStep::AbortedAppend(bytes) = step
             && !(step == DiskStep::AbortedAppend(bytes) && cx.bug(bugs::STORE_MEMORY_LEAK))
         {
@@ -213,7 +212,10 @@ impl Store {
             DiskStep::Rename => write.durable |= cx.bug(bugs::FILE_NAME_NOT_SYNCED),
             DiskStep::SyncDir => write.durable = true,
         }
-        self.ack_upstream(name, cx);
+        // The last packet is acknowledged with the whole file.
+        if write.durable || write.acked + 1 < write.packets {
+            self.ack_upstream(name, cx);
+        }
     }
 
     /// Handles the number of packets that have reached the end of a pipeline.
@@ -256,7 +258,6 @@ impl Store {
             self.writes.active.remove(&name);
             return self.reply_put_done(from, name, Ok(replicas.with(own_index)), cx);
         }
-        // The last packet is acknowledged with the whole file.
         if packets > write.acked && packets < write.packets {
             write.acked = packets;
             let (id, pipeline) = name;

@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::codec::Decode;
+use stormglass_api::codec::Encode;
 use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::{CheckpointSettings, Cluster};
@@ -65,6 +65,8 @@ pub(crate) struct MetadataLog {
     sequence: u32,
     /// Commands that could not be proposed yet, in order.
     queued: VecDeque<(Command, Option<ClientRequestId>)>,
+    /// Buffer for the encoding of a proposal. Empty between events.
+    encoded: Vec<u8>,
 }
 
 impl MetadataLog {
@@ -76,6 +78,7 @@ impl MetadataLog {
                 .inheriting(&cluster.inherited),
             sequence: 0,
             queued: VecDeque::new(),
+encoded: Vec::new(),
             cluster,
         }
     }
@@ -84,16 +87,18 @@ impl MetadataLog {
     /// transfer fails, the leader continues and must not wait for a command that was never
     /// proposed.
     pub(super) fn propose_queued(&mut self, cx: &mut Cx) {
-        while let Some((command, requester)) = self.queued.front() {
+        while let Some((command, requester)) = self.queued.pop_front() {
             let sequence = u64::from(cx.incarnation()) << 32 | u64::from(self.sequence + 1);
             let own = ClientRequestId { client: cx.me(), sequence };
             let ClientRequestId { client, sequence } = requester.unwrap_or(own);
-            let request = Request { client, sequence, command: command.clone() };
-            if !self.replica.propose(request.encode().into(), cx) {
-                return;
+            let request = Request { client, sequence, command };
+            request.put(&mut self.encoded);
+            let bytes = Arc::from(&self.encoded[..]);
+            self.encoded.clear();
+            if !self.replica.propose(bytes, cx) {
+                return self.queued.push_front((request.command, requester));
             }
             self.sequence += 1;
-            self.queued.pop_front();
         }
     }
 
@@ -190,10 +195,9 @@ impl Env<'_, '_> {
     /// Sends a message to every connected worker that runs a task of a component for which
     /// `is_target` holds.
     pub(crate) fn send_to_tasks(&mut self, is_target: fn(&Component) -> bool, message: &Message) {
-        let Some(assignment) = self.metadata().assignment().cloned() else { return };
-        let cluster = self.log.cluster.clone();
+        let Some(assignment) = self.metadata().assignment() else { return };
         let components =
-            cluster.topology.components().iter().filter(|component| is_target(component));
+            self.cluster().topology.components().iter().filter(|component| is_target(component));
         let tasks = components.flat_map(|component| component.tasks());
         for node in ascending(tasks.map(|task| assignment.tasks[task.index()])) {
             self.send(self.job.workers.get(&node).copied(), message.clone());

@@ -54,7 +54,9 @@ pub struct Replica {
     outputs: VecDeque<RaftOutput>,
     frames: FrameEncoder,
     /// Writes that are queued until the previous frame is durable.
-    queued_writes: Vec<(PersistId, RaftWrite)>,
+    queued_writes: Vec<RaftWrite>,
+    /// Id of the last of `queued_writes`.
+    last_queued: Option<PersistId>,
     /// Pending sync of the last frame, and the last write in that frame.
     pending_sync: Option<(DiskTicket, PersistId)>,
     /// Time at which the last frame became durable; `None` once a seal follows it.
@@ -103,6 +105,7 @@ impl Replica {
             outputs: VecDeque::new(),
             frames: FrameEncoder::default(),
             queued_writes: Vec::new(),
+last_queued: None,
             pending_sync: None,
             unsealed_since: None,
             pending_seal: None,
@@ -374,10 +377,11 @@ impl Replica {
                 }
                 RaftOutput::Persist(id, write) => {
                     assert!(
-                        self.queued_writes.last().is_none_or(|(last, _)| *last < id),
+                        self.last_queued < Some(id),
                         "writes are queued in order"
                     );
-                    self.queued_writes.push((id, write));
+                    self.last_queued = Some(id);
+self.queued_writes.push(write);
                 }
                 RaftOutput::Send(to, message) => {
                     let to = self.cluster.coordinators[usize::from(to.0)];
@@ -414,10 +418,9 @@ impl Replica {
         if self.is_writing() {
             return;
         }
-        let Some(&(through, _)) = self.queued_writes.last() else { return self.seal(cx) };
-        let waiting = core::mem::take(&mut self.queued_writes);
-        let writes: Vec<RaftWrite> = waiting.into_iter().map(|(_, write)| write).collect();
-        if writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_))) {
+        let Some(through) = self.last_queued.take() else { return self.seal(cx) };
+        if self.queued_writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_))) {
+            self.queued_writes.clear();
             assert!(self.outputs.is_empty(), "a rewritten log holds no write that is not queued");
             let durable = self.raft.as_ref().expect("it wrote").state_to_persist();
             let reached = |bug| {
@@ -427,7 +430,8 @@ impl Replica {
             return self.rewrite_log(bytes, through, cx);
         }
         let is_first_frame = self.frames == FrameEncoder::default();
-        let frame = self.frames.encode(&writes);
+        let frame = self.frames.encode(&self.queued_writes);
+self.queued_writes.clear();
         if is_first_frame {
             return self.rewrite_log(frame, through, cx);
         }

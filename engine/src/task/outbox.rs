@@ -8,7 +8,7 @@ use stormglass_api::grouping::{Locality, Route, Router, RouterContext};
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind};
-use stormglass_api::tuple::{Head, OpenBatch};
+use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::acking::Ack;
@@ -104,6 +104,8 @@ struct Channel {
     held: VecDeque<Instant>,
     /// Whether a batch has waited for credit since the last load update.
     has_stalled: bool,
+    /// The last message without tuples, whose memory the next one reuses.
+    last_empty: Option<Arc<Data>>,
 }
 
 impl Outbox {
@@ -148,6 +150,7 @@ impl Outbox {
                         queue: VecDeque::new(),
                         held: VecDeque::new(),
                         has_stalled: false,
+last_empty: None,
                     });
                 }
             }
@@ -465,8 +468,11 @@ impl Outbox {
         let channel = &mut self.channels[at];
         channel.recent_batch_len =
             channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
+        if channel.open.is_empty() {
+ return self.send(at, Batch::default(), barrier, env);
+}
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
-        self.open_batches -= u16::from(!batch.is_empty());
+        self.open_batches -= 1;
         let mut max_len = if channel.is_slow_target { channel.batch_size } else { usize::MAX };
         if env.cluster.flow.buffers.is_some() && self.topic_output.is_none() {
             max_len = max_len.min(channel.window.buffer_tuples());

@@ -44,15 +44,15 @@ struct PendingUpload {
     /// Size of the snapshot's own file, which is held in memory.
     bytes: u64,
     checksum: u64,
-    /// Files that the store has not confirmed.
-    unconfirmed: Vec<FileId>,
+    /// The snapshot's own file, until the store confirms it.
+    unconfirmed: Option<FileId>,
     /// For a sink: the checkpoint up to which the receiver must also confirm its transactions.
     awaits_receiver: Option<CheckpointId>,
 }
 
 impl PendingUpload {
     fn is_durable(&self) -> bool {
-        self.unconfirmed.is_empty() && self.awaits_receiver.is_none()
+        self.unconfirmed.is_none() && self.awaits_receiver.is_none()
     }
 }
 
@@ -136,9 +136,10 @@ impl SnapshotUploads {
                 let pieces = snapshot.in_flight.iter();
                 let padding = pieces.map(|piece| env.in_flight_bytes(piece) - piece.batch.size());
                 let bytes = data.size() + padding.sum::<u64>();
-                let (data, files) = (data.with_logical_size(bytes), snapshot.base().to_vec());
+                let mut files = Vec::with_capacity(snapshot.base().len() + 1);
+files.extend_from_slice(snapshot.base());
                 let handle = SnapshotHandle { task, state_size, pause, inline: None, files };
-                (Some(data), bytes, Arc::new(handle))
+                (Some(data.with_logical_size(bytes)), bytes, Arc::new(handle))
             }
         };
         if handle.state_size != state_size {
@@ -147,7 +148,7 @@ impl SnapshotUploads {
         if env.cx.rare(RareEvent::PartDeclined) {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
-        let mut unconfirmed = Vec::new();
+        let mut unconfirmed = None;
         let inline = matches!(env.cluster.state.backend, Backend::Memory);
         if inline && bytes > MAX_MEMORY_STATE_BYTES {
             env.cx.probe(Probe::MemoryRefused);
@@ -163,7 +164,7 @@ impl SnapshotUploads {
             } else {
                 let id = FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 };
                 handle.files.push(env.links.stores.put(id, generation, data, env.cx));
-                unconfirmed.push(id);
+                unconfirmed = Some(id);
             }
             env.observe_step(CheckpointStep::Uploading, task, checkpoint);
         }
@@ -182,7 +183,7 @@ impl SnapshotUploads {
     /// its checkpoint expires and nothing is deleted.
     pub(crate) fn on_file_durable(&mut self, id: FileId, replicas: Replicas, env: &mut Env) {
         for upload in &mut self.pending {
-            upload.unconfirmed.retain(|missing| *missing != id);
+            upload.unconfirmed.take_if(|missing| *missing == id);
             if upload.handle.files.iter().any(|file| file.id == id) {
                 let files = Arc::make_mut(&mut upload.handle).files.iter_mut();
                 files.filter(|file| file.id == id).for_each(|file| file.replicas = replicas);
@@ -193,7 +194,7 @@ impl SnapshotUploads {
 
     /// Declines the checkpoint of a file whose write failed after all retries. Nothing is deleted.
     pub(crate) fn on_file_failed(&mut self, id: FileId, env: &mut Env) {
-        let needs_file = |waiting: &PendingUpload| waiting.unconfirmed.contains(&id);
+        let needs_file = |waiting: &PendingUpload| waiting.unconfirmed == Some(id);
         if let Some(at) = self.pending.iter().position(needs_file) {
             let checkpoint = self.pending.remove(at).checkpoint;
             self.release_memory(env);

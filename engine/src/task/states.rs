@@ -47,6 +47,8 @@ pub(crate) struct States {
     pub(crate) clock: Option<WatermarkValve>,
     /// Storage of keyed state outside the heap.
     backing: Backing,
+    /// The declared states, which all snapshots share.
+    schemas: Arc<[StateSchema]>,
     /// Set for a built-in operator.
     pub(crate) recorder: Option<Box<Recorder>>,
 }
@@ -60,7 +62,8 @@ impl States {
         let clock = component.timing.watermark_slot;
         let clock = clock.map(|_| WatermarkValve::new(topology, component, cluster.partitions));
         let recorder = Recorder::new(component, task, cluster.audited_keys);
-        States { keyed, operator, clock, backing: Backing::default(), recorder }
+let schemas = declared_schemas(component);
+        States { keyed, operator, clock, backing: Backing::default(), schemas, recorder }
     }
 
     /// Reports to the audit that the task can be restored with its present state.
@@ -174,8 +177,7 @@ impl States {
     ) {
         let Some(state) = self.keyed.as_mut().map(Arc::make_mut) else { return };
         // Migrated rows differ from those in the files, so the files cannot serve as a base.
-        let declared = declared_schemas(env.component(task));
-        let restored = restored.filter(|(_, snapshot)| snapshot.states == declared);
+        let restored = restored.filter(|(_, snapshot)| snapshot.states == self.schemas);
         self.backing = Backing::new(task, state, restored, env);
     }
 
@@ -295,7 +297,7 @@ impl States {
     ) {
         let generation = env.generation;
         self.report_saved(task, Some(checkpoint), env);
-        snapshot.states = declared_schemas(env.component(task));
+        snapshot.states = Arc::clone(&self.schemas);
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
             self.backing.snapshot_state(checkpoint, state, snapshot, env);
@@ -391,7 +393,7 @@ impl States {
 }
 
 /// Returns the schemas of the states that a component declares, keyed ones first.
-fn declared_schemas(component: &Component) -> Vec<StateSchema> {
+fn declared_schemas(component: &Component) -> Arc<[StateSchema]> {
     component.cells.iter().chain(&component.operator_cells).map(StateSchema::of).collect()
 }
 

@@ -81,28 +81,27 @@ pub fn partial_path((id, pipeline): (FileId, u32)) -> FileName {
 
 /// Parses the path of a complete checkpoint file.
 pub fn id_of(path: &str) -> Option<FileId> {
-    let mut rest = path.strip_prefix(CHECKPOINT_DIR)?.as_bytes();
-    let mut number = |separator: &str| {
-        for expected in separator.bytes() {
-            rest = rest.strip_prefix(&[expected])?;
-        }
-        let (mut number, mut digits) = (0u64, 0);
-        // A `u32` has no more than ten digits.
-        while let [digit @ b'0'..=b'9', after @ ..] = rest
-            && digits < 10
-        {
-            (number, digits, rest) = (10 * number + u64::from(digit - b'0'), digits + 1, after);
-        }
-        u32::try_from(number).ok().filter(|_| digits > 0)
-    };
+    let rest = &mut path.as_bytes();
     let id = FileId::Snapshot {
-        checkpoint: CheckpointId(number("")?),
-        generation: Generation(number("/g")?),
-        attempt: Attempt(number("-a")?),
-        task: TaskId(u16::try_from(number("-t")?).ok()?),
-        number: number("-")?,
+        checkpoint: CheckpointId(take_number(rest, CHECKPOINT_DIR)?),
+        generation: Generation(take_number(rest, "/g")?),
+        attempt: Attempt(take_number(rest, "-a")?),
+        task: TaskId(u16::try_from(take_number(rest, "-t")?).ok()?),
+        number: take_number(rest, "-")?,
     };
     rest.is_empty().then_some(id)
+}
+
+/// Reads a prefix and a number off the front of `rest`.
+#[inline(always)]
+fn take_number(rest: &mut &[u8], prefix: &str) -> Option<u32> {
+    *rest = rest.strip_prefix(prefix.as_bytes())?;
+    let (mut number, before) = (0u32, rest.len());
+    while let [digit @ b'0'..=b'9', after @ ..] = *rest {
+        number = u32::try_from(10 * u64::from(number) + u64::from(digit - b'0')).ok()?;
+        *rest = after;
+    }
+    (rest.len() < before).then_some(number)
 }
 
 #[cfg(test)]

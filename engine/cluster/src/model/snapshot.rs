@@ -31,7 +31,7 @@ pub struct Snapshot {
     /// For a keyed bolt: its non-empty key groups.
     pub groups: Arc<[GroupSnapshot]>,
     /// For a bolt: the states that it declares, keyed ones first.
-    pub states: Vec<StateSchema>,
+    pub states: Arc<[StateSchema]>,
     /// For a bolt with operator or broadcast state: its encoding. For a source that generates
     /// watermarks: its event-time progress. For the sink of a connector: its committables.
     pub operator: Option<Payload>,
@@ -111,10 +111,11 @@ impl Snapshot {
 
     /// Encodes the snapshot with a precomputed checksum, which is also the file's fingerprint.
     pub fn encode_with(&self, checksum: u64) -> Payload {
-        let bytes: usize = self.payloads().map(|data| data.bytes().len()).sum();
-        // Unchanged groups were last read a checkpoint ago, and lie far apart.
-        self.payloads().for_each(|data| prefetch(data.bytes().as_ptr()));
-        let logical: u64 = self.payloads().map(Payload::size).sum();
+        let (bytes, logical) = self.payloads().fold((0usize, 0u64), |(bytes, logical), data| {
+            // Unchanged groups were last read a checkpoint ago, and lie far apart.
+            prefetch(data.bytes().as_ptr());
+            (bytes + data.bytes().len(), logical + data.size())
+        });
         let mut out = Vec::with_capacity(bytes + 24 * self.groups.len() + 256);
         checksum.put(&mut out);
         self.put(&mut out);

@@ -146,7 +146,7 @@ fn replay_write(durable: &mut RaftDurableState, write: RaftWrite) -> Option<()> 
 fn size_hint(write: &RaftWrite) -> usize {
     match write {
         RaftWrite::HardState { .. } => 8,
-        RaftWrite::Entries(entries) => entries.iter().map(|entry| entry.size() as usize + 8).sum(),
+        RaftWrite::Entries(entries) => entries.iter().map(|entry| entry.size() as usize + 16).sum(),
         RaftWrite::Snapshot(snapshot) => snapshot.data.len() + 64,
     }
 }

@@ -35,6 +35,7 @@ impl Replies {
     }
 
     /// Handles the events that report a connection as writable or closed.
+    #[inline]
     pub fn on_event(&mut self, event: &Event<Message>, cx: &mut Cx) {
         match event {
             Event::Writable { conn } => self.drain(*conn, cx),

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
 use stormglass_sim::payload::Payload;
-use stormglass_sim::sorted::ascending;
+use stormglass_sim::sorted::ColdSort;
 
 use crate::message::store::PutPacket;
 use crate::model::files::{FileId, FileRef, Replicas, checksum};
@@ -152,6 +152,9 @@ const _: () = assert!(LARGE_FILE_PACKETS <= MAX_PACKETS, "larger packets make fe
 
 /// Returns the packet size and the number of packets (at least one) of a file.
 fn packet_layout(bytes: u64, packet_bytes: u64) -> (u64, u32) {
+    if bytes <= packet_bytes {
+ return (packet_bytes, 1);
+}
     let packet_bytes = match bytes.div_ceil(packet_bytes) > MAX_PACKETS {
         true => bytes.div_ceil(LARGE_FILE_PACKETS),
         false => packet_bytes,
@@ -186,8 +189,9 @@ pub fn slice_packet(data: &Payload, packet_bytes: u64, number: u32) -> Payload {
 pub fn preferred_stores(id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
     let (first, second) = id.words();
     let weight = |store: &u16| mix(mix(first ^ mix(second)) ^ u64::from(*store));
-    let by_weight = ascending(stores.map(|store| (weight(&store), store)));
-    by_weight.into_iter().map(|(_, store)| store).collect()
+    let mut stores: Vec<u16> = stores.collect();
+    stores.cold_sort_by_key(weight);
+    stores
 }
 
 /// Finalizer of SplitMix64.

@@ -392,18 +392,23 @@ impl CheckpointRegistry {
             return true;
         }
         let needed = self.referenced_files(retained);
-        unknown.all(|file| needed.contains(&file.id))
+        unknown.all(|file| needed.binary_search(&file.id).is_ok())
     }
 
     /// Returns the files that must not be deleted: those of retained checkpoints, of acknowledged
-    /// snapshots, and of the bases of pending checkpoints.
-    pub fn referenced_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> BTreeSet<FileId> {
-        let mut files = self.acknowledged_files();
+    /// snapshots, and of the bases of pending checkpoints. They ascend, and each occurs once.
+    pub fn referenced_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> Vec<FileId> {
+        let mut files = Vec::with_capacity(retained.iter().map(|kept| kept.parts.len()).sum());
+        if self.has_pending() {
+            files.extend(self.acknowledged_files());
+        }
         let bases = self.pending.iter().filter_map(|pending| pending.base.as_ref());
         retained.iter().chain(bases).for_each(|completed| files.extend(completed.files()));
         if let Some(reused) = &self.reused_files {
             files.extend(reused.values().map(|file| file.id));
         }
+        files.sort_unstable();
+files.dedup();
         files
     }
 
@@ -457,9 +462,9 @@ impl CheckpointRegistry {
         let Some(at) = self.position(checkpoint) else { return Vec::new() };
         self.last_completion = Some(now);
         self.failures.on_success(checkpoint);
-        let older: Vec<PendingCheckpoint> = self.pending.drain(..=at).collect();
-        let subsumed = |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed);
-        older[..at].iter().map(subsumed).collect()
+        let subsumed = |pending: PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed);
+        self.pending.remove(at);
+        self.pending.drain(..at).map(subsumed).collect()
     }
 
     /// Aborts a pending checkpoint. Once completion is proposed, only `AbortReason::Finalize`
@@ -497,13 +502,13 @@ impl PendingCheckpoint {
     }
 
     fn to_completed(&self) -> CompletedCheckpoint {
-        assert!(self.parts.iter().all(Option::is_some), "every task has acknowledged");
+        let parts = self.parts.iter().map(|part| part.clone().expect("every task has acknowledged"));
         CompletedCheckpoint {
             checkpoint: self.barrier.checkpoint,
             kind: self.barrier.kind,
             generation: self.generation,
             attempt: self.attempt,
-            parts: self.parts.iter().flatten().cloned().collect(),
+            parts: parts.collect(),
             running_time: Span::ZERO,
         }
     }

@@ -205,9 +205,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
     }
 
     fn referenced_files(&self, metadata: &Metadata) -> Vec<FileId> {
-        let mut keep = self.checkpoints.referenced_files(metadata.retained());
-        keep.extend(metadata.savepoints().iter().flat_map(|savepoint| savepoint.files()));
-        keep.into_iter().collect()
+        self.checkpoints.referenced_files(&[metadata.retained(), metadata.savepoints()].concat())
     }
 
     /// Deletes nothing, because the outcome of a proposed completion is unknown. A planted bug

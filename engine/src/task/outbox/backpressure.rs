@@ -45,7 +45,7 @@ impl Outbox {
             }
             _ => Vec::new(),
         };
-        let data = Arc::new(Data { generation, from, to, batch, barrier, credits, lane });
+        let data = channel.share(Data { generation, from, to, batch, barrier, credits, lane });
         if let Some(end) = held_until {
             channel.held.push_back(end);
             return channel.queue.push_back(data);
@@ -131,13 +131,30 @@ fn withholds_credits(peer: u16, env: &mut Env) -> bool {
 }
 
 impl Channel {
+    /// Moves a message to the heap. An idle channel needs no allocation for its barriers.
+    #[inline]
+    fn share(&mut self, data: Data) -> Arc<Data> {
+        if !data.batch.is_empty() {
+            return Arc::new(data);
+        }
+        if let Some(last) = &mut self.last_empty
+            && let Some(unshared) = Arc::get_mut(last)
+        {
+            *unshared = data;
+            return Arc::clone(last);
+        }
+        Arc::clone(self.last_empty.insert(Arc::new(data)))
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         self.queue.len() > self.held.len()
     }
 
     /// Returns the number of queued tuples that wait only for credit.
+    #[inline]
     fn starved_tuples(&self) -> usize {
-        self.queue.iter().rev().skip(self.held.len()).map(|data| data.batch.len()).sum()
+        let starved = 0..self.queue.len().saturating_sub(self.held.len());
+        starved.map(|at| self.queue[at].batch.len()).sum()
     }
 
     /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it
