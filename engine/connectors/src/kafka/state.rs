@@ -290,7 +290,7 @@ impl BrokerState {
             topics.forget_expired(*now);
             topics.apply_retention(*now);
             topics.assert_cleaned_up(*now);
-            let compacted = self.sinks.compacted(topics);
+            let compacted = &self.sinks.compacted;
             if !compacted.is_empty()
                 || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
             {
@@ -298,7 +298,7 @@ impl BrokerState {
                 topics.planted = BugSwitches::new(bug);
                 topics.compact(*now);
             }
-            for partition in &compacted {
+            for partition in compacted {
                 topics.log(partition).expect("no topic is deleted").assert_mostly_compacted();
             }
         }

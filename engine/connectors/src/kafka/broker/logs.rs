@@ -135,6 +135,7 @@ struct HostedLog {
     /// Number at the controller, and in the input.
     partition: Partition,
     name: TopicPartition,
+    topic_id: u64,
     is_journaled: bool,
     /// End of the records that are on disk.
     durable_end: u64,
@@ -204,6 +205,7 @@ impl BrokerLogs {
                 logs.push(HostedLog {
                     partition,
                     name,
+topic_id: topics.topic(&topic).expect("it was created").id,
                     is_journaled,
                     durable_end: 0,
                     syncing_end: 0,
@@ -272,7 +274,8 @@ impl BrokerLogs {
     }
 
     pub(super) fn log(&self, at: usize) -> &TopicLog {
-        self.topics.log(&self.logs[at].name).expect("no topic is deleted")
+        let HostedLog { topic_id, name, .. } = &self.logs[at];
+self.topics.log_by_id(*topic_id, name.partition).expect("no topic is deleted")
     }
 
     pub(super) fn log_mut(&mut self, at: usize) -> &mut TopicLog {
@@ -317,7 +320,7 @@ impl BrokerLogs {
     /// Sends the batch with this record again, as a producer that has got no acknowledgement.
     fn send_again(&mut self, at: usize, offset: u64, cx: &mut Cx) {
         let (log, now) = (self.log(at), to_millis(cx.elapsed()));
-        let Some(sent) = log.batches_from(offset).flatten().next() else { return };
+        let Some(sent) = log.batch_from(offset) else { return };
         let batch = self.input_batch(at, sent.base_offset..sent.last_offset + 1);
         let end = log.end();
         // The answer is the batch's offset, or an error if five later batches have arrived.
@@ -341,7 +344,7 @@ impl BrokerLogs {
         let appended = self.topics.append(&self.logs[at].name, batch, to_millis(now));
         let (offset, _) = appended.expect("the broker's own batches are valid");
         if self.logs[at].is_journaled {
-            let stored = self.log(at).batches_from(offset).flatten().next();
+            let stored = self.log(at).batch_from(offset);
             let image = BatchImage::from(stored.expect("it was appended"));
             self.unsynced.push((at as u16, LogChange::Append(image)));
         }
@@ -356,10 +359,13 @@ impl BrokerLogs {
         self.append(self.input_count(), &batch, now)
     }
 
-    /// Returns the entries of the request log from an offset on.
-    pub(super) fn entries_from(&self, from: u64) -> impl Iterator<Item = (u64, &Entry)> {
-        let batches = self.log(self.input_count()).batches_from(from).flatten();
-        batches.filter_map(|batch| Some((batch.base_offset, batch.shared()?)))
+    /// Returns the entries of the request log in a range of offsets.
+    pub(super) fn entries(&self, offsets: Range<u64>) -> impl Iterator<Item = (u64, &Entry)> {
+        let log = self.log(self.input_count());
+        (offsets.start..offsets.end.min(log.end())).filter_map(move |offset| {
+            let batch = log.batch_from(offset).filter(|batch| batch.base_offset == offset)?;
+            Some((offset, batch.shared()?))
+        })
     }
 
     pub(super) const fn snapshot(&self) -> Option<&Arc<StateSnapshot>> {

@@ -97,7 +97,7 @@ impl RequestLog {
 
     pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
         let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
-        let foreign = logs.entries_from(self.applied).take_while(|(at, _)| *at < foreign_end);
+        let foreign = logs.entries(self.applied..foreign_end);
         foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
     }
 
@@ -220,10 +220,9 @@ impl RequestLog {
         let is_late = self.is_replicated
             && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
         if self.applied < readable.end && !is_late {
-            let committed =
-                logs.entries_from(self.applied).take_while(|(offset, _)| *offset < readable.end);
-            committed
-                .for_each(|(offset, entry)| self.apply(offset, entry, logs.input(), replies, cx));
+for (offset, entry) in logs.entries(self.applied..readable.end) {
+self.apply(offset, entry, logs.input(), replies, cx);
+}
             self.state.send_updates(replies, cx);
         }
         if !self.is_replicated {

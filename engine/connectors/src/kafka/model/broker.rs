@@ -33,7 +33,7 @@ pub struct Topics {
 #[derive(Clone, Debug)]
 pub struct Topic {
     /// Unique id, which differs from that of an earlier topic with the same name.
-    pub(super) id: u64,
+    pub(crate) id: u64,
     /// Settings, which may be changed at any time.
     pub settings: TopicSettings,
     partitions: Vec<TopicLog>,
@@ -96,6 +96,11 @@ impl Topics {
     pub fn log(&self, partition: &TopicPartition) -> TopicResult<&TopicLog> {
         let log = self.topic(&partition.topic)?.partitions.get(partition.partition as usize);
         log.ok_or(TopicError::UnknownTopicOrPartition)
+    }
+
+    /// Like [`Topics::log`], by the id of the topic (KIP-516), so that no names are compared.
+    pub(crate) fn log_by_id(&self, id: u64, partition: u32) -> Option<&TopicLog> {
+        self.topics.values().find(|topic| topic.id == id)?.partitions.get(partition as usize)
     }
 
     pub(crate) fn log_mut(

@@ -259,6 +259,12 @@ impl TopicLog {
         self.end
     }
 
+    /// Returns the first batch that ends at or after an offset. Most readers ask for the last one.
+    pub(crate) fn batch_from(&self, from: u64) -> Option<&Arc<StoredBatch>> {
+        let last = self.active().batches.last().filter(|last| last.base_offset == from);
+        last.or_else(|| self.batches_from(from).find_map(<[_]>::first))
+    }
+
     /// Returns the batches that end at or after an offset, segment by segment.
     pub(crate) fn batches_from(&self, from: u64) -> impl Iterator<Item = &[Arc<StoredBatch>]> {
         let first = self.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);

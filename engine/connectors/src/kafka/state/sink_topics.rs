@@ -71,6 +71,8 @@ pub(super) struct SinkTopics {
     deployments: Deployments,
     service: ServiceId,
     has_changelogs: bool,
+    /// Partitions of the compacted topics.
+    pub(super) compacted: Vec<TopicPartition>,
     /// Producer of all records outside transactions.
     producer: TopicProducer,
     /// In the order of their first records.
@@ -149,7 +151,8 @@ impl SinkTopics {
         partitions: Option<u16>,
         topics: &mut Topics,
     ) -> Self {
-        let new = SinkTopics {
+        let mut new = SinkTopics {
+compacted: Vec::new(),
             deployments: cluster.deployments.clone(),
             has_changelogs: cluster.changelog_service().is_some(),
             service,
@@ -169,6 +172,7 @@ impl SinkTopics {
             let partitions = partitions.unwrap_or(sink.parallelism).into();
             topics.create(&sink.name, partitions, settings, 0).expect("names are unique");
         }
+new.compacted = partitions_of(topics, new.sinks().filter(|sink| new.is_upsert(sink)));
         new
     }
 
@@ -235,8 +239,8 @@ impl SinkTopics {
     /// Reads the compacted topics from their beginning. A record replaces that of its key.
     pub(super) fn rows(&self, topics: &Topics) -> Vec<UpsertedRow> {
         let mut rows = Vec::new();
-        for partition in self.compacted(topics) {
-            let (log, mut latest) = (topics.log(&partition).expect("it exists"), BTreeMap::new());
+        for partition in &self.compacted {
+            let (log, mut latest) = (topics.log(partition).expect("it exists"), BTreeMap::new());
             let mut position = log.range(Isolation::ReadCommitted).start;
             while let Ok((records, next)) = log.fetch(position, Isolation::ReadCommitted, u64::MAX)
                 && next > position
@@ -252,12 +256,8 @@ impl SinkTopics {
         rows
     }
 
-    pub(super) fn compacted(&self, topics: &Topics) -> Vec<TopicPartition> {
-        partitions(topics, self.sinks().filter(|sink| self.is_upsert(sink)))
-    }
-
     pub(super) fn uncompacted(&self, topics: &Topics) -> Vec<TopicPartition> {
-        partitions(topics, self.sinks().filter(|sink| !self.is_upsert(sink)))
+        partitions_of(topics, self.sinks().filter(|sink| !self.is_upsert(sink)))
     }
 
     /// Begins a transaction, and returns its index in `transactions`.
@@ -462,7 +462,7 @@ impl SinkTopics {
     }
 }
 
-fn partitions<'a>(
+fn partitions_of<'a>(
     topics: &Topics,
     sinks: impl Iterator<Item = &'a Component>,
 ) -> Vec<TopicPartition> {
