@@ -187,7 +187,9 @@ impl KeyedState {
     /// misses overlap instead of stalling each tuple.
     #[inline(never)]
     pub fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
-        self.rows.prefetch(hashes);
+        if hashes.size_hint().1 != Some(1) {
+self.rows.prefetch(hashes);
+}
     }
 
     /// Returns a hash's key group relative to the task's first, or `None` if another task owns it.

@@ -210,18 +210,17 @@ impl Store {
         }
     }
 
-    /// Handles a completed or failed disk operation. Returns false if it does not belong to an
-    /// upload.
+    /// Handles a completed or failed disk operation, if it belongs to an upload.
     pub(crate) fn on_upload_step(
         &mut self,
         ticket: DiskTicket,
         succeeded: bool,
         cx: &mut Cx,
-    ) -> bool {
+    ) {
         let here = Replicas::one(self.own_index(cx));
-        let Some(objects) = &mut self.objects else { return false };
-        let Some((name, step)) = objects.tickets.remove(&ticket) else { return false };
-        let Some(upload) = objects.uploads.get_mut(&name) else { return true };
+        let Some(objects) = &mut self.objects else { return };
+        let Some((name, step)) = objects.tickets.remove(&ticket) else { return };
+        let Some(upload) = objects.uploads.get_mut(&name) else { return };
         let from = upload.from;
         if !succeeded || step == UploadStep::SyncDir {
             objects.uploads.remove(&name);
@@ -229,7 +228,7 @@ impl Store {
                 cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }
             self.reply_put_done(from, name, if succeeded { Ok(here) } else { Err(here) }, cx);
-            return true;
+            return;
         }
         match step {
             UploadStep::Append => {
@@ -248,7 +247,6 @@ impl Store {
             }
             UploadStep::Rename | UploadStep::SyncDir => {}
         }
-        true
     }
 
     /// Removes idle uploads and fails them, because a writer that was only slow would wait forever

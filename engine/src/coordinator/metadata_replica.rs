@@ -226,9 +226,10 @@ last_queued: None,
 
     /// Ticks Raft if its deadline has passed. Returns whether it had.
     pub fn tick(&mut self, cx: &mut Cx) -> bool {
-        let now = self.now(cx);
-        let due = self.raft.as_ref().is_some_and(|raft| raft.deadline() <= now);
+        let deadline = self.raft.as_ref().map_or(Instant::FAR, Raft::deadline);
+        let due = deadline != Instant::FAR && deadline <= self.now(cx);
         if due {
+            let now = self.now(cx);
             self.with_raft(|raft, out| raft.tick(now, out));
         }
         due

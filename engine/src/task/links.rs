@@ -165,6 +165,7 @@ impl<'a, 'b> Env<'a, 'b> {
     }
 
     /// A batch has one kind of observation, except that executions come with their `Ended`.
+    #[inline(never)]
     fn report_buffered(&mut self) {
         if core::mem::take(&mut self.has_mixed_observations) {
             let same_kind = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);

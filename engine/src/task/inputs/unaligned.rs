@@ -247,7 +247,9 @@ impl Inputs {
     }
 
     /// Whether any queued batch is on an unblocked channel.
+    #[inline]
     pub(crate) fn has_next(&self) -> bool {
-        self.queue.iter().any(|(_, data)| !self.channels[self.channel_index(data.from)].is_blocked)
+        let is_open = |from| !self.channels[self.channel_index(from)].is_blocked;
+        (0..self.queue.len()).any(|at| is_open(self.queue[at].1.from))
     }
 }

@@ -54,7 +54,7 @@ prop_compose! {
             groups: groups.into_iter().map(|(group, keys, data)| GroupSnapshot {
                 group: KeyGroup(group), keys, data: Payload::new(data),
             }).collect(),
-            states,
+            states: states.into(),
             operator: operator.map(Payload::new),
             increment: changed.map(|(group, keys, data)| {
                 let data = Payload::new(data.to_le_bytes());
