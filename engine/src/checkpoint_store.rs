@@ -266,8 +266,8 @@ impl Store {
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<DiskReply, DiskError>, cx: &mut Cx) {
         if let Some((name, step)) = self.writes.tickets.remove(&ticket) {
-self.on_write_step(name, step, result.is_ok(), cx);
-} else if let Some((purpose, before)) = self.reading.remove(&ticket) {
+            self.on_write_step(name, step, result.is_ok(), cx);
+        } else if let Some((purpose, before)) = self.reading.remove(&ticket) {
             let (_, expected) = purpose.file();
             let suspect = match &result {
                 Ok(DiskReply::Data(data)) if checksum(data) != expected => Some(data.clone()),
@@ -388,7 +388,7 @@ self.on_write_step(name, step, result.is_ok(), cx);
                 && !order.keep.contains(id)
         };
         self.lookups.forget(is_unreferenced);
-let reports_inventory = self.cluster.stores.len() > 1;
+        let reports_inventory = self.cluster.stores.len() > 1;
         let (mut kept, mut removed) = (Vec::new(), 0);
         for file in files {
             match id_of(&file) {

@@ -188,8 +188,8 @@ impl KeyedState {
     #[inline(never)]
     pub fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
         if hashes.size_hint().1 != Some(1) {
-self.rows.prefetch(hashes);
-}
+            self.rows.prefetch(hashes);
+        }
     }
 
     /// Returns a hash's key group relative to the task's first, or `None` if another task owns it.

@@ -211,12 +211,7 @@ impl Store {
     }
 
     /// Handles a completed or failed disk operation, if it belongs to an upload.
-    pub(crate) fn on_upload_step(
-        &mut self,
-        ticket: DiskTicket,
-        succeeded: bool,
-        cx: &mut Cx,
-    ) {
+    pub(crate) fn on_upload_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) {
         let here = Replicas::one(self.own_index(cx));
         let Some(objects) = &mut self.objects else { return };
         let Some((name, step)) = objects.tickets.remove(&ticket) else { return };

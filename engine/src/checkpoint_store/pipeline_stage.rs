@@ -184,7 +184,13 @@ impl Store {
     }
 
     /// Handles a completed or failed disk operation of a write.
-    pub(super) fn on_write_step(&mut self, name: WriteId, step: DiskStep, succeeded: bool, cx: &mut Cx) {
+    pub(super) fn on_write_step(
+        &mut self,
+        name: WriteId,
+        step: DiskStep,
+        succeeded: bool,
+        cx: &mut Cx,
+    ) {
         if let DiskStep::Append(bytes) | DiskStep::AbortedAppend(bytes) = step
             && !(step == DiskStep::AbortedAppend(bytes) && cx.bug(bugs::STORE_MEMORY_LEAK))
         {

@@ -78,7 +78,7 @@ impl MetadataLog {
                 .inheriting(&cluster.inherited),
             sequence: 0,
             queued: VecDeque::new(),
-encoded: Vec::new(),
+            encoded: Vec::new(),
             cluster,
         }
     }

@@ -105,7 +105,7 @@ impl Replica {
             outputs: VecDeque::new(),
             frames: FrameEncoder::default(),
             queued_writes: Vec::new(),
-last_queued: None,
+            last_queued: None,
             pending_sync: None,
             unsealed_since: None,
             pending_seal: None,
@@ -377,12 +377,9 @@ last_queued: None,
                     }
                 }
                 RaftOutput::Persist(id, write) => {
-                    assert!(
-                        self.last_queued < Some(id),
-                        "writes are queued in order"
-                    );
+                    assert!(self.last_queued < Some(id), "writes are queued in order");
                     self.last_queued = Some(id);
-self.queued_writes.push(write);
+                    self.queued_writes.push(write);
                 }
                 RaftOutput::Send(to, message) => {
                     let to = self.cluster.coordinators[usize::from(to.0)];
@@ -432,7 +429,7 @@ self.queued_writes.push(write);
         }
         let is_first_frame = self.frames == FrameEncoder::default();
         let frame = self.frames.encode(&self.queued_writes);
-self.queued_writes.clear();
+        self.queued_writes.clear();
         if is_first_frame {
             return self.rewrite_log(frame, through, cx);
         }

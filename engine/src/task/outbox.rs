@@ -150,7 +150,7 @@ impl Outbox {
                         queue: VecDeque::new(),
                         held: VecDeque::new(),
                         has_stalled: false,
-last_empty: None,
+                        last_empty: None,
                     });
                 }
             }
@@ -469,8 +469,8 @@ last_empty: None,
         channel.recent_batch_len =
             channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
         if channel.open.is_empty() {
- return self.send(at, Batch::default(), barrier, env);
-}
+            return self.send(at, Batch::default(), barrier, env);
+        }
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
         self.open_batches -= 1;
         let mut max_len = if channel.is_slow_target { channel.batch_size } else { usize::MAX };

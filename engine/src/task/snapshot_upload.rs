@@ -137,7 +137,7 @@ impl SnapshotUploads {
                 let padding = pieces.map(|piece| env.in_flight_bytes(piece) - piece.batch.size());
                 let bytes = data.size() + padding.sum::<u64>();
                 let mut files = Vec::with_capacity(snapshot.base().len() + 1);
-files.extend_from_slice(snapshot.base());
+                files.extend_from_slice(snapshot.base());
                 let handle = SnapshotHandle { task, state_size, pause, inline: None, files };
                 (Some(data.with_logical_size(bytes)), bytes, Arc::new(handle))
             }

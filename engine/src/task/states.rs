@@ -62,7 +62,7 @@ impl States {
         let clock = component.timing.watermark_slot;
         let clock = clock.map(|_| WatermarkValve::new(topology, component, cluster.partitions));
         let recorder = Recorder::new(component, task, cluster.audited_keys);
-let schemas = declared_schemas(component);
+        let schemas = declared_schemas(component);
         States { keyed, operator, clock, backing: Backing::default(), schemas, recorder }
     }
 

@@ -32,15 +32,19 @@ fn layouts(input: &DeriveInput) -> Result<Vec<Layout<'_>>> {
 
 pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
     let encode = quote!(stormglass_api::codec::Encode);
-    let arms = layouts(input)?.into_iter().map(|Layout { tag, path, fields }| {
-        let pattern = pattern(&path, fields, &quote!(ref));
-        let tag = tag.map(|tag| quote!(to.number(#tag, 1);));
+    let layouts = layouts(input)?;
+    // A match of its own compiles to no jump, and all variants share the code that writes a tag.
+    let tags = layouts.iter().map(|Layout { tag, path, .. }| quote!(#path { .. } => #tag,));
+    let has_tags = layouts.iter().any(|layout| layout.tag.is_some());
+    let tag = has_tags.then(|| quote!(to.number(match *self { #(#tags)* }, 1);));
+    let arms = layouts.iter().map(|Layout { path, fields, .. }| {
+        let pattern = pattern(path, fields, &quote!(ref));
         let puts = fields.iter().enumerate().map(|(index, field)| {
             let (ty, value) = (&field.ty, binding(index));
             let put = quote_spanned!(ty.span()=> <#ty as #encode>::put);
             quote!(#put(#value, to);)
         });
-        quote!(#pattern => { #tag #(#puts)* })
+        quote!(#pattern => { #(#puts)* })
     });
     let header = impl_header(input, Some(&encode), &encode);
     let always = find(&input.attrs, "hot").map(|_| quote!((always)));
@@ -48,6 +52,7 @@ pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
         #header {
             #[inline #always]
             fn put(&self, to: &mut impl stormglass_api::codec::Sink) {
+                #tag
                 match *self { #(#arms)* }
             }
         }

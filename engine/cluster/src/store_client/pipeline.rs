@@ -153,8 +153,8 @@ const _: () = assert!(LARGE_FILE_PACKETS <= MAX_PACKETS, "larger packets make fe
 /// Returns the packet size and the number of packets (at least one) of a file.
 fn packet_layout(bytes: u64, packet_bytes: u64) -> (u64, u32) {
     if bytes <= packet_bytes {
- return (packet_bytes, 1);
-}
+        return (packet_bytes, 1);
+    }
     let packet_bytes = match bytes.div_ceil(packet_bytes) > MAX_PACKETS {
         true => bytes.div_ceil(LARGE_FILE_PACKETS),
         false => packet_bytes,

@@ -408,7 +408,7 @@ impl CheckpointRegistry {
             files.extend(reused.values().map(|file| file.id));
         }
         files.sort_unstable();
-files.dedup();
+        files.dedup();
         files
     }
 
@@ -502,7 +502,8 @@ impl PendingCheckpoint {
     }
 
     fn to_completed(&self) -> CompletedCheckpoint {
-        let parts = self.parts.iter().map(|part| part.clone().expect("every task has acknowledged"));
+        let parts =
+            self.parts.iter().map(|part| part.clone().expect("every task has acknowledged"));
         CompletedCheckpoint {
             checkpoint: self.barrier.checkpoint,
             kind: self.barrier.kind,

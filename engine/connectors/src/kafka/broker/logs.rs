@@ -205,7 +205,7 @@ impl BrokerLogs {
                 logs.push(HostedLog {
                     partition,
                     name,
-topic_id: topics.topic(&topic).expect("it was created").id,
+                    topic_id: topics.topic(&topic).expect("it was created").id,
                     is_journaled,
                     durable_end: 0,
                     syncing_end: 0,
@@ -275,7 +275,7 @@ topic_id: topics.topic(&topic).expect("it was created").id,
 
     pub(super) fn log(&self, at: usize) -> &TopicLog {
         let HostedLog { topic_id, name, .. } = &self.logs[at];
-self.topics.log_by_id(*topic_id, name.partition).expect("no topic is deleted")
+        self.topics.log_by_id(*topic_id, name.partition).expect("no topic is deleted")
     }
 
     pub(super) fn log_mut(&mut self, at: usize) -> &mut TopicLog {

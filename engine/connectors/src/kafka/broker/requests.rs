@@ -220,9 +220,9 @@ impl RequestLog {
         let is_late = self.is_replicated
             && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
         if self.applied < readable.end && !is_late {
-for (offset, entry) in logs.entries(self.applied..readable.end) {
-self.apply(offset, entry, logs.input(), replies, cx);
-}
+            for (offset, entry) in logs.entries(self.applied..readable.end) {
+                self.apply(offset, entry, logs.input(), replies, cx);
+            }
             self.state.send_updates(replies, cx);
         }
         if !self.is_replicated {

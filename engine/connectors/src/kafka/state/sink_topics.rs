@@ -152,7 +152,7 @@ impl SinkTopics {
         topics: &mut Topics,
     ) -> Self {
         let mut new = SinkTopics {
-compacted: Vec::new(),
+            compacted: Vec::new(),
             deployments: cluster.deployments.clone(),
             has_changelogs: cluster.changelog_service().is_some(),
             service,
@@ -172,7 +172,7 @@ compacted: Vec::new(),
             let partitions = partitions.unwrap_or(sink.parallelism).into();
             topics.create(&sink.name, partitions, settings, 0).expect("names are unique");
         }
-new.compacted = partitions_of(topics, new.sinks().filter(|sink| new.is_upsert(sink)));
+        new.compacted = partitions_of(topics, new.sinks().filter(|sink| new.is_upsert(sink)));
         new
     }
 
