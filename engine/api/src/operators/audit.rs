@@ -7,6 +7,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
+use core::slice::Chunks;
 
 use smol_str::SmolStr;
 use stormglass_sim::hash::Mixer;
@@ -14,6 +15,7 @@ use stormglass_sim::hash::Mixer;
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
 use crate::topology::stream::DEFAULT_STREAM;
+use crate::tuple::Tuple;
 use crate::value::{Value, fingerprint};
 
 /// Number of keys of a long list that are loaded into the CPU cache together.
@@ -58,6 +60,7 @@ pub struct AuditEvent {
 #[derive(Clone, Debug)]
 pub enum AuditEventKind {
     Call(Call),
+    Silent(SilentCalls),
     /// The fingerprints of the keys of the next calls. They serve only to fill the CPU cache.
     Upcoming(Vec<u64>),
     /// A spout has read a record. The intermediate tuples are its decoded rows.
@@ -129,15 +132,67 @@ pub struct Call {
     pub key: Vec<Value>,
     /// `None` for a timer.
     pub origin: Option<TupleOrigin>,
+    /// Meaningless for a timer.
     pub values: Vec<Value>,
     /// The fingerprint of the key's state before the call, if that state comes from a restore.
     pub restored: Option<u64>,
-    /// Whether the key has state or timers after the call.
+    pub state: KeyFacts,
+    pub effects: Effects,
+}
+
+/// Consecutive tuples without effects. Each has the key of the call before it, and leaves the facts
+/// about its state unchanged. These are most tuples of an operator with one key, such as a top-N.
+#[derive(Clone, Debug, Default)]
+pub struct SilentCalls {
+    /// The key and those facts.
+    pub shared: Call,
+    /// Index of the bolt's subscription.
+    pub input: usize,
+    pub roots: Vec<Root>,
+    /// Number of values of a tuple; at least 1.
+    width: usize,
+    /// The tuples, followed by values of earlier ones that are to be overwritten.
+    values: Vec<Value>,
+}
+
+impl SilentCalls {
+    /// The tuples from the one with this index on.
+    #[inline]
+    pub fn tuples_from(&self, index: usize) -> Chunks<'_, Value> {
+        self.values[index * self.width..self.roots.len() * self.width].chunks(self.width)
+    }
+
+    #[inline(always)]
+    pub(crate) fn push(&mut self, call: &Call, tuple: &Tuple<'_>) {
+        if self.roots.is_empty() {
+            self.begin(call, tuple);
+        }
+        debug_assert_eq!((self.input, self.width), (tuple.input, tuple.values.len()));
+        let start = self.roots.len() * self.width;
+        if self.values.len() < start + self.width {
+            self.values.resize(start + self.width, Value::Null);
+        }
+        for (old, new) in self.values[start..].iter_mut().zip(tuple.values) {
+            old.clone_from(new);
+        }
+        self.roots.push(tuple.root);
+    }
+
+    fn begin(&mut self, call: &Call, tuple: &Tuple<'_>) {
+        self.shared.key.clone_from(&call.key);
+        self.shared.state = call.state;
+        (self.input, self.width) = (tuple.input, tuple.values.len());
+    }
+}
+
+/// The facts about a key's state after a call.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct KeyFacts {
+    /// Whether the key has state or timers.
     pub has_state: bool,
     pub has_timers: bool,
-    /// Total length of the key's cells that are lists after the call, without its timers.
-    pub state_items: usize,
-    pub effects: Effects,
+    /// Total length of the key's cells that are lists, without its timers.
+    pub items: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -271,9 +326,12 @@ impl Effects {
 
     #[inline]
     pub fn clear(&mut self) {
-        if self.is_empty() {
-            return;
+        if !self.is_empty() {
+            self.clear_slow();
         }
+    }
+
+    fn clear_slow(&mut self) {
         if core::mem::take(&mut self.may_own_memory) {
             let owners = self.values[..self.used].iter_mut().filter(|value| value.owns_memory());
             owners.for_each(|value| *value = Value::Null);

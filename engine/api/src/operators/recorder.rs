@@ -13,8 +13,8 @@ use crate::component::{
 use crate::grouping::java;
 use crate::ids::{CheckpointId, Root, TaskId};
 use crate::operators::audit::{
-    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeySample, PREFETCHED_KEYS, Reading,
-    SavedKey, TupleOrigin,
+    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeyFacts, KeySample, PREFETCHED_KEYS,
+    Reading, SavedKey, SilentCalls, TupleOrigin,
 };
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
@@ -27,6 +27,7 @@ use crate::topology::{Component, Grouping};
 use crate::tuple::{Head, MessageId, Tuple};
 use crate::value::{
     Value, fingerprint, fingerprint_of, prefetch_header, prefetch_object, prefetch_values,
+    rows_equal,
 };
 
 /// Number of a task's audited keys below which announcing them is not expected to save time.
@@ -43,7 +44,6 @@ pub struct TaskState<'a> {
 impl<'a> TaskState<'a> {
     /// Returns the cells of a key, unless all are empty. Without keyed state these are the cells of
     /// the task, but not its watermark, which is the last.
-    #[inline]
     fn cells(self, key: &[Value]) -> Option<&'a [Value]> {
         let cells = match self.keyed {
             Some(keyed) => keyed.row(key)?,
@@ -53,6 +53,23 @@ impl<'a> TaskState<'a> {
             }
         };
         cells.iter().any(|cell| *cell != Value::Null).then_some(cells)
+    }
+
+    #[inline(always)]
+    fn facts(self, cells: Option<&[Value]>) -> KeyFacts {
+        let mut facts = KeyFacts::default();
+        let timer_slot = self.component.timing.timer_slot.map(usize::from);
+        for (slot, cell) in cells.unwrap_or_default().iter().enumerate() {
+            if matches!(cell, Value::Null) {
+                continue;
+            }
+            facts.has_state = true;
+            match timer_slot == Some(slot) {
+                true => facts.has_timers = true,
+                false => facts.items += cell.items().len(),
+            }
+        }
+        facts
     }
 
     /// Returns the fingerprint that a key's state had before a call, whose timer is removed by now.
@@ -90,8 +107,17 @@ pub struct Recorder {
     last_call: AuditEvent,
     /// Whether the key of that call is known to be in `unsaved`.
     is_last_unsaved: bool,
+    /// The event of the silent calls since then that are not yet reported.
+    silent: AuditEvent,
 }
 
+#[inline]
+fn silent_of(event: &mut AuditEvent) -> &mut SilentCalls {
+    let AuditEventKind::Silent(calls) = &mut event.kind else { unreachable!("its kind is fixed") };
+    calls
+}
+
+#[inline]
 fn call_of(event: &mut AuditEvent) -> &mut Call {
     let AuditEventKind::Call(call) = &mut event.kind else { unreachable!("its kind is fixed") };
     call
@@ -134,6 +160,7 @@ impl Recorder {
             saved: HashTable::new(),
             is_last_unsaved: false,
             last_call: blank_event(component, task, AuditEventKind::Call(Call::default())),
+            silent: blank_event(component, task, AuditEventKind::Silent(SilentCalls::default())),
         }))
     }
 
@@ -143,6 +170,7 @@ impl Recorder {
         self.is_last_unsaved = false;
         self.unsaved.clear();
         self.saved.clear();
+        silent_of(&mut self.silent).roots.clear();
     }
 
     /// Whether the next call, whose key has this hash, is audited.
@@ -181,24 +209,57 @@ impl Recorder {
         host.report_audit(&self.event(AuditEventKind::Upcoming(hashes)));
     }
 
-    /// Executes a tuple that it [wants](Recorder::wants).
+    /// Executes a tuple that it [wants](Recorder::wants), whose key is the current one. The host
+    /// must [flush](Recorder::flush) after consecutive tuples of one input.
     ///
     /// # Errors
     /// The bolt's. The call is then not reported, because the task fails.
+    #[inline(never)]
     pub fn execute(
         &mut self,
         bolt: &mut dyn Bolt,
         tuple: &Tuple<'_>,
-        host: &mut dyn RecordingHost,
+        host: &mut impl RecordingHost,
     ) -> Outcome {
-        let Tuple { input, root, values, .. } = *tuple;
-        let fields = match &host.task_state().component.inputs[input].grouping {
+        let fields = match &host.task_state().component.inputs[tuple.input].grouping {
             Grouping::Fields(fields) if self.is_keyed => &fields[..],
             _ => &[],
         };
-        let key = fields.iter().map(|at| &values[usize::from(*at)]);
-        self.begin_call(Some(TupleOrigin { input, root }), key, values);
-        self.record(host, None, |cx| bolt.execute(tuple, cx))
+        self.begin_call(fields.iter().map(|at| &tuple.values[usize::from(*at)]));
+        let repeats_key = self.is_last_unsaved;
+        if !repeats_key {
+            self.look_up_key(host, None);
+        }
+        let call = call_of(&mut self.last_call);
+        let mut cx = RecordingContext { inner: &mut *host, effects: &mut call.effects };
+        if let Err(error) = bolt.execute(tuple, &mut cx) {
+            self.is_last_unsaved = false;
+            self.flush(host);
+            return Err(error);
+        }
+        let state = host.task_state();
+        let facts = state.facts(match state.keyed {
+            _ if !self.has_state => None,
+            Some(keyed) if !call.key.is_empty() => keyed.current_row(),
+            _ => state.cells(&call.key),
+        });
+        if repeats_key && call.effects.is_empty() && facts == call.state && !tuple.values.is_empty()
+        {
+            silent_of(&mut self.silent).push(call, tuple);
+        } else {
+            call.state = facts;
+            self.end_call(Some(tuple), host);
+        }
+        Ok(())
+    }
+
+    /// Reports the [`SilentCalls`] so far.
+    #[inline]
+    pub fn flush(&mut self, host: &mut dyn RecordingHost) {
+        if !silent_of(&mut self.silent).roots.is_empty() {
+            report(&mut self.silent, host);
+            silent_of(&mut self.silent).roots.clear();
+        }
     }
 
     /// Fires a timer of any key.
@@ -214,8 +275,19 @@ impl Recorder {
         if !self.wants(java::deep_hash_code(timer.key.iter())) {
             return bolt.on_timer(timer, host);
         }
-        self.begin_call(None, timer.key.iter(), &[]);
-        self.record(host, Some(timer), |cx| bolt.on_timer(timer, cx))
+        self.begin_call(timer.key.iter());
+        self.look_up_key(host, Some(timer));
+        let call = call_of(&mut self.last_call);
+        bolt.on_timer(
+            timer,
+            &mut RecordingContext { inner: &mut *host, effects: &mut call.effects },
+        )?;
+        if self.has_state {
+            let state = host.task_state();
+            call.state = state.facts(state.cells(&call.key));
+        }
+        self.end_call(None, host);
+        Ok(())
     }
 
     /// Reports that all timers up to `until` have fired, also if there were none.
@@ -252,75 +324,56 @@ impl Recorder {
         self.event(AuditEventKind::Saved { checkpoint, keys })
     }
 
-    fn begin_call<'a>(
-        &mut self,
-        origin: Option<TupleOrigin>,
-        key: impl ExactSizeIterator<Item = &'a Value> + Clone,
-        values: &[Value],
-    ) {
+    #[inline(always)]
+    fn begin_call<'a>(&mut self, key: impl ExactSizeIterator<Item = &'a Value> + Clone) {
         let call = call_of(&mut self.last_call);
         if call.key.len() != key.len() || key.clone().zip(&call.key).any(|(new, old)| new != old) {
             self.is_last_unsaved = false;
             overwrite(&mut call.key, key);
         }
-        call.origin = origin;
-        overwrite(&mut call.values, values.iter());
+        call.restored = None;
         call.effects.clear();
     }
 
-    fn record(
-        &mut self,
-        host: &mut dyn RecordingHost,
-        timer: Option<&Timer<'_>>,
-        run: impl FnOnce(&mut dyn BoltContext) -> Outcome,
-    ) -> Outcome {
-        if self.has_state {
-            self.record_with_state(host, timer, run)?;
-        } else {
-            let effects = &mut call_of(&mut self.last_call).effects;
-            run(&mut RecordingContext { inner: &mut *host, effects })?;
+    /// Finds out whether the state of the call's key is unsaved, saved or restored.
+    fn look_up_key(&mut self, host: &mut dyn RecordingHost, timer: Option<&Timer<'_>>) {
+        if !self.has_state || self.is_last_unsaved {
+            return;
         }
-        self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
-        report(&mut self.last_call, host);
-        Ok(())
+        let call = call_of(&mut self.last_call);
+        let hash = fingerprint(&call.key);
+        let is_own = |known: &AuditedKey| rows_equal(known.values(), &call.key);
+        if self.unsaved.find(hash, is_own).is_none() {
+            let Ok(saved) = self.saved.find_entry(hash, is_own) else {
+                call.restored = host.task_state().fingerprint_before(&call.key, timer);
+                return;
+            };
+            self.unsaved.insert_unique(hash, saved.remove().0, AuditedKey::fingerprint);
+        }
+        self.is_last_unsaved = true;
     }
 
-    /// Records the effects of a call, and the facts about its key's state before and after it.
-    fn record_with_state(
-        &mut self,
-        host: &mut dyn RecordingHost,
-        timer: Option<&Timer<'_>>,
-        run: impl FnOnce(&mut dyn BoltContext) -> Outcome,
-    ) -> Outcome {
+    /// Reports the call for a tuple, or else for a timer.
+    fn end_call(&mut self, tuple: Option<&Tuple<'_>>, host: &mut dyn RecordingHost) {
+        self.flush(host);
         let call = call_of(&mut self.last_call);
-        let is_own = |known: &AuditedKey| *known.values() == call.key[..];
-        let is_unsaved =
-            self.is_last_unsaved || self.unsaved.find(fingerprint(&call.key), is_own).is_some();
-        let saved = if is_unsaved { None } else { take_key(&mut self.saved, &call.key) };
-        call.restored = match is_unsaved || saved.is_some() {
-            true => None,
-            false => host.task_state().fingerprint_before(&call.key, timer),
-        };
-        run(&mut RecordingContext { inner: &mut *host, effects: &mut call.effects })?;
-        let state = host.task_state();
-        let cells = state.cells(&call.key);
-        let timers =
-            state.component.timing.timer_slot.and_then(|slot| cells?.get(usize::from(slot)));
-        call.has_state = cells.is_some();
-        call.has_timers = timers.is_some_and(|timers| *timers != Value::Null);
-        let items: usize = cells.unwrap_or_default().iter().map(|cell| cell.items().len()).sum();
-        call.state_items = items - timers.map_or(0, |timers| timers.items().len());
-        if call.has_state && !is_unsaved {
-            let key = saved.unwrap_or_else(|| AuditedKey::new(&call.key));
+        call.origin = tuple.map(|&Tuple { input, root, .. }| TupleOrigin { input, root });
+        if let Some(tuple) = tuple {
+            overwrite(&mut call.values, tuple.values.iter());
+        }
+        if call.state.has_state && !self.is_last_unsaved {
+            let key = AuditedKey::new(&call.key);
             self.unsaved.insert_unique(key.fingerprint(), key, AuditedKey::fingerprint);
-        } else if is_unsaved && !call.has_state {
+        } else if self.is_last_unsaved && !call.state.has_state {
             take_key(&mut self.unsaved, &call.key);
         }
-        self.is_last_unsaved = call.has_state;
-        Ok(())
+        self.is_last_unsaved = call.state.has_state;
+        self.last_call.is_first = !core::mem::replace(&mut self.has_reported, true);
+        report(&mut self.last_call, host);
     }
 
     fn event(&mut self, kind: AuditEventKind) -> AuditEvent {
+        assert!(silent_of(&mut self.silent).roots.is_empty(), "the host flushes after its tuples");
         let is_first = !core::mem::replace(&mut self.has_reported, true);
         let AuditEvent { component, task, .. } = self.last_call;
         AuditEvent { component, task, is_first, watermark: BEGINNING, clock: 0, kind }

@@ -387,7 +387,11 @@ impl TopN {
     fn find_version(&self, key: &[usize], page: &[Value], row: &[Value]) -> Option<usize> {
         match *key {
             [at] if let Value::Int(id) = row[at] => {
-                page[at..].iter().step_by(self.width).position(|other| other.as_int() == Some(id))
+                let mut place = at;
+                while !matches!(page.get(place)?, Value::Int(other) if *other == id) {
+                    place += self.width;
+                }
+                Some(place / self.width)
             }
             _ => page
                 .chunks(self.width)
@@ -505,16 +509,45 @@ impl TopN {
             }
         };
         // Most rows do not reach the top.
-        let last = rows.get(rows.nth(self.limit().saturating_sub(1)));
+        let last = || rows.get(rows.nth(self.limit().saturating_sub(1)));
         if keeps_all
             || old.is_some()
-            || last.is_none_or(|last| compare_rows(&self.order, last, input).is_ge())
+            || last().is_none_or(|last| compare_rows(&self.order, last, input).is_ge())
         {
             self.replace(rows, old, change.adds().then_some(input), tuples);
         }
-        if !keeps_all {
+        if !keeps_all && has_more(rows) {
             rows.truncate(self.limit());
         }
+    }
+
+    /// Applies a change to the state, and emits the results.
+    #[inline(never)]
+    fn apply(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
+        cx.with_buffer(|cx, tuples| {
+            let width = self.width;
+            if self.stores_all() && !cx.list(&INDEX).is_empty() {
+                self.update_indexed(change, row, tuples, cx);
+            } else {
+                match self.ttl {
+                    Some(ttl) => self.update_expiring(ttl, input, tuples, cx),
+                    None => cx.update_list(&ROWS, |pages| {
+                        self.update(&mut PagedRows { pages, width }, change, row, tuples)
+                    }),
+                }
+                let count =
+                    if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };
+                if count > self.limit() && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
+                    cx.update_list(&ROWS, |pages| {
+                        PagedRows { pages, width }.truncate(self.limit())
+                    });
+                } else if count > MAX_UNINDEXED && self.ttl.is_none() {
+                    self.create_index(cx);
+                }
+            }
+            self.emit(tuples, cx)
+        })
     }
 }
 
@@ -549,34 +582,13 @@ impl StreamOperator for TopN {
         if !change.adds() && !matches!(self.strategy, RankStrategy::Retract) {
             return Ok(());
         }
-        if self.ttl.is_none() && !self.stores_all() && self.misses_top(cx.list(&ROWS), row) {
-            // Each row counts as a write to the state backend.
-            cx.bolt.update(&ROWS, &mut |_| {});
-            return Ok(());
+        if self.ttl.is_some() || self.stores_all() {
+            return self.apply(input, cx);
         }
-        cx.with_buffer(|cx, tuples| {
-            let width = self.width;
-            if self.stores_all() && !cx.list(&INDEX).is_empty() {
-                self.update_indexed(change, row, tuples, cx);
-            } else {
-                match self.ttl {
-                    Some(ttl) => self.update_expiring(ttl, input, tuples, cx),
-                    None => cx.update_list(&ROWS, |pages| {
-                        self.update(&mut PagedRows { pages, width }, change, row, tuples)
-                    }),
-                }
-                let count =
-                    if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };
-                if count > self.limit() && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
-                    cx.update_list(&ROWS, |pages| {
-                        PagedRows { pages, width }.truncate(self.limit())
-                    });
-                } else if count > MAX_UNINDEXED && self.ttl.is_none() {
-                    self.create_index(cx);
-                }
-            }
-            self.emit(tuples, cx)
-        })
+        // Each row counts as a write to the state backend, also if it misses the top.
+        let misses =
+            cx.bolt.value_mut(&ROWS).is_some_and(|pages| self.misses_top(pages.items(), row));
+        if misses { Ok(()) } else { self.apply(input, cx) }
     }
 
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {

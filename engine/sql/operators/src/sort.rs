@@ -22,6 +22,17 @@ pub struct Order {
 
 #[inline]
 pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
+    if let Some(by) = order.first()
+        && let (Value::Int(a), Value::Int(b)) = (&a[by.column], &b[by.column])
+        && a != b
+    {
+        return if by.descending { b.cmp(a) } else { a.cmp(b) };
+    }
+    compare_all_columns(order, a, b)
+}
+
+#[inline(never)]
+fn compare_all_columns(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
         if let (Value::Int(a), Value::Int(b)) = (a, b) {

@@ -292,7 +292,7 @@ impl Auditor {
         if !self.has_seen_all_steps(bolt)
             && let Some(operator) = &mut self.operators[usize::from(bolt.0)]
         {
-            operator.add_overdue(watermark, due);
+            add_overdue(&mut operator.overdue, watermark, due);
         }
     }
 
@@ -376,11 +376,6 @@ impl Auditor {
 }
 
 impl OperatorAudit {
-    fn add_overdue(&mut self, watermark: i64, due: i64) {
-        let earliest = self.overdue.entry(watermark).or_insert(due);
-        *earliest = due.min(*earliest);
-    }
-
     fn on_event(
         &mut self,
         topology: &Topology,
@@ -393,6 +388,12 @@ impl OperatorAudit {
             self.versions.pin_all();
         }
         let task = instance_of(&mut self.instances, process, event);
+        let watermark = event.watermark.max(self.lost_watermark);
+        let mut note_overdue = |task: &TaskAudit| {
+            if let Some(due) = task.first_due_watermark().filter(|due| *due <= watermark) {
+                add_overdue(&mut self.overdue, watermark, due);
+            }
+        };
         match &event.kind {
             AuditEventKind::Call(call) => {
                 let slot = task.admit(call, &*self.initial, &self.versions);
@@ -404,19 +405,26 @@ impl OperatorAudit {
                     self.has_fired_timers = true;
                     return Ok(());
                 };
-                let tuple = tuple_of(topology, event.component, origin, call);
-                let (key, cause, effects) = (&call.key[..], Cause::Tuple(&tuple), &call.effects);
-                let watermark = event.watermark.max(self.lost_watermark);
-                if watermark > event.watermark {
-                    let step =
-                        Step { key, cause, watermark, clock: event.clock, effects, probe: None };
-                    for rule in task.late_rules(slot, &step) {
-                        self.rules.add(rule, cause);
+                let tuple = tuple_of(topology, event.component, origin, &call.values);
+                check_tuple(task, slot, event, call, &tuple, watermark, &mut self.rules)?;
+                note_overdue(task);
+            }
+            AuditEventKind::Silent(calls) => {
+                let (call, mut at) = (&calls.shared, 0);
+                let slot = task.admit(call, &*self.initial, &self.versions);
+                task.skip_upcoming(calls.roots.len() - 1);
+                while let Some(values) = calls.tuples_from(at).next() {
+                    let ignored = match self.rules.hard_inputs {
+                        None => task.count_ignored(slot, calls, at),
+                        Some(_) => 0,
+                    };
+                    if ignored == 0 {
+                        let origin = TupleOrigin { input: calls.input, root: calls.roots[at] };
+                        let tuple = tuple_of(topology, event.component, origin, values);
+                        check_tuple(task, slot, event, call, &tuple, watermark, &mut self.rules)?;
                     }
-                }
-                check(task, slot, event, key, cause, effects, &mut self.rules)?;
-                if let Some(due) = task.first_due_watermark().filter(|due| *due <= watermark) {
-                    self.add_overdue(watermark, due);
+                    note_overdue(task);
+                    at += ignored.max(1);
                 }
             }
             AuditEventKind::Upcoming(hashes) => {
@@ -449,6 +457,11 @@ impl OperatorAudit {
     }
 }
 
+fn add_overdue(overdue: &mut BTreeMap<i64, i64>, watermark: i64, due: i64) {
+    let earliest = overdue.entry(watermark).or_insert(due);
+    *earliest = due.min(*earliest);
+}
+
 /// Returns the audit of the task that reports an event; a new one after its start or restore.
 fn instance_of<'a>(
     instances: &'a mut Vec<Instance>,
@@ -476,12 +489,12 @@ fn tuple_of<'a>(
     topology: &'a Topology,
     bolt: ComponentId,
     origin: TupleOrigin,
-    call: &'a Call,
+    values: &'a [Value],
 ) -> Tuple<'a> {
     let subscription = &topology.component(bolt).inputs[origin.input];
     let stream = &topology.component(subscription.from).streams[usize::from(subscription.stream.0)];
     Tuple {
-        values: &call.values,
+        values,
         fields: &stream.fields,
         source: subscription.from,
         stream: &stream.name,
@@ -489,6 +502,26 @@ fn tuple_of<'a>(
         root: origin.root,
         id: MessageId::default(),
     }
+}
+
+/// `watermark` is the event's, or a higher one that a restart has reset.
+fn check_tuple(
+    task: &mut TaskAudit,
+    slot: Slot,
+    event: &AuditEvent,
+    call: &Call,
+    tuple: &Tuple<'_>,
+    watermark: i64,
+    rules: &mut RuleLog,
+) -> Result<(), AuditViolation> {
+    let (key, cause, effects) = (&call.key[..], Cause::Tuple(tuple), &call.effects);
+    if watermark > event.watermark {
+        let step = Step { key, cause, watermark, clock: event.clock, effects, probe: None };
+        for rule in task.late_rules(slot, &step) {
+            rules.add(rule, cause);
+        }
+    }
+    check(task, slot, event, key, cause, effects, rules)
 }
 
 #[inline(always)]

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::slice::Chunks;
 
 use stormglass_api::ids::Root;
 use stormglass_api::operators::audit::Effects;
@@ -67,6 +68,12 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
 
     fn status(&self) -> KeyStatus;
 
+    /// Returns a number of first tuples that must have no effects, apply no rule and leave the key
+    /// as it is, on any input and at any time. For these it replaces `check`.
+    fn count_ignored(&self, _tuples: Chunks<'_, Value>) -> usize {
+        0
+    }
+
     /// Starts to load a part of the key's memory into the CPU cache.
     fn prefetch(&self, _: KeyPart) {}
 
@@ -85,8 +92,6 @@ stormglass_api::cloneable!(pub Specification: SpecificationClone);
 /// Memory to which a [`Specification`] points.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyPart {
-    /// The object through which the inputs are reached.
-    Model,
     /// The inputs that the next tuple is likely to need.
     NewestInputs,
     AllInputs,
@@ -98,7 +103,6 @@ pub(crate) fn prefetch_keys<'a>(
     inputs: KeyPart,
 ) {
     keys.clone().for_each(prefetch_object);
-    keys.clone().for_each(|key| key.prefetch(KeyPart::Model));
     keys.for_each(|key| key.prefetch(inputs));
 }
 
@@ -112,7 +116,7 @@ pub struct KeyStatus {
     pub is_empty: bool,
     /// Whether the operator must have no state for an empty key, once its timers have fired.
     pub releases_state: bool,
-    /// The [items](stormglass_api::operators::audit::Call::state_items) that suffice for the inputs
+    /// The [items](stormglass_api::operators::audit::KeyFacts::items) that suffice for the inputs
     /// that can still matter. Old inputs of a busy key may show in no output.
     pub max_state_items: Option<usize>,
 }

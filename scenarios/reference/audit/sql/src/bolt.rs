@@ -1,12 +1,13 @@
 //! The specification of a bolt or spout, with the steps that are chained to it.
 
 use std::any::Any;
+use std::slice::Chunks;
 use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, prefetch_object, rows_equal};
+use stormglass_api::value::{Value, rows_equal};
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
     AppliedRule, Cause, KeyPart, KeyStatus, Mismatch, Rule, Specification, Step,
@@ -18,17 +19,21 @@ use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlO
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
-use crate::model::{AnyModel, Comparison, Expectation, Model, OutputOrder, configured};
+use crate::model::{AnyModel, Comparison, Configured, Expectation, Model, OutputOrder, configured};
 use crate::retention::RetainedKey;
+use crate::selection::Selection;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
 /// Gives each operator the model of the first row that fits its settings.
 macro_rules! models {
     ($settings:ident; $($operator:ident $(if $condition:expr)? => $model:ty,)*) => {
-        fn model(operator: &SqlOperator) -> Box<dyn AnyModel> {
-            match operator {
+        pub(crate) fn specification(definition: &BoltDefinition) -> Box<dyn Specification> {
+            let selection = Selection::new(definition.types.len(), &definition.steps);
+            let bolt = Arc::new(AuditedBolt { definition: definition.clone(), selection });
+            match &definition.operator.kind {
                 $(SqlOperator::$operator($settings) $(if $condition)? => {
-                    configured::<$model>($settings)
+                    let key = RetainedKey::new(configured::<$model>($settings));
+                    Box::new(BoltSpecification { bolt, key })
                 })*
             }
         }
@@ -69,24 +74,34 @@ models! {
     FirstRowWins => sinks::OldestWins,
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct BoltSpecification {
-    definition: Arc<BoltDefinition>,
-    key: RetainedKey,
+/// The part of a specification that all keys share.
+#[derive(Debug)]
+struct AuditedBolt {
+    definition: BoltDefinition,
+    selection: Option<Selection>,
 }
 
-impl BoltSpecification {
-    pub(crate) fn new(definition: &BoltDefinition) -> Self {
-        let key = RetainedKey::new(model(&definition.operator.kind));
-        BoltSpecification { definition: Arc::new(definition.clone()), key }
+impl AuditedBolt {
+    /// Whether each change reaches the model at once, and has no other consequence.
+    fn is_direct(&self) -> bool {
+        self.definition.operator.batch.is_none() && self.definition.operator.ttl.is_none()
     }
-}
 
-impl Specification for BoltSpecification {
-    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
-        let BoltDefinition { operator, sides, types, steps } = &*self.definition;
+    #[cold]
+    fn has_operator_of(&self, other: &AuditedBolt) -> bool {
+        self.definition.operator == other.definition.operator
+    }
+
+    #[inline(never)]
+    fn check(
+        &self,
+        key: &mut RetainedKey,
+        step: &Step<'_>,
+        rules: &mut Vec<AppliedRule>,
+    ) -> Result<(), Mismatch> {
+        let BoltDefinition { operator, sides, types, steps } = &self.definition;
         let Step { watermark, clock, effects, probe, .. } = *step;
-        let is_direct = operator.batch.is_none() && operator.ttl.is_none();
+        let (is_direct, selection) = (self.is_direct(), self.selection.as_ref());
         let mut cx = Expectation {
             step,
             watermark,
@@ -108,13 +123,13 @@ impl Specification for BoltSpecification {
                     && intermediate_changes(effects)
                         .all(|(kind, passed)| kind == change && rows_equal(passed, row))
                 {
-                    check_chain(&mut cx.chain, types, cx.rules)?;
+                    check_chain(&mut cx.chain, selection, types, cx.rules)?;
                     return step.check_late_reports(&[]);
                 }
                 let input = InputChange { side: sides[tuple.input], change, row };
-                self.key.on_change(operator, input, &mut cx)
+                key.on_change(operator, input, &mut cx)
             }
-            Cause::Watermark | Cause::Clock => self.key.on_time(operator, &mut cx),
+            Cause::Watermark | Cause::Clock => key.on_time(operator, &mut cx),
             Cause::Record(_) => unreachable!("only spouts read records"),
         };
         if outcome.is_ok() && effects.is_empty() && cx.is_empty() {
@@ -122,7 +137,7 @@ impl Specification for BoltSpecification {
         }
         let agrees = match cx.comparison {
             Comparison::Passed => cx.changes.is_empty(),
-            _ => agree(&cx.changes, effects, &*self.key.model),
+            _ => agree(&cx.changes, effects, &key.model),
         };
         if outcome.is_err() || !agrees {
             let tuple =
@@ -130,45 +145,81 @@ impl Specification for BoltSpecification {
             let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
             return Err(mismatch(expected, &Vec::from_iter(effects.intermediate()), types));
         }
-        check_chain(&mut cx.chain, types, cx.rules)?;
+        check_chain(&mut cx.chain, selection, types, cx.rules)?;
         step.check_late_reports(&cx.late)
+    }
+}
+
+/// Contains its model, which saves a cache miss for each step and an allocation for each clone.
+#[derive(Clone, Debug)]
+struct BoltSpecification<C> {
+    bolt: Arc<AuditedBolt>,
+    key: RetainedKey<C>,
+}
+
+impl<M: Model> Specification for BoltSpecification<Configured<M>> {
+    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
+        self.bolt.check(&mut self.key, step, rules)
     }
 
     fn status(&self) -> KeyStatus {
-        self.key.status(&self.definition.operator)
+        self.key.status(&self.bolt.definition.operator)
     }
 
-    fn prefetch(&self, part: KeyPart) {
-        match part {
-            KeyPart::Model => prefetch_object(&*self.key.model),
-            inputs => self.key.model.prefetch(inputs),
+    fn count_ignored(&self, tuples: Chunks<'_, Value>) -> usize {
+        let Configured { model, settings } = &self.key.model;
+        let mut count = 0;
+        for tuple in tuples {
+            if !model.ignores(settings, decode_kind(&tuple[0]), &tuple[1..])
+                || !self.bolt.is_direct()
+            {
+                break;
+            }
+            count += 1;
         }
+        count
+    }
+
+    fn prefetch(&self, inputs: KeyPart) {
+        self.key.model.model.prefetch(inputs);
     }
 
     fn clear_cache(&mut self) {
-        self.key.model.clear_cache();
+        self.key.model.model.clear_cache();
     }
 
-    /// Continues with the old inputs if only the chained steps have changed.
+    /// Continues with the old inputs if only the chained steps have changed. The settings stay:
+    /// they call this job's functions.
     fn adopt(&mut self, old: &dyn Any) -> bool {
         let Some(old) = old.downcast_ref::<Self>() else { return false };
-        let (was, is) = (&old.definition, &self.definition);
-        let is_same = was.operator == is.operator;
+        let is_same = old.bolt.has_operator_of(&self.bolt);
         if is_same {
-            self.key.adopt(&old.key);
+            let settings = Arc::clone(&self.key.model.settings);
+            self.key = old.key.clone();
+            self.key.model.settings = settings;
         }
         is_same
     }
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct SpoutSpecification(pub(crate) SpoutDefinition);
+pub(crate) struct SpoutSpecification {
+    definition: SpoutDefinition,
+    selection: Option<Selection>,
+}
+
+impl SpoutSpecification {
+    pub(crate) fn new(definition: &SpoutDefinition) -> Self {
+        let selection = Selection::new(definition.types.len(), &definition.steps);
+        SpoutSpecification { definition: definition.clone(), selection }
+    }
+}
 
 impl Specification for SpoutSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
-        let SpoutDefinition { types, steps } = &self.0;
+        let SpoutDefinition { types, steps } = &self.definition;
         let mut chain = ChainReplay::new(steps, step.effects, step.clock, step.probe);
-        check_chain(&mut chain, types, rules)
+        check_chain(&mut chain, self.selection.as_ref(), types, rules)
     }
 
     fn status(&self) -> KeyStatus {
@@ -179,9 +230,13 @@ impl Specification for SpoutSpecification {
 /// Compares the emitted tuples with the results of a chain, whose inputs have these types.
 fn check_chain(
     chain: &mut ChainReplay<'_>,
+    selection: Option<&Selection>,
     types: &[SqlType],
     rules: &mut Vec<AppliedRule>,
 ) -> Result<(), Mismatch> {
+    if selection.is_some_and(|selection| selection.agrees(chain.effects)) {
+        return Ok(());
+    }
     let outcome = chain.advance_to(usize::MAX);
     if chain.environment.dropped.get() > 0 {
         rules.push(AppliedRule { rule: Rule::DroppedChange, side: 0 });

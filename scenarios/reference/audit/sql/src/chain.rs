@@ -252,16 +252,16 @@ fn apply_cuts<'a>(mut steps: &'a [Step], mut row: &'a [Value]) -> (&'a [Step], &
         row = match step {
             Step::DropUpdateBefore => row,
             Step::Project(exprs) if let Some(columns) = adjacent_columns(exprs) => &row[columns],
-            Step::Format(columns, _)
-                if columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text()) =>
-            {
-                &row[..columns.len()]
-            }
+            Step::Format(columns, _) if are_shown_unchanged(columns) => &row[..columns.len()],
             _ => break,
         };
         steps = rest;
     }
     (steps, row)
+}
+
+pub(crate) fn are_shown_unchanged(columns: &[(String, SqlType)]) -> bool {
+    columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text())
 }
 
 /// Returns the columns of a projection that only cuts a part out of its row.

@@ -10,9 +10,7 @@
 //!   `deduplications` and `sinks`. Several use the `aggregates`. A top-N can expire by `ties`.
 //! * `retention` adds a time to live or mini-batches to a model.
 //! * `bolt` compares the changes with those of the operator, and then the results of its `chain` of
-//!   stateless steps.
-
-extern crate alloc;
+//!   stateless steps. Most chains are only a `selection` of columns.
 
 use std::any::Any;
 
@@ -31,6 +29,7 @@ mod model;
 mod over;
 mod rankings;
 mod retention;
+mod selection;
 mod sinks;
 mod stateless;
 #[cfg(test)]
@@ -42,10 +41,10 @@ mod windows;
 /// any built-in operator, of SQL or of the Rust API.
 pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
     if let Some(spout) = definition.downcast_ref::<SpoutDefinition>() {
-        return Some(Box::new(bolt::SpoutSpecification(spout.clone())));
+        return Some(Box::new(bolt::SpoutSpecification::new(spout)));
     }
     match definition.downcast_ref() {
-        Some(definition) => Some(Box::new(bolt::BoltSpecification::new(definition))),
+        Some(definition) => Some(bolt::specification(definition)),
         None => stormglass_audit::operators::specification(definition),
     }
 }

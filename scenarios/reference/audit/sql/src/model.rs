@@ -1,6 +1,5 @@
 //! The interface of the models of operators.
 
-use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -35,6 +34,11 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
         input: InputChange<'_>,
         cx: &mut Expectation<'_>,
     ) -> Outcome;
+
+    /// Whether `on_change` is known to do nothing for this change, on any side and at any time.
+    fn ignores(&self, _: &Self::Settings, _: RowKind, _row: &[Value]) -> bool {
+        false
+    }
 
     /// Called after the watermark or the clock has advanced, at the latest when the key is due.
     fn on_time(&mut self, _: &Self::Settings, _: &mut Expectation<'_>) -> Outcome {
@@ -98,34 +102,33 @@ impl<M: Model> Incoming<'_, M> {
 }
 
 /// A [`Model`] of any type, with its settings.
-pub(crate) trait AnyModel: AnyModelClone + Any + Debug + Send + Sync {
+pub(crate) trait AnyModel: Debug + Send + Sync + 'static {
     fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome;
     fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome;
-    fn status(&self) -> KeyStatus;
     fn is_empty(&self) -> bool;
+    fn status(&self) -> KeyStatus;
     fn clear(&mut self);
     fn defers_expiry(&self) -> bool;
-    fn clear_cache(&mut self);
-    fn prefetch(&self, inputs: KeyPart);
-    /// Copies the inputs of a model of the same type. The settings stay: they call this job's
-    /// functions.
-    fn adopt(&mut self, old: &dyn Any);
     fn order(&self) -> OutputOrder;
 }
 
-stormglass_api::cloneable!(pub(crate) AnyModel: AnyModelClone);
-
-#[derive(Clone, Debug)]
-struct Configured<M, S> {
-    model: M,
-    settings: S,
+#[derive(Debug)]
+pub(crate) struct Configured<M: Model> {
+    pub(crate) model: M,
+    pub(crate) settings: Arc<M::Settings>,
 }
 
-pub(crate) fn configured<M: Model>(settings: &Arc<M::Settings>) -> Box<dyn AnyModel> {
-    Box::new(Configured { model: M::default(), settings: Arc::clone(settings) })
+impl<M: Model> Clone for Configured<M> {
+    fn clone(&self) -> Self {
+        Configured { model: self.model.clone(), settings: Arc::clone(&self.settings) }
+    }
 }
 
-impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
+pub(crate) fn configured<M: Model>(settings: &Arc<M::Settings>) -> Configured<M> {
+    Configured { model: M::default(), settings: Arc::clone(settings) }
+}
+
+impl<M: Model> AnyModel for Configured<M> {
     fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome {
         if let Some(probe) = cx.probe() {
             let new = Incoming::<M> {
@@ -152,21 +155,11 @@ impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
     fn is_empty(&self) -> bool {
         self.model.is_empty()
     }
-    fn clear_cache(&mut self) {
-        self.model.clear_cache();
-    }
     fn defers_expiry(&self) -> bool {
         self.model.defers_expiry()
     }
-    fn prefetch(&self, inputs: KeyPart) {
-        self.model.prefetch(inputs);
-    }
     fn clear(&mut self) {
         self.model = M::default();
-    }
-    fn adopt(&mut self, old: &dyn Any) {
-        let old: &Self = old.downcast_ref().expect("equal operators have the same model");
-        self.model.clone_from(&old.model);
     }
     fn order(&self) -> OutputOrder {
         M::ORDER

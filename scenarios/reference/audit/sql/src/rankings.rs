@@ -88,6 +88,7 @@ fn state_entry(top: &TopN, row: &[Value]) -> Row {
 }
 
 /// Returns a hash of the [`identity`] of a row.
+#[inline]
 fn identity_hash(top: &TopN, row: &[Value]) -> u64 {
     let Some(key) = upsert_key(top) else { return fingerprint(row) };
     key.iter().fold(0, |hash: u64, at| hash.rotate_left(21) ^ fingerprint(&row[*at..=*at]))
@@ -404,6 +405,18 @@ impl Model for Ranking {
             }
         }
         Ok(())
+    }
+
+    fn ignores(&self, top: &TopN, kind: RowKind, row: &[Value]) -> bool {
+        if top.window_end.is_some() || top.ttl.is_some() {
+            return false;
+        }
+        if !kind.adds() {
+            return !matches!(top.strategy, RankStrategy::Retract);
+        }
+        self.is_out_of_reach(top, row)
+            && (matches!(top.strategy, RankStrategy::AppendOnly)
+                || scanned_key(top).is_some_and(|key| self.scan(top, key, row).is_none()))
     }
 
     fn on_time(&mut self, top: &TopN, cx: &mut Expectation<'_>) -> Outcome {

@@ -16,11 +16,11 @@ use crate::model::{AnyModel, Expectation};
 
 /// The model of a key, with its deadline and its mini-batch.
 #[derive(Clone, Debug)]
-pub(crate) struct RetainedKey {
-    pub(crate) model: Box<dyn AnyModel>,
+pub(crate) struct RetainedKey<M: ?Sized = dyn AnyModel> {
     /// The reading of the clock at which the model expires.
     deadline: Option<i64>,
-    batch: Option<Batch>,
+    batch: Option<Box<Batch>>,
+    pub(crate) model: M,
 }
 
 #[derive(Clone, Debug)]
@@ -69,18 +69,26 @@ pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
     HARD_INPUTS.to_vec()
 }
 
-impl RetainedKey {
-    pub(crate) fn new(model: Box<dyn AnyModel>) -> Self {
+impl<M: AnyModel> RetainedKey<M> {
+    pub(crate) fn new(model: M) -> Self {
         RetainedKey { model, deadline: None, batch: None }
     }
 
-    /// Copies the inputs of a key of an equal operator.
-    pub(crate) fn adopt(&mut self, old: &RetainedKey) {
-        self.model.adopt(&*old.model);
-        self.deadline = old.deadline;
-        self.batch.clone_from(&old.batch);
+    pub(crate) fn status(&self, operator: &OperatorDefinition) -> KeyStatus {
+        let mut status = self.model.status();
+        if let Some(batch) = &self.batch {
+            (status.due, status.is_empty) = (Some(Due::Clock(batch.end)), false);
+        }
+        // The deadline of a key outlives its rows.
+        if operator.ttl.is_some() {
+            status.is_empty &= self.deadline.is_none();
+            (status.releases_state, status.max_state_items) = (false, None);
+        }
+        status
     }
+}
 
+impl RetainedKey {
     pub(crate) fn on_change(
         &mut self,
         operator: &OperatorDefinition,
@@ -98,7 +106,7 @@ impl RetainedKey {
         };
         let (now, latency) = (cx.clock_millis(), latency.as_millis().max(1));
         let end = now - now % latency + latency;
-        let batch = self.batch.get_or_insert(Batch { end, changes: Vec::new() });
+        let batch = self.batch.get_or_insert_with(|| Box::new(Batch { end, changes: Vec::new() }));
         batch.changes.push(BatchedChange { side: input.side, change: input.into() });
         if batch.changes.len() as u64 >= size { self.on_time(operator, cx) } else { Ok(()) }
     }
@@ -128,19 +136,6 @@ impl RetainedKey {
         }
         keep_net_effect(limits.result, cx);
         Ok(())
-    }
-
-    pub(crate) fn status(&self, operator: &OperatorDefinition) -> KeyStatus {
-        let mut status = self.model.status();
-        if let Some(batch) = &self.batch {
-            (status.due, status.is_empty) = (Some(Due::Clock(batch.end)), false);
-        }
-        // The deadline of a key outlives its rows.
-        if operator.ttl.is_some() {
-            status.is_empty &= self.deadline.is_none();
-            (status.releases_state, status.max_state_items) = (false, None);
-        }
-        status
     }
 
     #[inline(always)]

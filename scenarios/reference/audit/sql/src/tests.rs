@@ -11,12 +11,13 @@ use stormglass_api::topology::stream::Fields;
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
 use stormglass_audit::hard_input::HardInputProbe;
-use stormglass_audit::specification::{Cause, Specification, Step};
+use stormglass_audit::specification::{Cause, Step};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::{STRING, SqlType};
 use stormglass_sql_operators::bolt::{InputChange, PassThrough};
 use stormglass_sql_operators::definition::{BoltDefinition, OperatorDefinition, SqlOperator};
+use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::stateless::Step as ChainStep;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -24,10 +25,12 @@ use stormglass_sql_operators::window::slices::SliceAggregate;
 use stormglass_sql_operators::window::slicing::{Bound, Slicing};
 
 use crate::aggregates::{Calls, Group};
-use crate::bolt::BoltSpecification;
+use crate::bolt::specification;
 use crate::chain::ChainReplay;
 use crate::changes::{compare, project};
-use crate::model::{Comparison, Expectation, configured};
+use crate::model::{AnyModel, Comparison, Expectation, Model, configured};
+use crate::rankings::Ranking;
+use crate::selection::Selection;
 use crate::windows::Overlapping;
 use crate::windows::hopping::{ShortHop, is_short};
 
@@ -134,8 +137,11 @@ proptest! {
     ) {
         // A model that expects retractions keeps each row.
         let [by_row, by_slice] = [true, false].map(|retracts| hop(slices, &calls, retracts));
-        let mut models = Vec::from([&by_row, &by_slice].map(configured::<Overlapping>));
-        models.extend(is_short(&by_slice).then(|| configured::<ShortHop>(&by_slice)));
+        let [rows, slices] = [&by_row, &by_slice].map(configured::<Overlapping>);
+        let mut models: Vec<Box<dyn AnyModel>> = vec![Box::new(rows), Box::new(slices)];
+        if is_short(&by_slice) {
+            models.push(Box::new(configured::<ShortHop>(&by_slice)));
+        }
         let (effects, mut watermark) = (Effects::default(), 0);
         for (mut row, distance) in events.into_iter().chain([(None, 10_000)]) {
             match &mut row {
@@ -191,7 +197,7 @@ proptest! {
             is_right &= *passed == input && emitted == projected(&input);
         }
         let kind = SqlOperator::PassThrough(Arc::new(PassThrough));
-        let mut specification = BoltSpecification::new(&BoltDefinition {
+        let mut specification = specification(&BoltDefinition {
             operator: OperatorDefinition { kind, ttl: None, batch: None, saves_watermark: false },
             sides: [0].into(),
             types: TYPES.into(),
@@ -239,6 +245,81 @@ proptest! {
         }
         emitted.iter().for_each(|tuple| effects.push_emitted("default", tuple));
         prop_assert_eq!(replay(&steps[..1], &effects), (emitted == expected, expected));
+    }
+
+    #[test]
+    fn a_selection_accepts_only_the_results_of_its_steps(
+        steps in vec((0..3, prop::array::uniform3(0..4_usize)), 0..4),
+        is_formatted in any::<bool>(),
+        changes in vec((0..4_i64, rows()), 0..3),
+        (damage, at) in (0..5, 0..5_usize),
+    ) {
+        let leaf = |at| if at < 3 { column(at) } else { Expression::literal(7_i64, TYPES[0]) };
+        let mut steps = Vec::from_iter(steps.into_iter().map(|(kind, leaves)| match kind {
+            0 => ChainStep::Project(leaves.map(leaf).into()),
+            1 => ChainStep::Extend(leaves.map(leaf).into()),
+            _ => ChainStep::DropUpdateBefore,
+        }));
+        steps.extend(is_formatted.then(|| ChainStep::Format(vec![("a".into(), STRING); 2], None)));
+        let mut effects = Effects::default();
+        changes.iter().for_each(|(kind, row)| effects.push_intermediate(Value::Int(*kind), row));
+        let mut chain = ChainReplay::new(&steps, &effects, 0, None);
+        chain.advance_to(usize::MAX).unwrap();
+        let (expected, mut emitted) = (chain.outputs(), chain.outputs());
+        match (damage, emitted.last_mut()) {
+            (0, Some(last)) if at < last.len() => last[at] = Value::Int(99),
+            (1, Some(last)) => last.resize(at, Value::Null),
+            (2, _) => emitted.truncate(at),
+            (3, _) => emitted.extend_from_within(..),
+            _ => {}
+        }
+        emitted.iter().for_each(|tuple| effects.push_emitted("default", tuple));
+        prop_assert_eq!(Selection::new(3, &steps).unwrap().agrees(&effects), emitted == expected);
+    }
+
+    #[test]
+    fn a_ranking_ignores_only_changes_without_consequences(
+        strategy in prop::sample::select(vec![
+            RankStrategy::AppendOnly,
+            RankStrategy::Retract,
+            RankStrategy::UpdateFast(vec![0]),
+            RankStrategy::UpdateStoreAll(vec![0]),
+        ]),
+        (to, newest_first) in (1..4_i64, any::<bool>()),
+        changes in vec((0..4_usize, prop::array::uniform2(0..5_i64)), 0..20),
+    ) {
+        let top = TopN {
+            order: vec![Order { column: 1, ty: TYPES[0], descending: false, nulls_first: true }],
+            newest_first,
+            width: 2,
+            from: 1,
+            to,
+            needs_row_number: false,
+            strategy,
+            window_end: None,
+            zone: None,
+            ttl: None,
+        };
+        let (mut model, effects) = (Ranking::default(), Effects::default());
+        for (kind, row) in changes {
+            let (change, row) = (RowKind::ALL[kind], &row.map(Value::Int)[..]);
+            let before = model.ignores(&top, change, row).then(|| format!("{model:?}"));
+            let mut cx = Expectation {
+                comparison: Comparison::Deferred,
+                step: &step_with(&effects),
+                watermark: 0,
+                clock: 0,
+                changes: Vec::new(),
+                late: Vec::new(),
+                rules: &mut Vec::new(),
+                chain: ChainReplay::new(&[], &effects, 0, None),
+            };
+            model.on_change(&top, InputChange { side: 0, change, row }, &mut cx).unwrap();
+            if let Some(before) = before {
+                prop_assert!(cx.is_empty() && cx.rules.is_empty());
+                prop_assert_eq!(before, format!("{model:?}"));
+            }
+        }
     }
 
     #[test]

@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
-use stormglass_api::operators::audit::{AuditedKey, Call, Effects, PREFETCHED_KEYS, SavedKey};
+use stormglass_api::operators::audit::{
+    AuditedKey, Call, Effects, KeyFacts, PREFETCHED_KEYS, SavedKey, SilentCalls,
+};
 use stormglass_api::time::TimeDomain;
 use stormglass_api::value::{Value, compare_keys, fingerprint, prefetch_object, rows_equal};
 
@@ -26,10 +28,8 @@ struct LiveKey {
     specification: Option<Box<dyn Specification>>,
     /// The version that was last saved.
     version: Option<VersionId>,
-    /// Whether the operator has state for the key.
-    has_state: bool,
-    has_timers: bool,
-    state_items: usize,
+    /// The operator's state.
+    state: KeyFacts,
     /// The key's entry in [`TaskAudit::due`].
     due: Option<Due>,
     /// The index of its effects in the current round.
@@ -140,9 +140,7 @@ impl TaskAudit {
         let slot = self.find(&call.key).unwrap_or_else(|| self.insert(call, initial, versions));
         let live = &mut self.keys[slot];
         self.last_admitted = Some(slot);
-        live.has_state = call.has_state;
-        live.has_timers = call.has_timers;
-        live.state_items = call.state_items;
+        live.state = call.state;
         slot
     }
 
@@ -158,9 +156,7 @@ impl TaskAudit {
             key,
             specification,
             version: None,
-            has_state: true,
-            has_timers: false,
-            state_items: 0,
+            state: call.state,
             due: None,
             fired: None,
         };
@@ -186,6 +182,17 @@ impl TaskAudit {
     /// Whether the inputs of a key so far are known.
     pub(super) fn is_known(&self, slot: Slot) -> bool {
         self.keys[slot].specification.is_some()
+    }
+
+    /// Skips the slots of announced calls that need no search.
+    pub(super) fn skip_upcoming(&mut self, calls: usize) {
+        self.upcoming.truncate(self.upcoming.len().saturating_sub(calls));
+    }
+
+    /// See [`Specification::count_ignored`].
+    pub(super) fn count_ignored(&self, slot: Slot, calls: &SilentCalls, from: usize) -> usize {
+        let specification = self.keys[slot].specification.as_deref();
+        specification.map_or(0, |key| key.count_ignored(calls.tuples_from(from)))
     }
 
     /// Keeps the effects of a timer until the end of its round.
@@ -254,8 +261,8 @@ impl TaskAudit {
                 }
                 None => KeyStatus::EMPTY,
             };
-        if max_state_items.is_some_and(|max| live.state_items > max)
-            || is_empty && releases_state && live.has_state && !live.has_timers
+        if max_state_items.is_some_and(|max| live.state.items > max)
+            || is_empty && releases_state && live.state.has_state && !live.state.has_timers
         {
             return Err(Mismatch::LeftoverState);
         }
@@ -265,7 +272,7 @@ impl TaskAudit {
             let [by_watermark, _] = &self.due;
             self.first_due_watermark = by_watermark.first().map(|(time, _)| *time);
         }
-        if !live.has_state {
+        if !live.state.has_state {
             self.replaced.extend(live.version.take());
             // The empty key of a bolt without state is kept, because the next tuple has it, too.
             if is_empty && !step.key.is_empty() {

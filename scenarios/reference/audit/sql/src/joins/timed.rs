@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{END, LateKind};
-use stormglass_api::value::{Value, prefetch_values};
+use stormglass_api::value::{Value, prefetch, prefetch_values};
 use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::{Due, KeyPart, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
@@ -247,8 +247,14 @@ impl Model for Interval {
         join.times.map(|_| items(0) + items(1))
     }
 
-    fn prefetch(&self, _: KeyPart) {
+    fn prefetch(&self, inputs: KeyPart) {
         self.rows.iter().filter(|rows| !rows.is_empty()).for_each(|rows| prefetch_values(rows));
+        if inputs == KeyPart::AllInputs {
+            // A clone and a clean-up change the reference count, which precedes the values.
+            for old in self.rows.iter().flat_map(|rows| rows.iter().take(4)) {
+                prefetch(old.row.as_ptr().wrapping_byte_sub(16));
+            }
+        }
     }
 }
 

@@ -298,3 +298,20 @@ fn only_inputs_behind_a_lost_watermark_count_as_late() {
     }
     assert!(harness.late().is_empty());
 }
+
+#[test]
+fn a_row_that_silently_misses_the_top_is_found() {
+    fn reversed(definition: &dyn Any) -> Option<Box<dyn Specification>> {
+        let mut bolt = definition.downcast_ref::<BoltDefinition>()?.clone();
+        let SqlOperator::TopN(top) = &mut bolt.operator.kind else { return None };
+        std::sync::Arc::make_mut(top).order[0].descending = true;
+        specification(&bolt)
+    }
+    let mut harness = TopologyHarness::new(&plan("SELECT id FROM t ORDER BY id LIMIT 2"));
+    let auditor = SharedAuditor::attach(&mut harness, reversed);
+    for id in 1..=3 {
+        assert!(auditor.get().violation().is_none());
+        harness.record("t", &format!(r#"{{"id":{id},"ms":0}}"#)).unwrap();
+    }
+    assert!(auditor.get().violation().unwrap().to_string().starts_with("did not emit"));
+}
