@@ -312,7 +312,7 @@ impl Checkers {
     }
 
     /// Fast path for [`Observation::Accepted`], which follows each request to a fenced resource.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn on_accepted(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.on_frequent(Frequent::Accepted, at, node, batch);
     }
@@ -332,7 +332,7 @@ impl Checkers {
 
     /// Fast path for [`Observation::Stepped`], which each task reports several times per
     /// checkpoint.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn on_checkpoint_step(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.on_frequent(Frequent::Stepped, at, node, batch);
     }

@@ -303,6 +303,7 @@ impl RunObserver {
     }
 
     /// Queues the checkpoint events after which the driver inspects the disks.
+    #[inline(always)]
     fn queue_storage_event(&mut self, observation: &Observation) {
         match *observation {
             Observation::CheckpointCompleted { checkpoint, .. } => {
@@ -435,7 +436,6 @@ fn trigger_condition(
 }
 
 impl Watcher<Node> for RunObserver {
-    #[inline]
     fn on_observation(&mut self, at: Stamp, observation: &Observation) -> Watch {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_observation(at, observation);
@@ -496,9 +496,10 @@ impl Watcher<Node> for RunObserver {
                 }
                 return self.count_and_fire(at, observation, self.awaits_phase);
             }
-            Observation::Cut { .. }
-            | Observation::Position { .. }
-            | Observation::CheckpointAcked { .. } => return self.on_task_snapshot(at, observation),
+            // In separate arms, the compiler removes the matches of the inlined consumers.
+            Observation::Cut { .. } => return self.on_task_snapshot(at, observation),
+            Observation::Position { .. } => return self.on_task_snapshot(at, observation),
+            Observation::CheckpointAcked { .. } => return self.on_task_snapshot(at, observation),
             _ => return self.on_infrequent(at, observation),
         };
         match due || self.count == self.next_total {
@@ -699,12 +700,12 @@ impl RunObserver {
     }
 
     /// Handles a task's snapshot, source position or checkpoint acknowledgement.
-    #[inline(never)]
+    #[inline(always)]
     fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
         if let Observation::Cut { task, .. } = observation {
             self.activity.on_snapshot(*task);
         }
-        if let Some(rows) = &mut self.rows {
+        if let (Some(rows), Observation::Position { .. }) = (&mut self.rows, observation) {
             rows.on_observation(at.time, observation);
         }
         self.add_to_trace(at, std::slice::from_ref(observation));
@@ -715,7 +716,7 @@ impl RunObserver {
         self.track_checkpoint(at, observation)
     }
 
-    #[inline(never)]
+    #[inline(always)]
     fn track_checkpoint(&mut self, at: Stamp, observation: &Observation) -> Watch {
         self.protocols.checkpoints.on_observation(at.time, observation);
         self.queue_storage_event(observation);
@@ -765,7 +766,7 @@ impl RunObserver {
 
     /// Counts an observation, fires the triggers that wait for it, and decides whether the run
     /// pauses.
-    #[inline]
+    #[inline(always)]
     fn count_and_fire(
         &mut self,
         at: Stamp,

@@ -98,6 +98,7 @@ impl CheckpointTracker {
         self.recording.as_ref().map_or(&[], |recording| &recording.checkpoints)
     }
 
+    #[inline(always)]
     pub(crate) fn on_observation(&mut self, now: Instant, observation: &Observation) {
         if let Some(recording) = &mut self.recording {
             recording.on_observation(now, observation);

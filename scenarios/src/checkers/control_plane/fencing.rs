@@ -92,6 +92,7 @@ impl Checker for FencingChecker {
         }
     }
 
+    #[inline(always)]
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Granted { generation, .. } => self.on_granted(generation, event),

@@ -122,6 +122,7 @@ impl Checker for StallChecker {
         }
     }
 
+    #[inline(always)]
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         self.leader.on_observation(event);
         match event.observation {

@@ -52,7 +52,7 @@ macro_rules! events {
 
         impl EventKind {
             /// Returns the kind of an observation, or `None` if it cannot trigger a fault.
-            #[inline]
+            #[inline(always)]
             pub const fn of(observation: &Observation) -> Option<EventKind> {
                 match observation {
                     $(events!(@ $what $(=> $inner)? { $($one: $value,)? .. }) => {
