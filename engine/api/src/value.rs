@@ -149,6 +149,17 @@ impl Value {
         core::mem::forget(core::mem::replace(self, ManuallyDrop::into_inner(value)));
     }
 
+    /// As [`Value::set`], for a string, which is built in its place.
+    #[inline]
+    pub fn set_text(&mut self, text: &str) {
+        match text.len() {
+            ..=MAX_INLINE_TEXT if !self.owns_memory() => {
+                core::mem::forget(core::mem::replace(self, Value::Str(SmolStr::new_inline(text))));
+            }
+            _ => *self = text.into(),
+        }
+    }
+
     #[inline(never)]
     fn release(&mut self) {
         *self = Value::Null;

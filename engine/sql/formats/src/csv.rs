@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::iter::repeat_n;
 
-use stormglass_api::component::Outcome;
+use stormglass_api::component::{Outcome, Record};
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_new, push_text};
@@ -15,6 +15,9 @@ use crate::{DecodedRows, FormatColumn, RowFormat, error, scanner, text, utf8};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
 const MAX_UNQUOTED: usize = 24;
+
+/// The text of a record, and the start of its next field.
+type FieldCursor<'a> = (&'a str, usize);
 
 /// One row per record, with one field per column. The default is Flink's `csv` format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +132,85 @@ impl CsvFormat {
         let end = scanner::plain_end(text, start + 1, b'"');
         let is_quoted = [text.get(start), text.get(end)] == [Some(&b'"'); 2];
         (is_quoted && self.ends_field(text, end + 1)).then_some(end)
+    }
+
+    fn can_scan(&self) -> bool {
+        let has_options =
+            !self.is_standard() || self.allows_comments || self.null_literal.is_some();
+        !has_options && matches!(self.delimiter, b',' | b';' | b'|' | b'\t')
+    }
+
+    /// Returns the position after a field, and whether it is between quotes.
+    #[inline(always)]
+    fn field_end(&self, text: &[u8], start: usize) -> Option<(usize, bool)> {
+        match scanner::plain_end(text, start, self.delimiter) {
+            end if self.ends_field(text, end) => Some((end, false)),
+            _ => Some((self.closing_quote(text, start)? + 1, true)),
+        }
+    }
+
+    /// Reads a field into `value`, which is null. Returns the start of the next field.
+    #[inline(never)]
+    fn scan_field(
+        &self,
+        &FormatColumn { ty, is_read, .. }: &FormatColumn,
+        text: &str,
+        start: usize,
+        value: &mut Value,
+    ) -> Option<usize> {
+        let bytes = text.as_bytes();
+        let scanned = match ty {
+            _ if !is_read || ty.is_text() => None,
+            SqlType::Timestamp(_) => scanner::timestamp(bytes, start, b' '),
+            _ => scanner::number(bytes, start, ty),
+        };
+        if let Some((number, end)) = scanned
+            && self.ends_field(bytes, end)
+        {
+            value.set(Value::Int(number));
+            return Some(end + 1);
+        }
+        let (end, is_quoted) = self.field_end(bytes, start)?;
+        let quotes = usize::from(is_quoted);
+        match (start < end).then(|| &text[start + quotes..end - quotes]) {
+            _ if !is_read => {}
+            Some(field) if ty.is_text() => value.set_text(field),
+            field => value.set(self.parse_field(field, ty)?),
+        }
+        Some(end + 1)
+    }
+
+    /// Reads the next field of each record into every `width`-th value. `scan_usual` is a shortcut
+    /// that returns a number and its end.
+    #[inline(never)]
+    fn scan_column(
+        &self,
+        column: &FormatColumn,
+        cursors: &mut [FieldCursor<'_>],
+        values: &mut [Value],
+        width: usize,
+        mut scan_usual: impl FnMut(&[u8], usize) -> Option<(i64, usize)>,
+    ) -> Option<()> {
+        let mut at = 0;
+        for (text, start) in cursors {
+            *start = match scan_usual(text.as_bytes(), *start) {
+                Some((number, end)) if self.ends_field(text.as_bytes(), end) => {
+                    values[at].set(Value::Int(number));
+                    end + 1
+                }
+                _ => self.scan_field(column, text, *start, &mut values[at])?,
+            };
+            at += width;
+        }
+        Some(())
+    }
+
+    #[inline(never)]
+    fn skip_column(&self, cursors: &mut [FieldCursor<'_>]) -> Option<()> {
+        for (text, start) in cursors {
+            *start = self.field_end(text.as_bytes(), *start)?.0 + 1;
+        }
+        Some(())
     }
 
     fn is_comment(&self, line: &[u8]) -> bool {
@@ -281,40 +363,43 @@ impl RowFormat for CsvFormat {
     }
 
     fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {
-        let has_options =
-            !self.is_standard() || self.allows_comments || self.null_literal.is_some();
-        if has_options || !matches!(self.delimiter, b',' | b';' | b'|' | b'\t') {
-            return None;
-        }
-        let (bytes, mut start) = (text.as_bytes(), 0);
-        for &FormatColumn { ty, is_read, .. } in columns {
-            let scanned = match ty {
-                _ if !is_read => None,
-                SqlType::Timestamp(_) => scanner::timestamp(bytes, start, b' '),
-                _ => scanner::number(bytes, start, ty),
-            };
-            if let Some((number, end)) = scanned
-                && self.ends_field(bytes, end)
-            {
-                push_new(values, || Value::Int(number));
-                start = end + 1;
-                continue;
-            }
-            let mut end = scanner::plain_end(bytes, start, self.delimiter);
-            let is_quoted = !self.ends_field(bytes, end);
-            if is_quoted {
-                (start, end) = (start + 1, self.closing_quote(bytes, start)?);
-            }
-            let field = (is_quoted || start < end).then_some(start..end);
-            match field {
-                _ if !is_read => push_new(values, || Value::Null),
-                Some(field) if ty.is_text() => push_text(values, &text[field]),
-                _ => values.push(self.parse_field(field.map(|field| &text[field]), ty)?),
-            }
-            start = end + 1 + usize::from(is_quoted);
+        let mut start = self.can_scan().then_some(0)?;
+        for column in columns {
+            push_new(values, || Value::Null);
+            start = self.scan_field(column, text, start, values.last_mut()?)?;
         }
         // The last field must end the text.
         (start == text.len() + 1).then_some(())
+    }
+
+    /// Reads column by column: a type is examined once, and no field waits for the one before it.
+    fn scan_all(
+        &self,
+        columns: &[FormatColumn],
+        records: &[Record],
+        width: usize,
+        tuples: &mut Vec<Value>,
+    ) -> Option<()> {
+        let first = self.can_scan().then_some(tuples.len())?;
+        let cursors = &mut Vec::from_iter(records.iter().map(|record| (record.text.as_str(), 0)));
+        tuples.resize_with(first + records.len() * width, || Value::Null);
+        for (at, column) in (first + 1..).zip(columns) {
+            let values = tuples.get_mut(at..)?;
+            match (column.ty, scanner::max_integer(column.ty)) {
+                _ if !column.is_read => self.skip_column(cursors),
+                (_, Some(max)) => self.scan_column(column, cursors, values, width, |text, start| {
+                    scanner::digits(text, start).filter(|(number, _)| *number <= max)
+                }),
+                (SqlType::Timestamp(_), _) => {
+                    let mut times = scanner::TimestampScanner::default();
+                    let scan = |text: &[u8], start| times.scan(text, start);
+                    self.scan_column(column, cursors, values, width, scan)
+                }
+                _ => self.scan_column(column, cursors, values, width, |_, _| None),
+            }?;
+        }
+        // A tombstone and a binary value have no text.
+        cursors.iter().all(|(text, start)| !text.is_empty() && *start == text.len() + 1).then_some(())
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {

@@ -21,7 +21,7 @@
 use std::fmt::Debug;
 
 use stormglass_api::component::csv::RecordLayout;
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::{ComponentError, Outcome, Record};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
@@ -89,6 +89,18 @@ pub trait RowFormat: Debug + Send + Sync {
     /// A shortcut for records in the usual form: appends the values of the one insert that
     /// [`RowFormat::decode`] would return. With `None`, the caller drops them and calls `decode`.
     fn scan(&self, _columns: &[FormatColumn], _text: &str, _values: &mut Vec<Value>) -> Option<()> {
+        None
+    }
+
+    /// As [`RowFormat::scan`], for several records. Appends a tuple of `width` values for each: a
+    /// null, the values of the columns, and further nulls.
+    fn scan_all(
+        &self,
+        _columns: &[FormatColumn],
+        _records: &[Record],
+        _width: usize,
+        _tuples: &mut Vec<Value>,
+    ) -> Option<()> {
         None
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn plain_end(text: &[u8], mut start: usize, delimiter: u8) -> usize {
 
 /// Reads 1 to [`MAX_DIGITS`] digits. Returns their value and end.
 #[inline(always)]
-fn digits(text: &[u8], start: usize) -> Option<(i64, usize)> {
+pub(crate) fn digits(text: &[u8], start: usize) -> Option<(i64, usize)> {
     let word = word_at(text, start) ^ repeated(b'0');
     let length = first(below(word, 10) ^ repeated(0x80));
     // Pads with leading zeros, and joins neighbours to numbers of two, four and eight digits.
@@ -48,19 +48,24 @@ fn digits(text: &[u8], start: usize) -> Option<(i64, usize)> {
 #[inline(always)]
 pub(crate) fn number(text: &[u8], start: usize, ty: SqlType) -> Option<(i64, usize)> {
     let (sign, start) = if text.get(start) == Some(&b'-') { (-1, start + 1) } else { (1, start) };
-    let max = match ty {
-        SqlType::TinyInt => i8::MAX.into(),
-        SqlType::SmallInt => i16::MAX.into(),
-        SqlType::Int => i32::MAX.into(),
-        SqlType::BigInt => i64::MAX,
-        SqlType::Decimal(precision, scale) => {
-            let found = decimal(text, start, precision.into(), scale.into());
-            return found.map(|(units, end)| (sign * units, end));
-        }
-        _ => return None,
-    };
+    if let SqlType::Decimal(precision, scale) = ty {
+        let found = decimal(text, start, precision.into(), scale.into());
+        return found.map(|(units, end)| (sign * units, end));
+    }
+    let max = max_integer(ty)?;
     let (number, end) = digits(text, start)?;
     (number <= max).then_some((sign * number, end))
+}
+
+#[inline(always)]
+pub(crate) fn max_integer(ty: SqlType) -> Option<i64> {
+    match ty {
+        SqlType::TinyInt => Some(i8::MAX.into()),
+        SqlType::SmallInt => Some(i16::MAX.into()),
+        SqlType::Int => Some(i32::MAX.into()),
+        SqlType::BigInt => Some(i64::MAX),
+        _ => None,
+    }
 }
 
 fn decimal(text: &[u8], start: usize, precision: usize, scale: usize) -> Option<(i64, usize)> {
@@ -81,4 +86,33 @@ fn decimal(text: &[u8], start: usize, precision: usize, scale: usize) -> Option<
 pub(crate) fn timestamp(text: &[u8], start: usize, separator: u8) -> Option<(i64, usize)> {
     let (time, length) = datetime::scan_timestamp(text.get(start..)?, separator)?;
     Some((time, start + length))
+}
+
+/// Reads the timestamps of a column, in which neighbours mostly share their minute.
+#[derive(Default)]
+pub(crate) struct TimestampScanner {
+    /// Text and start of the last minute.
+    minute: Option<([u8; 16], i64)>,
+}
+
+impl TimestampScanner {
+    /// As [`timestamp`], with a space between date and time.
+    #[inline(always)]
+    pub(crate) fn scan(&mut self, text: &[u8], start: usize) -> Option<(i64, usize)> {
+        const LOWEST: u64 = u64::from_le_bytes(*b"0:00.000");
+        const ROOM: u64 = repeated(0x7f) - (u64::from_le_bytes(*b"9:59.999") ^ LOWEST);
+        let field = text.get(start..)?;
+        if let (Some((known, minute)), Some(head)) = (&self.minute, field.first_chunk::<23>())
+            && head.first_chunk() == Some(known)
+            && let digits = u64::from_le_bytes(*head.last_chunk()?) ^ LOWEST
+            && (digits.wrapping_add(ROOM) | digits) & repeated(0x80) == 0
+        {
+            let pairs = digits.wrapping_mul(10).wrapping_add(digits >> 8).to_le_bytes();
+            let hundredths = i64::from(pairs[2]) * 100 + i64::from(pairs[5]);
+            return Some((minute + hundredths * 10 + (digits >> 56) as i64, start + 23));
+        }
+        let (time, end) = timestamp(text, start, b' ')?;
+        self.minute = Some((*field.first_chunk()?, time - time.rem_euclid(60_000)));
+        Some((time, end))
+    }
 }

@@ -1,6 +1,8 @@
 //! The expected values were recorded from Flink 2.3.0.
 
 use proptest::proptest;
+use stormglass_api::component::Record;
+use stormglass_sim::time::Instant;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
@@ -272,6 +274,33 @@ fn compare_scans(a: &str, b: &str, flags: u8) -> [usize; 2] {
 }
 
 proptest! {
+    #[test]
+    fn columns_are_scanned_like_single_records(
+        first in r"7,a,(1969|2026)-01-31 23:59:58(\.123)?",
+        start in r#"(-?[0-9]{0,3}|"5"),(ä{0,13}|"a,b"|a")"#,
+        end in r"(:[0-6][0-9:](\.[0-9]{3}|\.[0-9x]{2,4})?)",
+        is_export: bool,
+        is_read: bool,
+    ) {
+        let format = CsvFormat { is_export, ..CsvFormat::default() };
+        let columns = [
+            FormatColumn::new("a", SqlType::TinyInt),
+            FormatColumn { is_read, ..FormatColumn::new("b", SqlType::STRING) },
+            FormatColumn::new("c", SqlType::Timestamp(3)),
+        ];
+        for rest in [format!("{}{end}", &first[3..20]), format!("{},", &first[3..]), "".into()] {
+            let texts = [first.clone(), format!("{start}{rest}")];
+            let records = texts.map(|text| Record::new(Instant::ZERO, text));
+            let (mut found, mut expected) = (Vec::new(), Vec::new());
+            let single = records.iter().try_for_each(|record| {
+                expected.push(Value::Null);
+                format.scan(&columns, &record.text, &mut expected)
+            });
+            let all = format.scan_all(&columns, &records, 4, &mut found);
+            assert_eq!(all.map(|()| found), single.map(|()| expected));
+        }
+    }
+
     #[test]
     fn plain_fields_have_their_general_values(
         field in r" ?([-+]?[0-9]{0,20}|2026-0[0-2]-[0-3]0 [0-2]4:00:00(\.[0-9]{2,4})?)[ .]?",

@@ -275,6 +275,11 @@ impl Expression {
     pub fn is_deterministic(&self) -> bool {
         !self.any_part(&|part| matches!(part.node, Node::Call(Operation::Read(_), _)))
     }
+    /// Whether the expression needs no clock, no random number and no function of the user.
+    pub fn is_pure(&self) -> bool {
+        self.is_deterministic()
+            && !self.any_part(&|part| matches!(part.node, Node::Call(Operation::StandIn(_), _)))
+    }
     /// Whether the outermost call converts between an instant and a local time. Until
     /// `resolve` has inserted the zone of the session, it does so in UTC.
     pub fn needs_zone(&self) -> bool {

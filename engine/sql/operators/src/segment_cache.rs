@@ -8,37 +8,29 @@ use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, prefetch, push_new};
+use stormglass_api::value::{Value, push_new};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
 use crate::bolt::encode_kind;
+use crate::stateless::chain::columns::{PASS_ROWS, TupleBlock};
 
 /// Number of cached segments. An oracle that is further behind the tasks parses again.
 const CAPACITY: usize = 64;
 
 /// The changes in the records of a segment, up to the first record that does not fit the table.
+#[derive(Clone)]
 pub struct ParsedSegment {
     first: Root,
     records: Arc<Vec<Record>>,
     /// For each change its encoded kind, then its row.
-    tuples: Vec<Value>,
-    /// Number of values in a tuple.
-    width: usize,
+    tuples: Arc<TupleBlock>,
     /// Number of leading records with exactly one change, which need no index.
     regular: usize,
     /// Start of each later parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
-    has_heap_values: bool,
-}
-
-/// Skips the destructors of inline values, which have left the CPU cache by now.
-impl Drop for ParsedSegment {
-    fn drop(&mut self) {
-        if !self.has_heap_values {
-            std::mem::take(&mut self.tuples).into_iter().for_each(std::mem::forget);
-        }
-    }
+    /// The one tuple that the spout emits for each parsed record, if that is known in advance.
+    pub(crate) results: Option<Arc<TupleBlock>>,
 }
 
 impl ParsedSegment {
@@ -47,11 +39,20 @@ impl ParsedSegment {
         let mut tuples = Vec::with_capacity(records.len() * width);
         let (mut regular, mut starts, mut rows) = (0, Vec::new(), Vec::new());
         let is_plain = table.has_plain_records();
+        let mut passes = records.chunks(PASS_ROWS).zip((first.0..).step_by(PASS_ROWS));
         // The spout reports the error when it reaches that record.
-        let _: Outcome =
-            records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
+        let _: Outcome = passes.try_for_each(|(records, first)| {
+            let start = tuples.len();
+            if is_plain && starts.is_empty() && table.scan_rows(records, &mut tuples).is_some() {
+                for tuple in tuples[start..].chunks_exact_mut(width) {
+                    tuple[0].set(encode_kind(RowKind::Insert));
+                }
+                regular += records.len();
+                return Ok(());
+            }
+            tuples.truncate(start);
+            for (record, root) in records.iter().zip((first..).map(Root)) {
                 let start = tuples.len();
-                prefetch_after(&tuples, start);
                 push_new(&mut tuples, || encode_kind(RowKind::Insert));
                 if !is_plain || table.scan_row(record, &mut tuples).is_none() {
                     tuples.truncate(start);
@@ -66,10 +67,20 @@ impl ParsedSegment {
                     true => starts.extend([start, tuples.len()]),
                     false => starts.push(tuples.len()),
                 }
-                Ok(())
-            });
-        let has_heap_values = tuples.iter().any(Value::owns_memory);
-        ParsedSegment { first, records, tuples, width, regular, starts, has_heap_values }
+            }
+            Ok(())
+        });
+        let heap_columns = (1..width).filter(|at| {
+            let ty = table.columns[at - 1].ty;
+            !ty.is_integer() && !ty.is_timestamp()
+        });
+        let tuples = Arc::new(TupleBlock::new(tuples, width, heap_columns));
+        ParsedSegment { first, records, tuples, regular, starts, results: None }
+    }
+
+    /// Returns the tuples, if each parsed record has exactly one.
+    pub(crate) fn regular_tuples(&self) -> Option<&Arc<TupleBlock>> {
+        self.starts.is_empty().then_some(&self.tuples)
     }
 
     /// Whether these records are part of the segment.
@@ -81,21 +92,21 @@ impl ParsedSegment {
     /// Returns the tuples of a record, if it is one of this segment and was parsed.
     #[inline]
     pub fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
-        let at = offset.checked_sub(self.first.offset())? as usize;
-        let [start, end] = match at.checked_sub(self.regular) {
-            None => [at * self.width, (at + 1) * self.width],
-            Some(later) => *self.starts.get(later..)?.first_chunk()?,
-        };
-        prefetch_after(&self.tuples, end);
-        std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[start..end])
+        let at = self.index_of(record, offset)?;
+        let Some(later) = at.checked_sub(self.regular) else { return self.tuples.get(at) };
+        let [start, end] = *self.starts.get(later..)?.first_chunk()?;
+        Some(&self.tuples.values[start..end])
     }
-}
 
-/// Prefetches the place of a tuple that comes a few records after this position.
-#[inline(always)]
-fn prefetch_after(tuples: &[Value], position: usize) {
-    for bytes in [512, 576, 640] {
-        prefetch(tuples.as_ptr().wrapping_add(position).wrapping_byte_add(bytes));
+    #[inline(always)]
+    pub(crate) fn result_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
+        self.results.as_ref()?.get(self.index_of(record, offset)?)
+    }
+
+    #[inline(always)]
+    fn index_of(&self, record: &Record, offset: u64) -> Option<usize> {
+        let at = offset.wrapping_sub(self.first.offset()) as usize;
+        std::ptr::eq(record, self.records.get(at)?).then_some(at)
     }
 }
 
@@ -111,26 +122,28 @@ type Shared<T> = Arc<std::sync::Mutex<T>>;
 
 /// The segments of one table that were parsed last, newest first. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct RowCache(Shared<VecDeque<Arc<ParsedSegment>>>);
+pub struct RowCache(Shared<VecDeque<ParsedSegment>>);
 
 impl RowCache {
     /// Returns the parsed segment of some records. The clock and random numbers read as 0.
+    /// `prepare` completes a new segment for all of its readers.
     pub fn get(
         &self,
         table: &Table,
         partition: Partition,
         records: &RecordRange,
-    ) -> Arc<ParsedSegment> {
+        prepare: impl FnOnce(&mut ParsedSegment),
+    ) -> ParsedSegment {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = lock().iter().find(|rows| rows.contains(partition, records)) {
-            return Arc::clone(found);
+            return found.clone();
         }
         let (offset, segment) = records.segment();
-        let parsed =
-            Arc::new(ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment)));
+        let mut parsed = ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));
+        prepare(&mut parsed);
         let mut cached = lock();
         cached.truncate(CAPACITY - 1);
-        cached.push_front(Arc::clone(&parsed));
+        cached.push_front(parsed.clone());
         parsed
     }
 }

@@ -22,6 +22,7 @@ use crate::definition::SpoutDefinition;
 use crate::segment_cache::{ParsedSegment, RowCache};
 use crate::stateless::Step;
 use crate::stateless::chain::Chain;
+use crate::stateless::chain::columns::TupleBlock;
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ pub struct TableSpout {
     /// `None` if only a task can compute the rows.
     pub cache: Option<RowCache>,
     /// By partition: the segment that is being read.
-    pub parsed: Vec<Option<Arc<ParsedSegment>>>,
+    pub parsed: Vec<Option<ParsedSegment>>,
     pub fields: Arc<[String]>,
     pub rows: DecodedRows,
     /// Whether an update that changes the primary key becomes a delete and an insert.
@@ -58,34 +59,12 @@ impl TableSpout {
 
     /// Whether a planted bug drops the rows of the current record.
     fn skips_record(&self, position: Root, out: &mut dyn SpoutContext) -> bool {
-        position.offset() % 4 == 3 && self.has_steps() && out.bug(bugs::SOURCE_CHAIN_SKIPS_ROWS)
+        self.has_steps() && position.offset() % 4 == 3 && out.bug(bugs::SOURCE_CHAIN_SKIPS_ROWS)
     }
-}
 
-impl Spout for TableSpout {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
-    }
-    fn definition(&self) -> Option<&dyn Any> {
-        if self.has_steps() { Some(&*self.definition) } else { None }
-    }
-    fn record_layout(&self) -> Option<RecordLayout> {
-        let table = &self.table;
-        if table.topic_tables.len() > 1 {
-            return Some(RecordLayout::Tables(table.topic_tables.clone()));
-        }
-        let names = table.stored.iter().map(|column| column.name.clone());
-        match table.format.has_changes() {
-            // A database names the columns of its change events after these.
-            true => Some(RecordLayout::Columns(names.collect())),
-            false => table.format.record_layout(names.collect()),
-        }
-    }
-    fn record_key(&self, text: &str) -> Option<Vec<Value>> {
+    #[inline(never)]
+    fn decode_key(&self, text: &str) -> Option<Vec<Value>> {
         let (table, mut rows) = (&self.table, Vec::new());
-        if table.key.is_empty() && table.mode == ChangelogMode::Insert {
-            return None;
-        }
         let record = TableCodec(table).read_line(Instant::ZERO, text).ok()?;
         table.decode(&record, Root(0), &FixedEnvironment, &mut rows).ok()?;
         let (_, row) = rows.pop()?;
@@ -96,21 +75,21 @@ impl Spout for TableSpout {
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         })
     }
-    fn check_record(&self, record: &Record) -> Outcome {
-        self.table.check_record(record)
-    }
-    fn empty_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
-        self.table.empty_columns(records)
-    }
-    fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
-        let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };
-        self.parsed.resize(self.parsed.len().max(at + 1), None);
-        if self.parsed[at].as_ref().is_none_or(|rows| !rows.contains(partition, records)) {
-            self.parsed[at] = Some(cache.get(&self.table, partition, records));
+
+    /// Applies the steps to a whole segment. See [`Chain::apply_all`].
+    fn results(&mut self, parsed: &ParsedSegment) -> Option<Arc<TupleBlock>> {
+        let input = parsed.regular_tuples()?;
+        if !self.has_steps() {
+            return Some(Arc::clone(input));
         }
+        let results = self.steps.apply_all(input)?;
+        let mut tuples = input.values.chunks_exact(input.width);
+        tuples.all(|tuple| self.check_event_time(&tuple[1..]).is_ok()).then(|| Arc::new(results))
     }
-    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let position = out.position();
+
+    /// Emits the results of a record that are not known in advance.
+    #[inline(never)]
+    fn apply_steps(&mut self, record: &Record, position: Root, out: &mut dyn SpoutContext) -> Outcome {
         if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
             && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {
@@ -147,5 +126,77 @@ impl Spout for TableSpout {
             self.rows.clear();
         }
         self.rows.drain(..).try_for_each(|(kind, row)| self.steps.emit(kind, &row, out))
+    }
+}
+
+impl Spout for TableSpout {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    fn definition(&self) -> Option<&dyn Any> {
+        if self.has_steps() { Some(&*self.definition) } else { None }
+    }
+    fn record_layout(&self) -> Option<RecordLayout> {
+        let table = &self.table;
+        if table.topic_tables.len() > 1 {
+            return Some(RecordLayout::Tables(table.topic_tables.clone()));
+        }
+        let names = table.stored.iter().map(|column| column.name.clone());
+        match table.format.has_changes() {
+            // A database names the columns of its change events after these.
+            true => Some(RecordLayout::Columns(names.collect())),
+            false => table.format.record_layout(names.collect()),
+        }
+    }
+    fn record_key(&self, text: &str) -> Option<Vec<Value>> {
+        let has_key = !self.table.key.is_empty() || self.table.mode != ChangelogMode::Insert;
+        if has_key { self.decode_key(text) } else { None }
+    }
+    fn check_record(&self, record: &Record) -> Outcome {
+        self.table.check_record(record)
+    }
+    fn empty_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
+        self.table.empty_columns(records)
+    }
+    fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
+        let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };
+        if let Some(Some(parsed)) = self.parsed.get(at)
+            && parsed.contains(partition, records)
+        {
+            return;
+        }
+        // Each reader evaluates expressions itself, so that the oracle notices a stale memo.
+        let is_shared = self.steps.only_copies();
+        let (cache, table) = (cache.clone(), Arc::clone(&self.table));
+        let mut parsed = cache.get(&table, partition, records, |parsed| {
+            if is_shared {
+                parsed.results = self.results(parsed);
+            }
+        });
+        self.parsed.resize(self.parsed.len().max(at + 1), None);
+        // The next results can take the memory of the last.
+        self.parsed[at] = None;
+        if !is_shared {
+            parsed.results = self.results(&parsed);
+        }
+        self.parsed[at] = Some(parsed);
+    }
+    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        let position = out.position();
+        if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
+            && let Some(result) = parsed.result_of(record, position.offset())
+        {
+            if self.has_steps()
+                && let Some(effects) = out.audited()
+                && let Some(tuple) = parsed.tuples_of(record, position.offset())
+            {
+                effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
+            }
+            if !self.skips_record(position, out) {
+                out.emit(result);
+            }
+            return Ok(());
+        }
+        self.apply_steps(record, position, out)
     }
 }

@@ -80,6 +80,18 @@ impl Table {
         self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
+    /// As [`Table::scan_row`], for several records. Each row is preceded by a null.
+    pub fn scan_rows(&self, records: &[Record], tuples: &mut Vec<Value>) -> Option<()> {
+        let (start, width) = (tuples.len(), 1 + self.columns.len());
+        self.format.scan_all(&self.stored, records, width, tuples)?;
+        for (record, tuple) in records.iter().zip(tuples[start..].chunks_exact_mut(width)) {
+            let row = &mut tuple[1..];
+            self.parts.elsewhere.iter().for_each(|at| row[*at..].rotate_right(1));
+            self.complete(record, RowKind::Insert, row, &FixedEnvironment).ok()?;
+        }
+        Some(())
+    }
+
     /// The same shortcut for `decode_stored`.
     #[inline]
     pub(super) fn scan_stored(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {

@@ -51,7 +51,7 @@ impl Table {
             row[column.at] = value.unwrap_or(Value::Null);
         }
         for (at, computed) in self.computed.iter().enumerate() {
-            if let Some(computed) = computed.as_ref().filter(|computed| is_pure(computed)) {
+            if let Some(computed) = computed.as_ref().filter(|computed| computed.is_pure()) {
                 row[at] = computed.eval(&row).unwrap_or(Value::Null);
             }
         }
@@ -264,17 +264,11 @@ fn no_such_field(name: &str, unread: &BTreeSet<String>) -> String {
     format!("there is no field `{name}`{hint}")
 }
 
-/// Whether an expression needs no clock, no random number and no function of the user.
-fn is_pure(expression: &Expression) -> bool {
-    expression.is_deterministic()
-        && !expression.any_part(&|part| matches!(part.node, Node::Call(Operation::StandIn(_), _)))
-}
-
 /// Returns the mistake of a call that turns a number into a time, if another unit makes most of the
 /// times plausible.
 fn wrong_unit(call: &Expression, rows: &[Vec<Value>]) -> Option<&'static str> {
     let Node::Call(operation @ Operation::Function(_), args) = &call.node else { return None };
-    if !(call.ty.is_timestamp() && args.first()?.ty.is_number() && is_pure(call)) {
+    if !(call.ty.is_timestamp() && args.first()?.ty.is_number() && call.is_pure()) {
         return None;
     }
     let number = args[0].clone().cast(SqlType::BigInt);
