@@ -170,7 +170,7 @@ impl FromIterator<PartitionLog> for InputLog {
 impl FromIterator<Record> for PartitionLog {
     fn from_iter<I: IntoIterator<Item = Record>>(records: I) -> Self {
         let mut writer = PartitionWriter::new(None);
-        records.into_iter().for_each(|record| writer.push(record));
+        records.into_iter().for_each(|record| writer.push(&record, record.arrival));
         writer.finish()
     }
 }
@@ -199,7 +199,14 @@ impl PartitionLog {
     }
     /// Returns the records from an offset to the end of its segment; `None` past the last record.
     pub fn read_from(&self, offset: u64) -> Option<RecordRange> {
-        let (segment, at) = self.locate(offset.checked_sub(self.first)?)?;
+        let number = offset.checked_sub(self.first)?;
+        let (segment, at) = self.locate(number)?;
+        // The broker needs the next index soon, and nothing has read it since the start.
+        if at == 0
+            && let Some(next) = self.segments.get(number as usize / SEGMENT_RECORDS + 1)
+        {
+            next.prefetch_index();
+        }
         Some(segment.read_from(at, offset))
     }
     /// Returns one record. For consecutive ones, [`PartitionLog::read`] is faster.

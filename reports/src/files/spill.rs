@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, Once, PoisonError};
 
@@ -65,7 +65,7 @@ fn note_failure(error: &io::Error) {
 }
 
 impl SegmentStore for SpillFile {
-    fn put(&self, records: &[Record]) -> Option<usize> {
+    fn put(&self, parts: &[&[u8]]) -> Option<usize> {
         let Segments { file, written, unwritten, places, .. } = &mut *self.0.lock().ok()?;
         if unwritten.len() >= WRITE_BYTES {
             let blocks = &unwritten[..unwritten.len() / WRITE_BYTES * WRITE_BYTES];
@@ -75,7 +75,7 @@ impl SegmentStore for SpillFile {
             unwritten.drain(..blocks.len());
         }
         let start = *written + unwritten.len() as u64;
-        Record::encode_all(records, unwritten);
+        parts.iter().for_each(|part| unwritten.extend_from_slice(part));
         places.push(start..*written + unwritten.len() as u64);
         Some(places.len() - 1)
     }
@@ -98,7 +98,10 @@ impl SegmentStore for SpillFile {
         let Range { start, end } = places[segment];
         let [from, to] = [start, end].map(|at| at.saturating_sub(*written) as usize);
         buffer.resize((end - start) as usize - (to - from), 0);
-        let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
+        #[cfg(unix)]
+        let read = std::os::unix::fs::FileExt::read_exact_at(file, buffer, start);
+        #[cfg(not(unix))]
+        let read = file.seek(SeekFrom::Start(start)).and_then(|_| io::Read::read_exact(file, buffer));
         buffer.extend_from_slice(&unwritten[from..to]);
         let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
         let records = records.expect("the temporary copy of the input is readable");
@@ -122,7 +125,7 @@ mod tests {
             _ => Record::new(Instant(n), "a").with_header("h", b"v"),
         };
         let mut writer = PartitionWriter::new(Some(create().unwrap()));
-        (0..10_000).for_each(|n| writer.push(record(n)));
+        (0..10_000).for_each(|n| writer.push(&record(n), Instant(n)));
         let log = writer.finish();
         assert!(log.records().eq((0..10_000).map(record)));
         assert_eq!(log.record(7), Some(record(7)));

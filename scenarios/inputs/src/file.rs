@@ -190,6 +190,21 @@ impl<'a> FileRecords<'a> {
         }
     }
 
+    /// Fills an empty vector with the next records, if there are any.
+    pub(crate) fn next_batch(&mut self, batch: &mut Vec<Record>) {
+        self.parse_more();
+        *batch = std::mem::replace(&mut self.parsed, std::mem::take(batch).into()).into();
+    }
+
+    #[inline]
+    fn parse_more(&mut self) {
+        while self.parsed.is_empty()
+            && let Some(reader) = self.reader.take()
+        {
+            self.error = self.parse_chunk(reader).err();
+        }
+    }
+
     fn parse_chunk(&mut self, mut reader: ReadBytes) -> Result<(), Diagnostic> {
         let unreadable =
             |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
@@ -231,10 +246,7 @@ impl Iterator for FileRecords<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Record> {
-        while self.parsed.is_empty() {
-            let reader = self.reader.take()?;
-            self.error = self.parse_chunk(reader).err();
-        }
+        self.parse_more();
         self.parsed.pop_front()
     }
 }

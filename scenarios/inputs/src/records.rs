@@ -161,7 +161,10 @@ fn build(
         }
         let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
         let log =
-            distribute(input, readers, seed, store, None, |at, _| stamped(at, records.next()));
+            distribute_batches(input, readers, seed, store, None, &mut |at, _, batch| match table {
+                Some(_) => batch.extend(stamped(at, records.next())),
+                None => records.next_batch(batch),
+            });
         // A mistake counts also in the rows that `input.for` leaves out.
         records.by_ref().for_each(drop);
         records.error.map_or(Ok(log), Err)
@@ -292,7 +295,6 @@ type NamedPartition = Cell<Option<u16>>;
 /// when `next` returns `None` for it. A keyed record goes to the partition of the first record with
 /// that key. The record's own key takes precedence over one that a spout assigns, and so does
 /// its own time of arrival, unless that is zero.
-#[inline(never)]
 fn distribute(
     input: &InputSettings,
     readers: &[&dyn Spout],
@@ -300,6 +302,19 @@ fn distribute(
     store: Option<Arc<dyn SegmentStore>>,
     named_partition: Option<&NamedPartition>,
     mut next: impl FnMut(u64, Root) -> Option<Record>,
+) -> InputLog {
+    let refill = &mut |nanos, position, batch: &mut Vec<Record>| batch.extend(next(nanos, position));
+    distribute_batches(input, readers, seed, store, named_partition, refill)
+}
+
+/// As [`distribute`], but `refill` may append further records, which are then not moved again.
+fn distribute_batches(
+    input: &InputSettings,
+    readers: &[&dyn Spout],
+    seed: u64,
+    store: Option<Arc<dyn SegmentStore>>,
+    named_partition: Option<&NamedPartition>,
+    refill: &mut dyn FnMut(u64, Root, &mut Vec<Record>),
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
     let mut logs = Vec::from_iter((0..partitions).map(|_| PartitionWriter::new(store.clone())));
@@ -311,20 +326,24 @@ fn distribute(
     let mut generated = vec![0_u64; partitions];
     let mut partition_by_key = BTreeMap::new();
     let mut partition_by_own_key: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
+    let (mut batch, mut named) = (Vec::new(), None);
+    let mut unread = batch.iter_mut();
     while let Some(partition) = partitioner.next() {
         let nanos = arrivals.next();
-        let position = Root::new(Partition(partition as u16), generated[partition]);
-        // The record is changed in place, because each move of it would stall the processor.
-        let mut drawn = next(nanos, position);
-        let named = named_partition.and_then(Cell::take).map(usize::from);
+        if unread.len() == 0 {
+            batch.clear();
+            refill(nanos, Root::new(Partition(partition as u16), generated[partition]), &mut batch);
+            unread = batch.iter_mut();
+            named = named_partition.and_then(Cell::take).map(usize::from);
+        }
         let arrival = |record: &Record| {
             if record.arrival == Instant::ZERO { nanos } else { record.arrival.0 }
         };
-        let Some(record) = drawn.as_mut().filter(|record| arrival(record) <= until) else {
+        let Some(record) = unread.next().filter(|record| arrival(record) <= until) else {
             partitioner.end(partition);
             continue;
         };
-        record.arrival = match input.backlog {
+        let arrival = match input.backlog {
             Some(backlog) => InitialBacklog(backlog).arrival(Span::nanos(arrival(record))),
             None => Instant(arrival(record)),
         };
@@ -342,9 +361,7 @@ fn distribute(
         if let Some(poison) = &mut poison {
             poison.maybe_corrupt(&mut record.text);
         }
-        if let Some(record) = drawn {
-            logs[named.unwrap_or(destination)].push(record);
-        }
+        logs[named.unwrap_or(destination)].push(record, arrival);
     }
     let log = InputLog::from_iter(logs.into_iter().map(PartitionWriter::finish));
     let repeats = input.repeats.map(|share| irregularities::repeats(&log.partitions, share, seed));

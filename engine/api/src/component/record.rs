@@ -39,6 +39,43 @@ struct RecordExtras {
     headers: Vec<(String, Vec<u8>)>,
 }
 
+/// Encodes records without their arrival times, for [`Record::decode_all`].
+#[derive(Debug, Default)]
+pub(crate) struct RecordEncoder {
+    lengths: Vec<[u8; 4]>,
+    texts: Vec<u8>,
+    /// Index and other parts of the records that have any.
+    extras: Vec<u8>,
+}
+
+impl RecordEncoder {
+    #[inline(always)]
+    pub(crate) fn push(&mut self, record: &Record) {
+        let text = record.text.as_bytes();
+        if let Some(extras) = &record.extras {
+            self.push_extras(extras);
+        }
+        self.lengths.push((text.len() as u32).to_le_bytes());
+        self.texts.extend_from_slice(text);
+    }
+
+    fn push_extras(&mut self, extras: &RecordExtras) {
+        (self.lengths.len() as u32).put(&mut self.extras);
+        extras.put(&mut self.extras);
+    }
+
+    /// Returns the consecutive parts of the encoding.
+    pub(crate) fn parts(&self) -> [&[u8]; 3] {
+        [self.lengths.as_flattened(), &self.texts, &self.extras]
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.lengths.clear();
+        self.texts.clear();
+        self.extras.clear();
+    }
+}
+
 impl Record {
     /// Creates a record that has only a text.
     #[inline]
@@ -59,6 +96,7 @@ impl Record {
         self
     }
     #[must_use]
+    #[inline]
     pub fn arriving_at(&self, arrival: Instant) -> Record {
         Record { arrival, ..self.clone() }
     }
@@ -117,24 +155,7 @@ impl Record {
         CsvFields::new(&self.text)
     }
 
-    /// Appends the encoding of records without their arrival times: the lengths, all texts,
-    /// and the other parts of those that have any.
-    pub fn encode_all(records: &[Record], out: &mut Vec<u8>) {
-        let lengths = out.len();
-        out.resize(lengths + 4 * records.len(), 0);
-        for (at, record) in records.iter().enumerate() {
-            let text = record.text.as_bytes();
-            out[lengths + 4 * at..][..4].copy_from_slice(&(text.len() as u32).to_le_bytes());
-            out.extend_from_slice(text);
-        }
-        for (at, record) in records.iter().enumerate() {
-            if let Some(extras) = &record.extras {
-                (at as u32).put(out);
-                extras.put(out);
-            }
-        }
-    }
-    /// Reverses [`Record::encode_all`]. Returns `None` for other bytes.
+    /// Decodes the records of a stored segment. Returns `None` for other bytes.
     pub fn decode_all(bytes: &[u8], arrivals: &[Instant]) -> Option<Vec<Record>> {
         let mut reader = Reader(bytes);
         let (lengths, _) = reader.take(4 * arrivals.len())?.as_chunks();

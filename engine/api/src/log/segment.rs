@@ -9,14 +9,16 @@ use core::ops::{Deref, Range};
 use stormglass_sim::time::Instant;
 
 use super::PartitionLog;
-use crate::component::record::Record;
+use crate::component::record::{Record, RecordEncoder};
+use crate::value::prefetch_values;
 
 pub const SEGMENT_RECORDS: usize = 256;
 
 /// Holds the records of a large input. It is no part of the simulation: no run can observe it.
 pub trait SegmentStore: fmt::Debug + Send + Sync {
-    /// Stores a segment and returns its number. With `None` the segment stays in memory.
-    fn put(&self, records: &[Record]) -> Option<usize>;
+    /// Stores a segment and returns its number. With `None` the segment stays in memory. The
+    /// concatenated parts are the input of [`Record::decode_all`].
+    fn put(&self, parts: &[&[u8]]) -> Option<usize>;
     /// Returns the records of a segment, given their arrival times.
     fn get(&self, segment: usize, arrivals: &[Instant]) -> Arc<Vec<Record>>;
 }
@@ -42,6 +44,11 @@ impl Segment {
     /// Size of the partition up to and including the record with this index.
     pub(super) fn bytes_through(&self, at: usize) -> u64 {
         self.bytes_before + u64::from(self.ends[at])
+    }
+
+    pub(super) fn prefetch_index(&self) {
+        prefetch_values(&self.arrivals);
+        prefetch_values(&self.ends);
     }
 
     /// Returns the records from index `at` on, which has this offset.
@@ -92,18 +99,24 @@ impl Deref for RecordRange {
 }
 
 /// Builds a [`PartitionLog`] record by record.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PartitionWriter {
     store: Option<Arc<dyn SegmentStore>>,
     segments: Vec<Segment>,
-    open: Vec<Record>,
+    /// The index of the open segment, as in [`Segment`].
+    arrivals: Vec<Instant>,
+    ends: Vec<u32>,
+    /// Its records, which are encoded if there is a store.
+    resident: Vec<Record>,
+    encoded: RecordEncoder,
+    /// Size of the closed segments.
     bytes: u64,
 }
 
 impl PartitionWriter {
     /// Without a store, all records stay in memory.
     pub fn new(store: Option<Arc<dyn SegmentStore>>) -> Self {
-        PartitionWriter { store, segments: Vec::new(), open: Vec::new(), bytes: 0 }
+        PartitionWriter { store, ..PartitionWriter::default() }
     }
 
     /// Creates a writer that keeps its records where `log` does.
@@ -114,43 +127,55 @@ impl PartitionWriter {
         }))
     }
 
-    /// Appends a record.
+    /// Appends a copy of a record, with this time of arrival.
     ///
     /// # Panics
     /// Here or in `finish`, if arrival times decrease or a segment has 4 GB.
     #[inline(always)]
-    pub fn push(&mut self, record: Record) {
-        self.open.push(record);
-        if self.open.len() == SEGMENT_RECORDS {
+    pub fn push(&mut self, record: &Record, arrival: Instant) {
+        let end = self.open_bytes() + record.size();
+        match self.store {
+            Some(_) => self.encoded.push(record),
+            None => self.resident.push(record.arriving_at(arrival)),
+        }
+        self.ends.push(u32::try_from(end).expect("a segment has less than 4 GB"));
+        self.arrivals.push(arrival);
+        if self.arrivals.len() == SEGMENT_RECORDS {
             self.close_segment();
         }
     }
 
     pub fn finish(mut self) -> PartitionLog {
-        let len = (self.segments.len() * SEGMENT_RECORDS + self.open.len()) as u64;
-        if !self.open.is_empty() {
+        let len = (self.segments.len() * SEGMENT_RECORDS + self.arrivals.len()) as u64;
+        if !self.arrivals.is_empty() {
             self.close_segment();
         }
         PartitionLog { segments: self.segments.into(), len, ..PartitionLog::default() }
     }
 
+    #[inline]
+    fn open_bytes(&self) -> u64 {
+        self.ends.last().map_or(0, |end| u64::from(*end))
+    }
+
     fn close_segment(&mut self) {
-        let records = &mut self.open;
-        let arrivals: Box<[Instant]> = records.iter().map(|record| record.arrival).collect();
+        let arrivals: Box<[Instant]> = self.arrivals[..].into();
         let before = self.segments.last().and_then(|segment| segment.arrivals.last());
         assert!(before <= arrivals.first() && arrivals.is_sorted(), "arrivals never fall");
-        let mut size = 0;
-        let end = |record: &Record| {
-            size += record.size();
-            u32::try_from(size).expect("a segment has less than 4 GB")
+        let parts = self.encoded.parts();
+        let records = match self.store.as_ref().map(|store| (store, store.put(&parts))) {
+            Some((store, Some(number))) => SegmentRecords::Stored(Arc::clone(store), number),
+            Some((_, None)) => {
+                let records = Record::decode_all(&parts.concat(), &arrivals);
+                SegmentRecords::Resident(records.expect("they were just encoded").into())
+            }
+            None => SegmentRecords::Resident(self.resident.split_off(0).into()),
         };
-        let ends = records.iter().map(end).collect();
-        let records = match self.store.as_ref().and_then(|to| Some((to, to.put(records)?))) {
-            Some((store, number)) => SegmentRecords::Stored(Arc::clone(store), number),
-            None => SegmentRecords::Resident(records.split_off(0).into()),
-        };
-        self.open.clear();
+        let ends = self.ends[..].into();
         self.segments.push(Segment { arrivals, bytes_before: self.bytes, ends, records });
-        self.bytes += size;
+        self.bytes += self.open_bytes();
+        self.arrivals.clear();
+        self.ends.clear();
+        self.encoded.clear();
     }
 }

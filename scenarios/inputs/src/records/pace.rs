@@ -222,8 +222,8 @@ impl<'a> Sample<'a> {
                 if self.table.is_some() && record.producer_timestamp().is_none() {
                     record = record.with_timestamp((epoch + written).as_millis());
                 }
-                record.arrival = backlog.map_or(*arrival, |it| InitialBacklog(it).arrival(written));
-                writer.push(record);
+                let arrival = backlog.map_or(*arrival, |it| InitialBacklog(it).arrival(written));
+                writer.push(&record, arrival);
             }
             writer.finish()
         };
