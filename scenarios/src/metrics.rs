@@ -336,7 +336,11 @@ impl Metrics {
         self.published[usize::from(sink.0)] += roots.len() as u64;
         // A separate loop lets the CPU overlap the cache misses on these old records.
         let mut arrivals = Vec::with_capacity(roots.len());
-        arrivals.extend(roots.iter().filter_map(|root| self.arrival(*root)));
+        let mut oldest = Instant(u64::MAX);
+        for arrival in roots.iter().filter_map(|root| self.arrival(*root)) {
+            oldest = oldest.min(arrival);
+            arrivals.push(arrival);
+        }
         if let Some(arrival) = arrivals.first() {
             self.backlog.on_visible(now, task, *arrival);
         }
@@ -348,7 +352,7 @@ impl Metrics {
             }
         });
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
-            let oldest = arrivals.into_iter().min();
+            let oldest = (!arrivals.is_empty()).then_some(oldest);
             let last_failure = self.restarts.last_failure_time();
             timeliness.on_visible(now, sink, is_transaction, oldest, last_failure);
         }

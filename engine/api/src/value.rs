@@ -150,7 +150,7 @@ impl Value {
     }
 
     /// As [`Value::set`], for a string, which is built in its place.
-    #[inline]
+    #[inline(always)]
     pub fn set_text(&mut self, text: &str) {
         match text.len() {
             ..=MAX_INLINE_TEXT if !self.owns_memory() => {

@@ -602,7 +602,11 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
         }
-        let outcome = cx.step(|| (StepKind::Read, None), |cx| self.call_spout(root, record, cx));
+        let outcome = cx.step(
+            || (StepKind::Read, None),
+            #[inline(always)]
+            |cx| self.call_spout(root, record, cx),
+        );
         let unused = cx.unused_streams();
         if unused != 0 {
             cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });

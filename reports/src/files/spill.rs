@@ -101,7 +101,8 @@ impl SegmentStore for SpillFile {
         #[cfg(unix)]
         let read = std::os::unix::fs::FileExt::read_exact_at(file, buffer, start);
         #[cfg(not(unix))]
-        let read = file.seek(SeekFrom::Start(start)).and_then(|_| io::Read::read_exact(file, buffer));
+        let read =
+            file.seek(SeekFrom::Start(start)).and_then(|_| io::Read::read_exact(file, buffer));
         buffer.extend_from_slice(&unwritten[from..to]);
         let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
         let records = records.expect("the temporary copy of the input is readable");

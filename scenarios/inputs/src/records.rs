@@ -150,25 +150,27 @@ fn build(
         }
         opened = Some(file);
     }
-    let read_file = |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
-        let InputFile { reader, store, entries, .. } = opened.expect("the source is a file");
-        if let Some(table) = table.filter(|table| entries.is_some() && table.has_files()) {
-            let records = table.read_files(name, "", readers, loader)?;
-            let mut records = records.into_iter().take(max_rows(limit));
-            return Ok(distribute(input, readers, seed, None, None, |at, _| {
-                stamped(at, records.next())
-            }));
-        }
-        let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
-        let log =
-            distribute_batches(input, readers, seed, store, None, &mut |at, _, batch| match table {
-                Some(_) => batch.extend(stamped(at, records.next())),
-                None => records.next_batch(batch),
+    let read_file =
+        |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
+            let InputFile { reader, store, entries, .. } = opened.expect("the source is a file");
+            if let Some(table) = table.filter(|table| entries.is_some() && table.has_files()) {
+                let records = table.read_files(name, "", readers, loader)?;
+                let mut records = records.into_iter().take(max_rows(limit));
+                return Ok(distribute(input, readers, seed, None, None, |at, _| {
+                    stamped(at, records.next())
+                }));
+            }
+            let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
+            let log = distribute_batches(input, readers, seed, store, None, &mut |at, _, batch| {
+                match table {
+                    Some(_) => batch.extend(stamped(at, records.next())),
+                    None => records.next_batch(batch),
+                }
             });
-        // A mistake counts also in the rows that `input.for` leaves out.
-        records.by_ref().for_each(drop);
-        records.error.map_or(Ok(log), Err)
-    };
+            // A mistake counts also in the rows that `input.for` leaves out.
+            records.by_ref().for_each(drop);
+            records.error.map_or(Ok(log), Err)
+        };
     match &input.source {
         InputSource::Csv { file, limit, .. } => {
             let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
@@ -303,7 +305,8 @@ fn distribute(
     named_partition: Option<&NamedPartition>,
     mut next: impl FnMut(u64, Root) -> Option<Record>,
 ) -> InputLog {
-    let refill = &mut |nanos, position, batch: &mut Vec<Record>| batch.extend(next(nanos, position));
+    let refill =
+        &mut |nanos, position, batch: &mut Vec<Record>| batch.extend(next(nanos, position));
     distribute_batches(input, readers, seed, store, named_partition, refill)
 }
 

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::iter::repeat_n;
 
-use stormglass_api::component::{Outcome, Record};
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{Outcome, Record};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_new, push_text};
 use stormglass_sql_functions::types::SqlType;
@@ -387,9 +387,11 @@ impl RowFormat for CsvFormat {
             let values = tuples.get_mut(at..)?;
             match (column.ty, scanner::max_integer(column.ty)) {
                 _ if !column.is_read => self.skip_column(cursors),
-                (_, Some(max)) => self.scan_column(column, cursors, values, width, |text, start| {
-                    scanner::digits(text, start).filter(|(number, _)| *number <= max)
-                }),
+                (_, Some(max)) => {
+                    self.scan_column(column, cursors, values, width, |text, start| {
+                        scanner::digits(text, start).filter(|(number, _)| *number <= max)
+                    })
+                }
                 (SqlType::Timestamp(_), _) => {
                     let mut times = scanner::TimestampScanner::default();
                     let scan = |text: &[u8], start| times.scan(text, start);
@@ -399,7 +401,10 @@ impl RowFormat for CsvFormat {
             }?;
         }
         // A tombstone and a binary value have no text.
-        cursors.iter().all(|(text, start)| !text.is_empty() && *start == text.len() + 1).then_some(())
+        cursors
+            .iter()
+            .all(|(text, start)| !text.is_empty() && *start == text.len() + 1)
+            .then_some(())
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {

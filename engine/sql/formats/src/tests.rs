@@ -2,9 +2,9 @@
 
 use proptest::proptest;
 use stormglass_api::component::Record;
-use stormglass_sim::time::Instant;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sim::time::Instant;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::binlog::BinlogJsonFormat;

@@ -213,6 +213,11 @@ impl TimestampFormatter {
             (minutes, MinuteText::new(time.div_euclid(DAY), time.rem_euclid(DAY) as u32 / 60_000))
         });
         let millis = time.rem_euclid(60_000) as u32;
+        if digits == 3 && (0..=9_999).contains(&start.year) {
+            let bytes = start.bytes(millis);
+            return text
+                .set_text(&str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..23]);
+        }
         text.set(Value::Str(start.complete(millis, SqlType::Timestamp(digits))));
     }
 }
@@ -241,6 +246,17 @@ impl MinuteText {
         MinuteText { year, words }
     }
 
+    /// Appends the seconds with twelve decimal places.
+    #[inline(always)]
+    fn bytes(&self, millis: u32) -> [[u8; 8]; 4] {
+        let second = u64::from_le_bytes(*b":00.0000")
+            | two_digits(millis / 1_000, 1)
+            | two_digits(millis / 10 % 100, 4)
+            | two_digits(millis % 10, 5);
+        let [month, minute] = self.words;
+        [month, minute, second, u64::from_le_bytes(*b"00000000")].map(u64::to_le_bytes)
+    }
+
     /// Returns the text of the time that is `millis` into the minute.
     #[inline(always)]
     fn complete(&self, millis: u32, ty: SqlType) -> SmolStr {
@@ -252,13 +268,7 @@ impl MinuteText {
             }
             _ => 23,
         };
-        let MinuteText { year, words: [month, minute] } = *self;
-        let second = u64::from_le_bytes(*b":00.0000")
-            | two_digits(millis / 1_000, 1)
-            | two_digits(millis / 10 % 100, 4)
-            | two_digits(millis % 10, 5);
-        let words = [month, minute, second, u64::from_le_bytes(*b"00000000")];
-        let bytes = words.map(u64::to_le_bytes);
+        let (year, bytes) = (self.year, self.bytes(millis));
         let text = &str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..end];
         match (ty, year) {
             (SqlType::Time(_), _) => text[11..].into(),

@@ -8,7 +8,7 @@ use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, push_new};
+use stormglass_api::value::{Value, prefetch_values, push_new};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
@@ -43,6 +43,8 @@ impl ParsedSegment {
         // The spout reports the error when it reaches that record.
         let _: Outcome = passes.try_for_each(|(records, first)| {
             let start = tuples.len();
+            let next_pass = tuples.spare_capacity_mut().chunks(PASS_ROWS * width).nth(1);
+            next_pass.unwrap_or_default().chunks(64).for_each(prefetch_values);
             if is_plain && starts.is_empty() && table.scan_rows(records, &mut tuples).is_some() {
                 for tuple in tuples[start..].chunks_exact_mut(width) {
                     tuple[0].set(encode_kind(RowKind::Insert));
@@ -139,7 +141,8 @@ impl RowCache {
             return found.clone();
         }
         let (offset, segment) = records.segment();
-        let mut parsed = ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));
+        let mut parsed =
+            ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));
         prepare(&mut parsed);
         let mut cached = lock();
         cached.truncate(CAPACITY - 1);

@@ -89,7 +89,12 @@ impl TableSpout {
 
     /// Emits the results of a record that are not known in advance.
     #[inline(never)]
-    fn apply_steps(&mut self, record: &Record, position: Root, out: &mut dyn SpoutContext) -> Outcome {
+    fn apply_steps(
+        &mut self,
+        record: &Record,
+        position: Root,
+        out: &mut dyn SpoutContext,
+    ) -> Outcome {
         if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
             && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {

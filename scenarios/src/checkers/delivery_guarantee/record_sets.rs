@@ -7,6 +7,7 @@ use hashbrown::HashTable;
 use smallvec::SmallVec;
 use stormglass_api::ids::{Child, Partition, Root};
 use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_api::value::prefetch_object;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::hash::QuickMixer;
 
@@ -182,9 +183,9 @@ pub(crate) struct TupleSet {
 /// Tuples of one partition, with an additional layer for each legal repetition.
 #[derive(Clone, Debug, Default)]
 struct PartitionTuples {
-    /// Layer 0 of the first child number seen. Most components receive one child per record, always
-    /// with the same number.
-    first: Option<(Child, OffsetSet)>,
+    /// Layer 0 of the first child numbers seen. Most components receive one child per record, or
+    /// the two of an update, always with the same numbers.
+    first: [Option<(Child, OffsetSet)>; 2],
     /// All other offsets, by child number and layer.
     others: HashTable<((Child, u32), OffsetSet)>,
 }
@@ -200,7 +201,7 @@ impl PartitionTuples {
     /// Returns layer 0 of each child number, in no particular order.
     fn children(&self) -> impl Iterator<Item = (Child, &OffsetSet)> {
         let others = self.others.iter().filter(|((_, layer), _)| *layer == 0);
-        let first = self.first.iter().map(|(child, offsets)| (*child, offsets));
+        let first = self.first.iter().flatten().map(|(child, offsets)| (*child, offsets));
         first.chain(others.map(|((child, _), offsets)| (*child, offsets)))
     }
 }
@@ -220,9 +221,9 @@ impl TupleSet {
         let Some(tuples) = self.partitions.get(usize::from(root.partition().0)) else {
             return false;
         };
-        let offsets = match &tuples.first {
-            Some((first, offsets)) if *first == child => Some(offsets),
-            _ => {
+        let offsets = match tuples.first.iter().flatten().find(|(first, _)| *first == child) {
+            Some((_, offsets)) => Some(offsets),
+            None => {
                 let found =
                     tuples.others.find(hash_layer((child, 0)), |(key, _)| *key == (child, 0));
                 found.map(|(_, offsets)| offsets)
@@ -247,11 +248,25 @@ impl TupleSet {
     pub(crate) fn inherit(&mut self, from: &TupleSet) {
         self.partitions.clone_from(&from.partitions);
     }
+    /// Whether there are enough child numbers for [`TupleSet::prefetch`] to save time.
+    pub(crate) fn is_large(&self) -> bool {
+        self.partitions.iter().any(|tuples| tuples.others.len() > 64)
+    }
+    #[inline]
+    pub(crate) fn prefetch(&self, root: Root, child: Child) {
+        if let Some(tuples) = self.partitions.get(usize::from(root.partition().0))
+            // A comparison of the key would wait for the memory.
+            && let Some(entry) = tuples.others.find(hash_layer((child, 0)), |_| true)
+        {
+            prefetch_object(entry);
+        }
+    }
     /// Adds a tuple. Returns false if it has already occurred as often as allowed.
     #[inline(always)]
     pub(crate) fn insert(&mut self, root: Root, child: Child) -> bool {
         if let Some(tuples) = self.partitions.get_mut(usize::from(root.partition().0))
-            && let Some((first, offsets)) = &mut tuples.first
+            && let is_second = matches!(tuples.first[1], Some((second, _)) if second == child)
+            && let Some((first, offsets)) = &mut tuples.first[usize::from(is_second)]
             && *first == child
             && offsets.insert(root.offset())
         {
@@ -270,12 +285,14 @@ impl TupleSet {
             self.partitions.resize(partition + 1, PartitionTuples::default());
         }
         let PartitionTuples { first, others } = &mut self.partitions[partition];
-        let (first, offsets) = first.get_or_insert_with(|| (child, OffsetSet::default()));
+        let is_taken = matches!(first[0], Some((other, _)) if other != child);
+        let (first, offsets) =
+            first[usize::from(is_taken)].get_or_insert_with(|| (child, OffsetSet::default()));
         let is_first = *first == child;
         if is_first && offsets.insert(root.offset()) {
             return true;
         }
-        // Layer 0 of the first child is not in `others`, and has just been tried.
+        // Layer 0 of a first child is not in `others`, and has just been tried.
         (u32::from(is_first)..=self.allowed_repeats).any(|layer| {
             let key = (child, layer);
             let entry = others.entry(hash_layer(key), |old| old.0 == key, |old| hash_layer(old.0));
@@ -298,4 +315,22 @@ pub(crate) fn count_duplicates(
         }
     }
     total
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_child_repeats_as_often_as_allowed() {
+        let mut set = TupleSet { allowed_repeats: 1, ..TupleSet::default() };
+        let root = Root::new(Partition(1), 7);
+        for round in 0..3 {
+            for child in [5, 0, 9].map(Child) {
+                assert_eq!(set.contains(root, child), round > 0);
+                assert_eq!(set.insert(root, child), round < 2);
+            }
+            assert_eq!(set.children(root).count(), 3);
+        }
+    }
 }

@@ -91,7 +91,8 @@ impl Chain {
             values.resize_with(start + sources.len() * width, || Value::Null);
             let tuples = &mut values[start..];
             for (tuple, source) in tuples.chunks_exact_mut(width).zip(sources.clone()) {
-                let window = calc.only_window(&source[1..]).filter(|_| source[0].as_int() == insert)?;
+                let window =
+                    calc.only_window(&source[1..]).filter(|_| source[0].as_int() == insert)?;
                 fill(&mut tuple[0], kind);
                 for &(to, from) in &writes.bounds {
                     tuple[to].set(Value::Int(window[from]));
