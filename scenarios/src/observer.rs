@@ -493,6 +493,7 @@ impl Watcher<Node> for RunObserver {
             Observation::Accepted { .. } => {
                 if self.is_judging {
                     self.checkers.on_accepted(at.time, at.node, batch);
+                    self.metrics.on_observation(at, observation, &self.protocols);
                 }
                 return self.count_and_fire(at, observation, self.awaits_phase);
             }

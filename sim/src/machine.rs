@@ -66,7 +66,7 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     /// (port, index of the process), sorted by port.
     pub(crate) ports: Vec<(u16, u32)>,
-    /// By port: the first of `ports`, which saves most messages a search and a cache miss.
+    /// Index of the process at each low port, which saves most messages a search in `ports`.
     pub(crate) low_ports: [Option<u32>; 4],
 }
 
@@ -143,9 +143,8 @@ impl Machine {
     /// Whether no core works and no device is busy.
     #[inline]
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
-        !(self.is_working(now)
-            || self.disk.is_busy(now)
-            || self.card.limited && self.card.is_busy(now))
+        let is_transferring = self.card.limited && self.card.is_busy(now);
+        !self.is_working(now) && !self.disk.is_busy(now) && !is_transferring
     }
 
     /// Adds a CPU slowdown. If several overlap, the slowest applies.

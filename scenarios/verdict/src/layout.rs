@@ -38,13 +38,21 @@ pub struct ClusterLayout {
     zones: u16,
     /// Address of the first supervisor, if the workers share the machines of another topology.
     shared_supervisor: Option<NodeId>,
-    /// By role: its [`ClusterLayout::count_members`], which each inspection needs many times.
-    members: [(NodeId, u16, u16); Role::ALL.len()],
+    /// By role. [`ClusterLayout::with_offset`] derives it, so it must follow any change above.
+    members: [Members; Role::ALL.len()],
     /// `None` for the first job of a world.
     guest: Option<Arc<Guest>>,
     pub shared_topics: SharedTopics,
     /// Time for which records arrive in the topic of another job that this one reads.
     pub topic_duration: Span,
+}
+
+/// The processes of one role.
+#[derive(Clone, Copy, Debug)]
+struct Members {
+    first: NodeId,
+    count: u16,
+    per_machine: u16,
 }
 
 /// The place of a job among the services of earlier jobs.
@@ -89,7 +97,8 @@ impl ClusterLayout {
             racks: cluster.racks,
             zones: cluster.zones,
             shared_supervisor: None,
-            members: [(NodeId::new(0, 0), 0, 0); Role::ALL.len()],
+            members: [Members { first: NodeId::new(0, 0), count: 0, per_machine: 0 };
+                Role::ALL.len()],
             guest: None,
             shared_topics: SharedTopics::default(),
             topic_duration: Span::ZERO,
@@ -186,7 +195,7 @@ impl ClusterLayout {
     /// Whether a process belongs to this topology.
     #[inline]
     pub fn contains(&self, node: NodeId) -> bool {
-        let (first, ..) = self.members[Role::Supervisor as usize];
+        let first = self.members[Role::Supervisor as usize].first;
         if self.worker_machines().contains(&node.machine.0) {
             return (first.port..=first.port + self.slots).contains(&node.port);
         }
@@ -217,7 +226,7 @@ impl ClusterLayout {
 
     #[inline]
     pub fn worker_machines(&self) -> std::ops::Range<u16> {
-        let first = self.members[Role::Supervisor as usize].0.machine.0;
+        let first = self.members[Role::Supervisor as usize].first.machine.0;
         first..first + self.workers
     }
 
@@ -228,7 +237,7 @@ impl ClusterLayout {
 
     #[inline]
     const fn own_machines(&self) -> std::ops::Range<u16> {
-        self.first_machine..self.members[Role::Writer as usize].0.machine.0 + self.writers
+        self.first_machine..self.members[Role::Writer as usize].first.machine.0 + self.writers
     }
 
     const fn first_service(&self) -> u16 {
@@ -284,17 +293,21 @@ impl ClusterLayout {
         }
     }
 
-    /// Returns the first process of a role, the number of its processes, and their number per
-    /// machine.
-    const fn count_members(&self, role: Role) -> (NodeId, u16, u16) {
+    const fn count_members(&self, role: Role) -> Members {
         let (worker, client) = (self.first_worker(), self.first_client());
         let operator = client + self.clients;
-        let (first, members) = match role {
+        let (first, count) = match role {
             Role::Coordinator => (self.first_machine, self.coordinators),
             Role::Broker => (self.first_machine + self.coordinators, self.brokers),
             Role::Store => (worker - RECEIVERS - self.stores, self.stores),
             Role::Receiver => (worker - RECEIVERS, RECEIVERS),
-            Role::Supervisor => return (self.first_supervisor(), self.workers, 1),
+            Role::Supervisor => {
+                return Members {
+                    first: self.first_supervisor(),
+                    count: self.workers,
+                    per_machine: 1,
+                };
+            }
             Role::Client => (client, self.clients),
             Role::Operator => (operator, self.operators),
             Role::QueryClient => (operator + self.operators, self.query_clients),
@@ -304,17 +317,21 @@ impl ClusterLayout {
             Role::Worker => {
                 let NodeId { machine, port } = self.first_supervisor();
                 let first = NodeId { machine, port: port + 1 };
-                return (first, self.workers * self.slots, self.slots);
+                return Members {
+                    first,
+                    count: self.workers * self.slots,
+                    per_machine: self.slots,
+                };
             }
         };
-        (NodeId::new(first, SERVICE_PORT), members, 1)
+        Members { first: NodeId::new(first, SERVICE_PORT), count, per_machine: 1 }
     }
 
     /// Returns the `number`-th process of a role, counted from 1, if it exists.
     pub fn node(&self, role: Role, number: u32) -> Option<NodeId> {
         let number = u16::try_from(number).ok()?.checked_sub(1)?;
-        let (first, members, per_machine) = self.members[role as usize];
-        (number < members)
+        let Members { first, count, per_machine } = self.members[role as usize];
+        (number < count)
             .then(|| placed(self.guest.as_deref(), nth_node(first, number, per_machine)))
     }
 
@@ -359,11 +376,11 @@ impl ClusterLayout {
     /// Returns the role of a process and its number within that role.
     pub fn role_of(&self, node: NodeId) -> Option<(Role, u32)> {
         Role::ALL.iter().find_map(|role| {
-            let (first, members, per_machine) = self.members[*role as usize];
+            let Members { first, count, per_machine } = self.members[*role as usize];
             let is_node = |number| {
                 placed(self.guest.as_deref(), nth_node(first, number, per_machine)) == node
             };
-            Some((*role, (0..members).position(is_node)? as u32 + 1))
+            Some((*role, (0..count).position(is_node)? as u32 + 1))
         })
     }
 
@@ -410,9 +427,9 @@ impl ClusterLayout {
     /// Iterates over the processes of a role, ordered by number.
     #[inline]
     pub fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
-        let (first, members, per_machine) = self.members[role as usize];
+        let Members { first, count, per_machine } = self.members[role as usize];
         let guest = self.guest.clone();
-        (0..members).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
+        (0..count).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
     }
 
     pub fn single(&self, role: Role) -> NodeId {

@@ -101,7 +101,7 @@ struct Inode {
     edits: u64,
 }
 
-/// The name and contents of a file at one time.
+/// Identifies the name and contents of a file at one time, on one machine.
 #[derive(Clone, Copy, Debug)]
 pub struct FileVersion {
     inode: u32,
@@ -220,7 +220,7 @@ impl Files {
             }
             DiskOp::Rename { from, to } => {
                 let inode = self.names.remove(from).ok_or(DiskError::NotFound)?;
-                self.edit_inode(inode);
+                self.edit_inode(inode); // A new name is a new version.
                 if let Some(replaced) = self.names.insert(to.clone(), inode) {
                     self.edit_inode(replaced).links -= 1;
                 }

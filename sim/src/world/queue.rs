@@ -635,7 +635,7 @@ impl<T> Queue<T> {
         true
     }
 
-    /// Like [`Queue::reschedule`] for many items, which must be queued. Sorts the open list once.
+    /// Like [`Queue::reschedule`] for many items, which must be queued.
     pub(crate) fn reschedule_all(&mut self, moves: impl Iterator<Item = (Handle, Instant)>) {
         let is_all_open = self.cursor == LAST_SLOT;
         for (handle, time) in moves {

@@ -72,7 +72,7 @@ pub(crate) trait RecoveryChecker {
         Self: Sized,
     {
     }
-    /// Handles any other observation, except [`Observation::Stepped`] and [`Observation::Heard`].
+    /// Handles any other observation, except `Stepped`, `Heard`, `Accepted`, `Raft` and `Applied`.
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;

@@ -85,6 +85,29 @@ fn a_recovery_checker_has_a_handler_for_the_observations_that_it_matches() {
 }
 
 #[test]
+fn a_reader_without_declarations_matches_only_the_frequent_observations_that_it_receives() {
+    for (module, received) in [
+        ("data_plane/audit", "Cut Position CheckpointAcked"),
+        ("whole_input", "Executed Cut Position CheckpointAcked"),
+        (
+            "../../reference/src/history",
+            "Executed GroupCut OperatorCut Cut Position CheckpointAcked",
+        ),
+        ("../observer/activity", "Raft Applied"),
+        ("../observer/dedup", "Raft Applied"),
+        ("../outcome/rows", "Staged Position Raft Applied"),
+        ("../trace", "Staged Cut Position CheckpointAcked Raft Applied"),
+    ] {
+        let code = code_of(&checkers_path(module));
+        let code = code.replace("Observation as O,", "").replace("O::", "Observation::");
+        assert!(code.contains("Observation::"), "{module} reads no observation");
+        for kind in frequent_matches(&code) {
+            assert!(received.split(' ').any(|name| name == kind), "{module} never receives {kind}");
+        }
+    }
+}
+
+#[test]
 fn a_match_of_a_frequent_observation_is_found() {
     let code = "match seen { Observation::Position { .. } | Observation::Granted { .. } => {} }";
     assert_eq!(frequent_matches(code), BTreeSet::from(["Position".to_string()]));

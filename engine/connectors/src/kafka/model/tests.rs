@@ -159,6 +159,8 @@ fn a_follower_drops_the_records_that_its_leader_lacks() {
         follower.append_replica((**batch).clone(), settings, NOW);
     }
     assert_eq!(follower.common_end(leader.epochs()), 3);
+    let found = [0, 1, 2, 3].map(|from| follower.batch_from(from).map(|batch| batch.base_offset));
+    assert_eq!(found, [Some(0), Some(1), Some(2), None]);
     follower.set_high_watermark(2);
     assert_eq!(read(&first, Isolation::ReadUncommitted), [0, 1]);
 }
