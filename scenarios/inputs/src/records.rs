@@ -333,7 +333,7 @@ fn distribute_batches(
     let mut unread = batch.iter_mut();
     while let Some(partition) = partitioner.next() {
         let nanos = arrivals.next();
-        if unread.len() == 0 {
+        if unread.as_slice().is_empty() {
             batch.clear();
             refill(nanos, Root::new(Partition(partition as u16), generated[partition]), &mut batch);
             unread = batch.iter_mut();

@@ -149,7 +149,7 @@ pub struct SilentCalls {
     /// Index of the bolt's subscription.
     pub input: usize,
     pub roots: Vec<Root>,
-    /// Number of values of a tuple; at least 1.
+    /// Number of values of a tuple.
     width: usize,
     /// The tuples, followed by values of earlier ones that are to be overwritten.
     values: Vec<Value>,
@@ -162,12 +162,15 @@ impl SilentCalls {
         self.values[index * self.width..self.roots.len() * self.width].chunks(self.width)
     }
 
+    /// Adds a tuple. Returns false if it is empty, or differs from the others in input or width.
     #[inline(always)]
-    pub(crate) fn push(&mut self, call: &Call, tuple: &Tuple<'_>) {
+    pub(crate) fn try_push(&mut self, call: &Call, tuple: &Tuple<'_>) -> bool {
         if self.roots.is_empty() {
             self.begin(call, tuple);
         }
-        debug_assert_eq!((self.input, self.width), (tuple.input, tuple.values.len()));
+        if self.width == 0 || (self.input, self.width) != (tuple.input, tuple.values.len()) {
+            return false;
+        }
         let start = self.roots.len() * self.width;
         if self.values.len() < start + self.width {
             self.values.resize(start + self.width, Value::Null);
@@ -176,6 +179,7 @@ impl SilentCalls {
             old.clone_from(new);
         }
         self.roots.push(tuple.root);
+        true
     }
 
     fn begin(&mut self, call: &Call, tuple: &Tuple<'_>) {

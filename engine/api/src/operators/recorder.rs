@@ -170,7 +170,11 @@ impl Recorder {
         self.is_last_unsaved = false;
         self.unsaved.clear();
         self.saved.clear();
-        silent_of(&mut self.silent).roots.clear();
+        self.assert_flushed();
+    }
+
+    fn assert_flushed(&mut self) {
+        assert!(silent_of(&mut self.silent).roots.is_empty(), "the host flushes after its tuples");
     }
 
     /// Whether the next call, whose key has this hash, is audited.
@@ -210,7 +214,8 @@ impl Recorder {
     }
 
     /// Executes a tuple that it [wants](Recorder::wants), whose key is the current one. The host
-    /// must [flush](Recorder::flush) after consecutive tuples of one input.
+    /// must [flush](Recorder::flush) after consecutive tuples, also if the task fails. Only a
+    /// panic may skip that: it ends the run with a violation or an exceeded limit.
     ///
     /// # Errors
     /// The bolt's. The call is then not reported, because the task fails.
@@ -243,10 +248,8 @@ impl Recorder {
             Some(keyed) if !call.key.is_empty() => keyed.current_row(),
             _ => state.cells(&call.key),
         });
-        if repeats_key && call.effects.is_empty() && facts == call.state && !tuple.values.is_empty()
-        {
-            silent_of(&mut self.silent).push(call, tuple);
-        } else {
+        let is_silent = repeats_key && call.effects.is_empty() && facts == call.state;
+        if !(is_silent && silent_of(&mut self.silent).try_push(call, tuple)) {
             call.state = facts;
             self.end_call(Some(tuple), host);
         }
@@ -373,7 +376,7 @@ impl Recorder {
     }
 
     fn event(&mut self, kind: AuditEventKind) -> AuditEvent {
-        assert!(silent_of(&mut self.silent).roots.is_empty(), "the host flushes after its tuples");
+        self.assert_flushed();
         let is_first = !core::mem::replace(&mut self.has_reported, true);
         let AuditEvent { component, task, .. } = self.last_call;
         AuditEvent { component, task, is_first, watermark: BEGINNING, clock: 0, kind }

@@ -122,7 +122,8 @@ impl fmt::Debug for ParsedSegment {
 #[expect(clippy::disallowed_types, reason = "a cache of a pure function: no run can observe it")]
 type Shared<T> = Arc<std::sync::Mutex<T>>;
 
-/// The segments of one table that were parsed last, newest first. Clones share them.
+/// The segments of one table that were parsed last, newest first. Clones share them, with the
+/// results of a spout's steps. So a spout with other steps needs its own cache.
 #[derive(Clone, Debug, Default)]
 pub struct RowCache(Shared<VecDeque<ParsedSegment>>);
 

@@ -2,7 +2,7 @@
 //!
 //! Consecutive steps that select, append or compute columns become one stage, as in Flink's `Calc`.
 //! It has a tuple for each kind of change, and overwrites only the values that depend on the row.
-//! So a row needs no allocation and no destructor.
+//! So a row needs no allocation and no destructor. `columns` applies one stage to many rows.
 
 use std::sync::Arc;
 

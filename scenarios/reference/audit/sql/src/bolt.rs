@@ -168,11 +168,12 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
 
     fn count_ignored(&self, tuples: Chunks<'_, Value>) -> usize {
         let Configured { model, settings } = &self.key.model;
+        if !self.bolt.is_direct() {
+            return 0;
+        }
         let mut count = 0;
         for tuple in tuples {
-            if !model.ignores(settings, decode_kind(&tuple[0]), &tuple[1..])
-                || !self.bolt.is_direct()
-            {
+            if !model.ignores(settings, decode_kind(&tuple[0]), &tuple[1..]) {
                 break;
             }
             count += 1;
