@@ -210,6 +210,31 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
 }
 
 #[test]
+fn a_calm_job_may_restart_only_if_a_rebalance_repeats_a_key() {
+    for (query, group, tasks, may_restart) in [
+        ("object of distinct keys", "eager", "none", true),
+        ("object of distinct keys", "eager", "one task", false),
+        ("object of distinct keys", "cooperative", "none", false),
+        ("ordered aggregates", "eager", "none", false),
+    ] {
+        let is_allowed = |(dimension, name): Feature| match dimension {
+            "job" => name == "script",
+            "run" => name == "long and calm",
+            "recovery" => name == "stateful bolts",
+            // Only a job without event time gets a group.
+            "clause" | "clause on changes" => matches!(name, "filter" | "last row" | "group"),
+            "order of arrival" => name == query,
+            "group" => name == group,
+            "option of the job" => name == tasks,
+            _ => true,
+        };
+        let mut jobs = (0..1_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed));
+        let job = jobs.find(|job| job.features.contains(&("group", group))).unwrap().text();
+        assert_eq!(job.contains("'restarts < 1'"), !may_restart, "{job}");
+    }
+}
+
+#[test]
 fn a_calm_job_outlasts_a_backlog_of_conditional_updates() {
     let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
         "job" => name == "shipped",

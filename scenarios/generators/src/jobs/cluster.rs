@@ -170,7 +170,20 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if is_calm(draft) && may_fall_behind(draft) {
         outlast_backlog(draft);
     }
+    if draft.fails_on_replays && replays_at_start(draft) {
+        for threshold in [NO_RESTARTS, NO_ABORTS, NO_SYMPTOMS] {
+            draft.remove_threshold(threshold);
+        }
+    }
     draft.validate(draft.overrides)
+}
+
+/// Whether a topic of one partition can be read twice without a fault. When a second task joins an
+/// eager group, the first loses the partition, and its uncommitted records are read again.
+fn replays_at_start(draft: &Draft<'_>) -> bool {
+    draft.has(("group", "eager"))
+        && draft.accepted().may_repeat_updates()
+        && !components(draft, |it| it.inputs.is_empty() && it.parallelism > 1).is_empty()
 }
 
 /// Whether a file arrives at once, so that its last tuples wait for all the others.
@@ -221,6 +234,8 @@ fn with_whole_group<'a>(draft: &Draft<'a>, group: &[ClusterDimension]) -> Option
     (is_unchanged || whole.validate(draft.overrides).is_ok()).then_some(whole)
 }
 
+const NO_RESTARTS: &str = "'restarts < 1'";
+const NO_ABORTS: &str = "'aborted-checkpoints < 1'";
 const NO_SYMPTOMS: &str = "'failure-symptoms < 1'";
 const TIMEOUT: &str = "acking.message-timeout = '3s'";
 const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
@@ -423,10 +438,10 @@ fn load_first_components(draft: &mut Draft<'_>) {
 }
 
 fn forbid_failures(draft: &mut Draft<'_>) {
-    draft.add("thresholds", "'restarts < 1'");
+    draft.add("thresholds", NO_RESTARTS);
     // A throttled upload backs off for seconds at a time, so its checkpoint can expire.
     if !draft.has(("storage", "throttled objects")) {
-        draft.add("thresholds", "'aborted-checkpoints < 1'");
+        draft.add("thresholds", NO_ABORTS);
     }
     // Uploads and thin links can outlast a timeout, and an upstream job can have faults.
     let other_causes = ["store.objects", "network.worker-bandwidth", "input.topic"];
