@@ -211,11 +211,10 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
 
 #[test]
 fn a_calm_job_may_restart_only_if_a_rebalance_repeats_a_key() {
-    for (query, group, tasks, may_restart) in [
-        ("object of distinct keys", "eager", "none", true),
-        ("object of distinct keys", "eager", "one task", false),
-        ("object of distinct keys", "cooperative", "none", false),
-        ("ordered aggregates", "eager", "none", false),
+    for (query, group, may_restart) in [
+        ("object of distinct keys", "eager", true),
+        ("object of distinct keys", "cooperative", false),
+        ("ordered aggregates", "eager", false),
     ] {
         let is_allowed = |(dimension, name): Feature| match dimension {
             "job" => name == "script",
@@ -225,7 +224,6 @@ fn a_calm_job_may_restart_only_if_a_rebalance_repeats_a_key() {
             "clause" | "clause on changes" => matches!(name, "filter" | "last row" | "group"),
             "order of arrival" => name == query,
             "group" => name == group,
-            "option of the job" => name == tasks,
             _ => true,
         };
         let mut jobs = (0..1_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed));

@@ -181,9 +181,7 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
 /// Whether a topic of one partition can be read twice without a fault. When a second task joins an
 /// eager group, the first loses the partition, and its uncommitted records are read again.
 fn replays_at_start(draft: &Draft<'_>) -> bool {
-    draft.has(("group", "eager"))
-        && draft.accepted().may_repeat_updates()
-        && !components(draft, |it| it.inputs.is_empty() && it.parallelism > 1).is_empty()
+    draft.has(("group", "eager")) && draft.accepted().may_repeat_updates()
 }
 
 /// Whether a file arrives at once, so that its last tuples wait for all the others.
