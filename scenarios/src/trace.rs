@@ -66,6 +66,10 @@ pub struct Trace {
     pub missed: BTreeSet<Root>,
     /// Whether the job continues from the savepoint of another run.
     pub is_resumed: bool,
+    /// Time at which its deployment started. Ids and indices are valid only within a deployment.
+    pub started_at: Instant,
+    /// The traces of the deployments before it, oldest first.
+    pub earlier: Vec<Arc<Trace>>,
     /// Keys, and the outputs of the oracle, by their fingerprints.
     values: BTreeMap<u64, Vec<Value>>,
     outputs: OutputIndex,
@@ -119,6 +123,11 @@ pub struct Focus {
 }
 
 impl Trace {
+    /// Returns the traces of all deployments up to this one, oldest first.
+    pub fn deployments(&self) -> impl Iterator<Item = &Trace> {
+        self.earlier.iter().map(|trace| &**trace).chain([self])
+    }
+
     pub fn step(&self, index: usize) -> Option<&TaskStep> {
         self.traced(index).map(TracedStep::get)
     }

@@ -17,7 +17,7 @@ use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
 use stormglass_scenarios::trace::{TRACED_FILTERED, TRACED_ROWS};
 use stormglass_sim::time::Span;
 use stormglass_studies::failure::explain::lives::{
-    LifeEvent, LifeFinder, Lives, is_about_data, wrong_tables,
+    LifeEvent, LifeFinder, Lives, behind_change, is_about_data, wrong_tables,
 };
 use stormglass_studies::lineage::DropReason;
 use stormglass_verdict::expectations::TableDifference;
@@ -162,10 +162,11 @@ fn component(component: &Component, samples: &[GaugeSample], names: &Names<'_>) 
 /// Builds the tables of rows, and collects the lives that they link to.
 pub(super) struct RowTables<'a> {
     report: &'a Report<'a>,
-    writer: Option<&'a LifeWriter<'a>>,
+    /// By deployment. Empty if the run was not traced.
+    writers: &'a [LifeWriter<'a>],
     json: LivesJson,
-    /// Index of each event in [`LivesJson::lines`].
-    known: BTreeMap<LifeEvent, usize>,
+    /// Index of each event of each deployment in [`LivesJson::lines`].
+    known: BTreeMap<(usize, LifeEvent), usize>,
 }
 
 fn cell_text(value: &Value) -> String {
@@ -189,22 +190,27 @@ fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
 }
 
 impl<'a> RowTables<'a> {
-    pub(super) fn new(report: &'a Report<'a>, writer: Option<&'a LifeWriter<'a>>) -> Self {
-        RowTables { report, writer, json: LivesJson::default(), known: BTreeMap::new() }
+    pub(super) fn new(report: &'a Report<'a>, writers: &'a [LifeWriter<'a>]) -> Self {
+        RowTables { report, writers, json: LivesJson::default(), known: BTreeMap::new() }
     }
 
-    /// Adds lives, and returns their number. Returns `None` if the run was not traced.
+    /// Adds lives of the last deployment. Returns `None` if the run was not traced.
     fn add_lives(&mut self, find: impl FnOnce(&LifeFinder<'_>) -> Lives) -> Option<u64> {
-        let writer = self.writer?;
-        let lives = find(&writer.finder);
+        let lives = find(&self.writers.last()?.finder);
+        Some(self.add_lives_of(self.writers.len() - 1, &lives))
+    }
+
+    /// Adds lives, and returns their number.
+    fn add_lives_of(&mut self, deployment: usize, lives: &Lives) -> u64 {
+        let writer = &self.writers[deployment];
         let lines = lives.events.iter().map(|&(at, event)| {
-            *self.known.entry(event).or_insert_with(|| {
+            *self.known.entry((deployment, event)).or_insert_with(|| {
                 self.json.lines.push(writer.line((at, event)));
                 self.json.lines.len() - 1
             })
         });
-        self.json.lives.push((writer.title(&lives), lines.collect()));
-        Some(self.json.lives.len() as u64 - 1)
+        self.json.lives.push((writer.title(lives), lines.collect()));
+        self.json.lives.len() as u64 - 1
     }
 
     fn link(&mut self, row: &mut TableRow, find: impl FnOnce(&LifeFinder<'_>) -> Lives) {
@@ -218,8 +224,11 @@ impl<'a> RowTables<'a> {
     /// Returns the tables of wrong rows, of each sink, and of late and dropped records.
     pub(super) fn sections(&mut self) -> Vec<Section> {
         let outcome = self.report.outcome;
-        let wrong =
-            self.writer.map(|writer| wrong_tables(writer.trace, outcome)).unwrap_or_default();
+        let wrong = self
+            .writers
+            .last()
+            .map(|writer| wrong_tables(writer.trace, outcome))
+            .unwrap_or_default();
         let mut sections = Vec::from_iter(wrong.iter().filter_map(|table| self.wrong_rows(table)));
         sections.extend(outcome.rows.iter().enumerate().map(|(at, rows)| self.sink(at, rows)));
         sections.extend([self.late(), self.dropped()]);
@@ -259,6 +268,7 @@ impl<'a> RowTables<'a> {
         let changes = &sink.changes;
         // The sinks of other jobs are not in this topology, and have no lives.
         let component = self.report.topology.find(&sink.sink);
+        let finders = Vec::from_iter(self.writers.iter().map(|writer| &writer.finder));
         let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);
         let mut rows = Vec::new();
         for (index, change) in changes.iter().take(MAX_SINK_ROWS).enumerate() {
@@ -267,16 +277,16 @@ impl<'a> RowTables<'a> {
             let values = sink.fields.iter().map(|field| change.row.get(&field.name));
             cells.extend(values.map(|value| value.map(cell_text).unwrap_or_default()));
             let mut row = TableRow::from_iter(cells);
-            if let Some(component) = component.filter(|_| index < TRACED_ROWS) {
-                let copy =
-                    changes[..index].iter().filter(|earlier| earlier.row == change.row).count();
-                self.link(&mut row, |finder| finder.of_change(component.id, change, copy));
+            if index < TRACED_ROWS
+                && let Some((deployment, lives)) = behind_change(&finders, sink, index)
+            {
+                row.data.extend([("life", self.add_lives_of(deployment, &lives))]);
             }
             rows.push(row);
         }
         let mut note =
             listed(changes.len(), MAX_SINK_ROWS, if has_kinds { "change" } else { "row" });
-        if component.is_some() && self.writer.is_some() {
+        if component.is_some() && !finders.is_empty() {
             let among = if changes.len() > TRACED_ROWS {
                 format!(" of the first {TRACED_ROWS}")
             } else {
@@ -294,7 +304,7 @@ impl<'a> RowTables<'a> {
 
     fn record_row(&mut self, root: Root, cells: impl IntoIterator<Item = String>) -> TableRow {
         let name = self.report.topology.record_name(root);
-        let text = self.writer.map(|writer| writer.record_text(root));
+        let text = self.writers.last().map(|writer| writer.record_text(root));
         let mut row = TableRow::from_iter([name].into_iter().chain(cells).chain(text));
         self.link(&mut row, |finder| finder.of_records([root].into()));
         row
@@ -303,7 +313,8 @@ impl<'a> RowTables<'a> {
     fn late(&mut self) -> Section {
         let (late, topology) = (&self.report.outcome.late, self.report.topology);
         let steps = self
-            .writer
+            .writers
+            .last()
             .into_iter()
             .flat_map(|writer| writer.trace.traced_steps())
             .filter(|(_, step)| step.is_late && step.get().feeds.is_some());
@@ -329,7 +340,7 @@ impl<'a> RowTables<'a> {
     }
 
     fn dropped(&mut self) -> Section {
-        let Some(writer) = self.writer else { return Section::default() };
+        let Some(writer) = self.writers.last() else { return Section::default() };
         let dropped = writer.finder.dropped();
         let mut filtered = 0..;
         let shown = dropped.iter().filter(|(_, reason)| {

@@ -40,8 +40,8 @@ pub fn recording(setup: Setup) -> Setup {
 pub fn page(report: &Report<'_>) -> String {
     let (outcome, names, empty) = (report.outcome, report.names(), RunHistory::default());
     let history = outcome.recording.as_ref().unwrap_or(&empty);
-    let writer = LifeWriter::new(report, false);
-    let mut tables = RowTables::new(report, writer.as_ref());
+    let writers = LifeWriter::by_deployment(report, false);
+    let mut tables = RowTables::new(report, &writers);
     let violation = |violation: &Violation| {
         context! {
             name => violation.invariant().name(),
@@ -82,7 +82,7 @@ pub fn page(report: &Report<'_>) -> String {
         violations,
         plan,
         violations_title,
-        differences => writer.as_ref().map(LifeWriter::differences).unwrap_or_default(),
+        differences => writers.last().map(LifeWriter::differences).unwrap_or_default(),
         omitted => (data.omitted > 0).then(|| plural(data.omitted as u64, "event")),
         legend => legend(report, history),
     };

@@ -37,7 +37,7 @@ const MAX_TEXT: usize = 400;
 const MAX_EMITTED: usize = 8;
 const MONTH_MILLIS: i64 = 31 * 86_400_000;
 
-/// Describes the trace of a run.
+/// Describes the trace of a deployment.
 pub(crate) struct LifeWriter<'a> {
     pub(crate) finder: LifeFinder<'a>,
     pub(crate) trace: &'a Trace,
@@ -57,11 +57,20 @@ pub(crate) fn shortened(text: &str) -> String {
 }
 
 impl<'a> LifeWriter<'a> {
-    /// Returns `None` if the run was not traced.
+    /// Creates a writer for the last deployment. Returns `None` if the run was not traced.
     pub(crate) fn new(report: &'a Report<'a>, shows_all: bool) -> Option<LifeWriter<'a>> {
-        let names = report.names();
-        let finder = LifeFinder::new(report.outcome, names.places.clone())?;
-        let trace = finder.lineage.trace;
+        Some(LifeWriter::of_trace(report.outcome.trace.as_deref()?, report, shows_all))
+    }
+
+    /// Creates a writer for each traced deployment, oldest first.
+    pub(crate) fn by_deployment(report: &'a Report<'a>, shows_all: bool) -> Vec<LifeWriter<'a>> {
+        let traces = report.outcome.trace.iter().flat_map(|last| last.deployments());
+        traces.map(|trace| LifeWriter::of_trace(trace, report, shows_all)).collect()
+    }
+
+    fn of_trace(trace: &'a Trace, report: &'a Report<'a>, shows_all: bool) -> LifeWriter<'a> {
+        let names = Names { topology: &trace.topology, trace: Some(trace), ..report.names() };
+        let finder = LifeFinder::in_trace(trace, report.outcome, names.places.clone());
         let times =
             Vec::from_iter(trace.traced_steps().filter_map(|(_, step)| match step.outline {
                 StepOutline::Watermark(at) | StepOutline::Timer(_, at) => Some(at),
@@ -70,8 +79,8 @@ impl<'a> LifeWriter<'a> {
         let dates = times.iter().filter(|at| DATES.contains(*at));
         let ends = dates.clone().min().zip(dates.max());
         let event_times = ends.map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
-        let shows_state = shows_all || !report.topology.is_sql();
-        Some(LifeWriter { finder, trace, outcome: report.outcome, names, event_times, shows_state })
+        let shows_state = shows_all || !trace.topology.is_sql();
+        LifeWriter { finder, trace, outcome: report.outcome, names, event_times, shows_state }
     }
 
     /// Returns the key and the value of a record as text.
@@ -414,11 +423,11 @@ impl<'a> LifeWriter<'a> {
                     format!("{} arrives: {}", topology.record_name(root), self.record_text(root));
                 if self.finder.lineage.readings(root).next().is_none() {
                     text += match self.trace {
-                        Trace { is_resumed: true, .. } => {
-                            "; its steps before the savepoint are not traced"
-                        }
                         Trace { ends_at: Some(_), .. } => {
                             "; its steps are beyond the memory of the trace"
+                        }
+                        _ if self.trace.is_resumed || !self.outcome.upgrades.is_empty() => {
+                            "; this deployment does not read it"
                         }
                         _ => "; no source ever reads it",
                     };
@@ -500,7 +509,10 @@ impl<'a> LifeWriter<'a> {
             (_, false) => format!("Lives of {}", plural(number, "record")),
             (_, true) => format!("Lives of the last {}", plural(number, "record")),
         };
-        title + caveat
+        match self.outcome.old_topologies.get(self.trace.earlier.len()) {
+            Some(old) => format!("{title}{caveat}, {}", old.name.0),
+            None => title + caveat,
+        }
     }
 }
 

@@ -160,6 +160,8 @@ impl TraceRecorder {
                 ends_at: None,
                 missed: BTreeSet::new(),
                 is_resumed,
+                started_at: Instant::ZERO,
+                earlier: Vec::new(),
                 values,
                 outputs: Default::default(),
                 divergence,

@@ -48,6 +48,8 @@ pub struct Expectations {
     /// The steps of the oracle of checkpoints: epoch by epoch, upstream components first.
     pub steps: Vec<TaskStep>,
     bytes: u64,
+    /// Whether later steps are ignored, because they would repeat the last ones.
+    is_closed: bool,
     /// Expected outputs that a finding names by their fingerprints.
     pub outputs: Vec<Vec<Value>>,
     pub sinks: Vec<TableDifference>,
@@ -64,10 +66,20 @@ impl Expectations {
     }
 
     pub fn add_step(&mut self, step: TaskStep) {
-        if self.has_room() {
+        if self.has_room() && !self.is_closed {
             let step = within_budget(step, self.bytes);
             self.bytes += step_bytes(&step);
             self.steps.push(step);
+        }
+    }
+
+    /// Settles the steps from index `first` on, which the oracle is going to take again. They stay
+    /// only to explain a violation, and are then the last.
+    pub fn settle_preview(&mut self, first: usize, is_violated: bool) {
+        if is_violated {
+            self.is_closed = true;
+        } else {
+            self.bytes -= self.steps.drain(first..).map(|step| step_bytes(&step)).sum::<u64>();
         }
     }
 }

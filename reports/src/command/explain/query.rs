@@ -8,7 +8,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::key_text;
 use stormglass_sim::settings::suggest;
-use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::explain::lives::{self, LifeEvent};
 
 use super::{ExplainArgs, lives_section};
 use crate::command::progress::StatusLine;
@@ -30,7 +30,8 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
     let outcome = lives::run_focused(setup.clone());
     drop(progress);
     let report = Report::new(&setup.scenario, &setup.topology, &outcome, "");
-    let Some(writer) = LifeWriter::new(&report, args.all) else {
+    let writers = LifeWriter::by_deployment(&report, args.all);
+    let Some(writer) = writers.last() else {
         let problem = Diagnostic::new(&args.scenario, "the job never starts");
         return Err(problem.help("`run` or `replay` says why"));
     };
@@ -45,11 +46,13 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
         );
         return Err(problem.help(format!("its partition has {records}; offsets start at 0")));
     }
-    let lives = match &args.key {
+    let find = |writer: &LifeWriter<'_>| match &args.key {
         Some(_) => writer.finder.of_keys(&setup.focus),
         None => writer.finder.of_records(setup.focus.records.clone()),
     };
-    if let Some(key) = args.key.as_ref().filter(|_| lives.events.is_empty()) {
+    let mut found = Vec::from_iter(writers.iter().map(|writer| (writer, find(writer))));
+    found.retain(|(_, lives)| lives.events.iter().any(|it| matches!(it.1, LifeEvent::Entry(_))));
+    if let Some(key) = args.key.as_ref().filter(|_| found.is_empty()) {
         let keys = BTreeSet::from_iter(
             writer.trace.steps().filter_map(|(_, step)| key_text(&setup.topology, step)),
         );
@@ -63,20 +66,29 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
             Diagnostic::new("--key", format!("no component gets the key `{key}`")).help(help)
         );
     }
-    let lines = writer.lines(&lives);
+    if found.is_empty() {
+        found.push((writer, find(writer)));
+    }
     let text = match args.json {
-        true => to_json(&serde_json::json!({ "verdict": outcome.verdict.name(), "lives": lines })),
+        true => {
+            let lines =
+                Vec::from_iter(found.iter().flat_map(|(writer, lives)| writer.lines(lives)));
+            to_json(&serde_json::json!({ "verdict": outcome.verdict.name(), "lives": lines }))
+        }
         false => {
-            let section = lives_section(&writer.title(&lives), &lines, args.all, report.terminal);
+            let sections = found.iter().map(|(writer, lives)| {
+                lives_section(&writer.title(lives), &writer.lines(lives), args.all, report.terminal)
+            });
             format!(
-                "{section}\nThe run ends at {}: {}.\n",
+                "{}\nThe run ends at {}: {}.\n",
+                Vec::from_iter(sections).join("\n"),
                 words::instant(outcome.ended),
                 report.verdict_label()
             )
         }
     };
     let mut result = CommandResult::new(text, exit_status(&outcome.verdict));
-    if let Some(at) = writer.trace.ends_at {
+    if let Some(at) = writers.iter().find_map(|writer| writer.trace.ends_at) {
         result.notes += &format!(
             "note: steps after {} are beyond the memory of the trace\n",
             words::instant(at)

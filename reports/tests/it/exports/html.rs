@@ -239,8 +239,30 @@ fn the_page_of_a_long_run_shows_a_dropped_record_and_a_failure_near_its_end() {
     let right = page(&folder, &["run", "./job.toml"]);
     assert!(right.contains("Dropped records <span class=\"soft\">1 record<"));
     assert!(right.contains("by its source<td>9876<"));
-    let (data, _) = split_page(&page(&folder, &["run", "./job.toml", BUG[0], BUG[1]]));
-    let packed = BASE64_STANDARD.decode(data["job"]["lives"].as_str().unwrap()).unwrap();
-    let lives = std::io::read_to_string(GzDecoder::new(&packed[..])).unwrap();
+    let lives = lives_of(&page(&folder, &["run", "./job.toml", BUG[0], BUG[1]]));
     assert!(lives.contains("fault 1: ") && !lives.contains("beyond the memory"));
+}
+
+fn lives_of(page: &str) -> String {
+    let (data, _) = split_page(page);
+    let packed = BASE64_STANDARD.decode(data["job"]["lives"].as_str().unwrap()).unwrap();
+    std::io::read_to_string(GzDecoder::new(&packed[..])).unwrap()
+}
+
+#[test]
+fn a_late_row_does_not_hide_the_records_of_a_later_window() {
+    let folder = Folder::new("late_in_hop");
+    let script = "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'kafka', 'format' = 'csv');
+        SELECT window_end, COUNT(*) AS n
+        FROM TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE, INTERVAL '2' MINUTE))
+        GROUP BY window_start, window_end";
+    folder.write("job.sql", script);
+    folder.write("t.csv", "ts\n2026-01-01 00:01:10\n2026-01-01 00:00:20\n");
+    let command = "run job.sql --input t=t.csv --set fault=[] --set topics.t.partitions=1 \
+        --set topics.t.rate=1/s";
+    let page = page(&folder, &Vec::from_iter(command.split(' ')));
+    assert!(page.contains("missed some windows"));
+    let lives = lives_of(&page);
+    assert!(!lives.contains("without a record"), "{lives}");
 }

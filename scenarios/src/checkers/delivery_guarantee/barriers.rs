@@ -189,6 +189,23 @@ impl BarrierChecker {
         }
     }
 
+    /// Checks a savepoint on a copy, because the job can go back behind it. The next checkpoint
+    /// covers its steps again.
+    fn preview_savepoint(
+        &self,
+        savepoint: CheckpointId,
+        kind: CheckpointKind,
+        event: &mut CheckedEvent<'_>,
+    ) {
+        let first = event.findings.expected.as_ref().map_or(0, |expected| expected.steps.len());
+        let known = event.findings.violations().len();
+        self.clone().on_checkpoint_completed(savepoint, kind, event);
+        let is_violated = event.findings.violations().len() > known;
+        if let Some(expected) = &mut event.findings.expected {
+            expected.settle_preview(first, is_violated);
+        }
+    }
+
     /// Counts and compares the writes of non-transactional sinks that a completed checkpoint
     /// covers.
     fn check_direct_writes(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
@@ -445,11 +462,10 @@ impl RecoveryChecker for BarrierChecker {
                 self.restores.on_restored(&self.dataflow, event);
                 self.history.on_observation(event);
             }
-            // A copy checks such a savepoint, because the job can go back behind it.
             Observation::CheckpointCompleted { checkpoint, kind, .. }
                 if !kind.is_recovery_point() =>
             {
-                self.clone().on_checkpoint_completed(checkpoint, kind, event);
+                self.preview_savepoint(checkpoint, kind, event);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
                 self.on_checkpoint_completed(checkpoint, kind, event);

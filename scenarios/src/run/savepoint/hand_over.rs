@@ -343,6 +343,10 @@ pub(crate) fn merge(cluster: &SimulatedCluster, new: &mut RunOutcome) {
         history.checkpoints.splice(..0, before.checkpoints.iter().cloned());
         history.generations.splice(..0, before.generations.iter().cloned());
     }
+    if let Some((trace, before)) = new.trace.as_mut().map(Arc::make_mut).zip(old.trace.as_ref()) {
+        trace.started_at = facts.at;
+        trace.earlier = before.earlier.iter().chain([before]).cloned().collect();
+    }
     new.errors.extend(old.errors.iter().cloned());
     if old.verdict != Verdict::Holds {
         (new.verdict, new.checks) = (old.verdict.clone(), old.checks.clone());

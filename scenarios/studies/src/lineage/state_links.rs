@@ -35,6 +35,8 @@ struct StepsByTime {
     /// For each tuple that names its timers: the time of the first timer, the step, and the time
     /// of the last timer. Sorted.
     feeders: Vec<(i64, usize, i64)>,
+    /// The longest time from the first to the last timer of a tuple.
+    max_span: i64,
 }
 
 /// Whether a cell of `state` has a value. For a step with a key, only keyed cells count.
@@ -94,7 +96,9 @@ impl KeyHistory {
                 }
             }
             feeders.sort();
-            StepsByTime { timers: BTreeSet::from_iter(timers), feeders }
+            let spans = feeders.iter().map(|&(first, _, last)| i64::saturating_sub(last, first));
+            let max_span = spans.max().unwrap_or(0);
+            StepsByTime { timers: BTreeSet::from_iter(timers), feeders, max_span }
         })
     }
 
@@ -203,13 +207,19 @@ impl KeyHistory {
 
     /// Returns at most `limit` steps before `index` whose tuples feed the timer of `time`.
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
-        let StepsByTime { timers, feeders } = self.times(trace);
+        let StepsByTime { timers, feeders, max_span } = self.times(trace);
         let previous_timer = timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
-        let feeds_timer = |(first, _, last): &&(i64, usize, i64)| {
-            if *last == END { Some(*first) > previous_timer } else { *last >= time }
+        let is_in_reach = |(first, _, last): &&(i64, usize, i64)| {
+            if *last == END {
+                Some(*first) > previous_timer
+            } else {
+                time.saturating_sub(*first) <= *max_span
+            }
         };
         let started = &feeders[..feeders.partition_point(|(first, ..)| *first <= time)];
         let earlier = started.iter().rev().filter(|(_, at, _)| *at < index);
-        earlier.take_while(feeds_timer).take(limit).map(|(_, at, _)| *at).collect()
+        // The last timers are not sorted: a late tuple feeds fewer windows than its neighbours.
+        let feeding = earlier.take_while(is_in_reach).filter(|(.., last)| *last >= time);
+        feeding.take(limit).map(|(_, at, _)| *at).collect()
     }
 }

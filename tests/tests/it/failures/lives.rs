@@ -8,7 +8,7 @@ use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::trace::TRACED_ROWS;
 use stormglass_studies::failure::explain::lives::{self, LifeFinder};
 use stormglass_tests::generated::setup_of;
-use stormglass_tests::runs::{range_from_env, scenario, setup};
+use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
 use stormglass_verdict::layout::ClusterLayout;
 
 #[test]
@@ -42,6 +42,45 @@ fn a_brief_trace_counts_the_steps_of_a_batch_in_which_the_worker_crashes() {
     assert_eq!(format!("{:?}", brief.gauges), format!("{:?}", whole.gauges));
 }
 
+fn finders_of<'a>(outcome: &'a RunOutcome, layout: &ClusterLayout) -> Vec<LifeFinder<'a>> {
+    let traces = outcome.trace.iter().flat_map(|last| last.deployments());
+    traces.map(|trace| LifeFinder::in_trace(trace, outcome, layout.clone())).collect()
+}
+
+/// Traces a short word count without faults.
+fn traced_words(settings: &[&str]) -> (RunOutcome, ClusterLayout) {
+    let short = ["input.words.count=60", "input.rate=10/s", "fault=[]"];
+    let scenario = scenario("word-count", &[&short[..], settings].concat());
+    let outcome = lives::traced(setup(&scenario, 0)).run();
+    assert_holds(&outcome);
+    (outcome, ClusterLayout::new(&scenario))
+}
+
+#[test]
+fn the_steps_before_an_intermediate_savepoint_are_expected_once() {
+    let (outcome, _) =
+        traced_words(&["operation=[{ at = '3s', savepoint = {} }]", "checkpoint.timer=flink"]);
+    let trace = outcome.trace.unwrap();
+    assert!(trace.divergence.is_none(), "{:?}", trace.divergence);
+}
+
+#[test]
+fn each_row_leads_to_the_records_of_the_deployment_that_wrote_it() {
+    for how in ["{}", "{ stop = 'cancel', from = 'nothing' }"] {
+        let upgrade = format!("operation=[{{ at = '3s', upgrade = {how} }}]");
+        let (outcome, layout) = traced_words(&[&upgrade, "allow-hazards=['upgrade']"]);
+        let (finders, rows) = (finders_of(&outcome, &layout), &outcome.rows[0]);
+        let finders = Vec::from_iter(&finders);
+        let mut deployments = Vec::from_iter((0..rows.changes.len()).map(|index| {
+            let (deployment, lives) = lives::behind_change(&finders, rows, index).unwrap();
+            assert!(!lives.records.is_empty(), "{how}: row {index}");
+            deployment
+        }));
+        deployments.dedup();
+        assert_eq!(deployments, [0, 1], "{how}");
+    }
+}
+
 /// An explanation of a right run would blame a component if the trace saw a difference in it.
 #[test]
 #[ignore = "slow: many seeds"]
@@ -52,11 +91,14 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
         let (plain, outcome) = (setup.clone().run(), lives::traced(setup.clone()).run());
         assert_eq!((plain.digest, &plain.verdict), (outcome.digest, &outcome.verdict), "{seed}");
         let (scenario, topology) = (&*setup.scenario, &*setup.topology);
-        let finder = LifeFinder::new(&outcome, ClusterLayout::new(scenario));
-        let Some(finder) = finder.filter(|_| outcome.verdict == Verdict::Holds) else { continue };
+        let finders = finders_of(&outcome, &ClusterLayout::new(scenario));
+        let Some(finder) = finders.last().filter(|_| outcome.verdict == Verdict::Holds) else {
+            continue;
+        };
         let trace = finder.lineage.trace;
         let mut complain = |text: String| complaints.push(format!("seed {seed}: {text}"));
-        if let Some(divergence) = &trace.divergence {
+        for trace in trace.deployments() {
+            let Some(divergence) = &trace.divergence else { continue };
             complain(format!("{:?}, {divergence:?}", divergence.found.map(|at| trace.step(at))));
         }
         traced += 1;
@@ -66,13 +108,16 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
                 complain(format!("{name}: {:?}", [table.missing.first(), table.surplus.first()]));
             }
         }
-        for rows in outcome.rows.iter().filter(|_| !trace.is_resumed) {
-            let Some(sink) = topology.find(&rows.sink) else { continue };
-            let mut changes = rows.changes.iter().take(20);
-            if let Some(change) =
-                changes.find(|change| finder.of_change(sink.id, change, 0).records.is_empty())
-            {
-                complain(format!("no record leads to {} of {}", change.row, rows.sink));
+        let finders = Vec::from_iter(&finders);
+        for rows in &outcome.rows {
+            // The records of a row can be in the state of a savepoint.
+            let lacks_records = |index: &usize| {
+                lives::behind_change(&finders, rows, *index).is_some_and(|(deployment, lives)| {
+                    lives.records.is_empty() && !finders[deployment].lineage.trace.is_resumed
+                })
+            };
+            if let Some(at) = (0..rows.changes.len()).take(20).find(lacks_records) {
+                complain(format!("no record leads to {} of {}", rows.changes[at].row, rows.sink));
             }
         }
         let report = Report {

@@ -16,7 +16,7 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_format::scenario::{Guarantee, Role};
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::outcome::rows::{RowRecording, VisibleChange};
+use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows, VisibleChange};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_scenarios::trace::{Concern, Focus, TRACED_ROWS, Trace, TraceEvent};
@@ -85,7 +85,8 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
     let is_broken = !outcome.violations().is_empty();
     let is_too_brief =
         trace.is_brief && (is_broken || trace.has_removed_records && trace.full_at.is_some());
-    let Some(full_at) = trace.full_at.or(is_too_brief.then_some(Instant::FAR)) else { return };
+    let full_at = trace.deployments().find_map(|trace| trace.full_at);
+    let Some(full_at) = full_at.or(is_too_brief.then_some(Instant::FAR)) else { return };
     let mut focus = setup.focus.clone();
     focus.records.extend(outcome.late.iter().map(|late| late.root));
     for named in outcome.violations().iter().map(Named::of) {
@@ -116,7 +117,9 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
 pub fn run_focused(mut setup: Setup) -> RunOutcome {
     let outcome = traced(setup.clone()).run();
     let known = setup.focus.records.len();
-    setup.focus.records.extend(outcome.trace.iter().flat_map(|trace| &trace.missed));
+    for trace in outcome.trace.iter().flat_map(|last| last.deployments()) {
+        setup.focus.records.extend(&trace.missed);
+    }
     if setup.focus.records.len() == known {
         return outcome;
     }
@@ -287,7 +290,30 @@ struct Clues {
     is_partial: bool,
 }
 
-/// Answers questions about the records of a traced run.
+/// Returns the deployment that wrote the change at `index`, and the lives of the records behind it.
+/// `finders` are by deployment. Returns `None` if none of them has the sink.
+pub fn behind_change(
+    finders: &[&LifeFinder<'_>],
+    rows: &SinkRows,
+    index: usize,
+) -> Option<(usize, Lives)> {
+    let change = &rows.changes[index];
+    let mut candidates = finders.iter().enumerate().rev().filter_map(|(deployment, finder)| {
+        let trace = finder.lineage.trace;
+        let sink = trace.topology.find(&rows.sink).filter(|_| trace.started_at <= change.at)?;
+        let own = rows.changes[..index].iter().filter(|earlier| earlier.at > trace.started_at);
+        let copy = own.filter(|earlier| earlier.row == change.row).count();
+        Some((deployment, finder.of_change(sink.id, change, copy)))
+    });
+    let running = candidates.next()?;
+    if !running.1.events.is_empty() {
+        return Some(running);
+    }
+    // A write can become visible after the end of its deployment.
+    candidates.find(|(_, lives)| !lives.events.is_empty()).or(Some(running))
+}
+
+/// Answers questions about the records of one deployment in a traced run.
 #[derive(Debug)]
 pub struct LifeFinder<'a> {
     pub lineage: Lineage<'a>,
@@ -298,10 +324,13 @@ pub struct LifeFinder<'a> {
 }
 
 impl<'a> LifeFinder<'a> {
-    /// Returns `None` if the run was not traced.
+    /// Creates a finder for the last deployment. Returns `None` if the run was not traced.
     pub fn new(outcome: &'a RunOutcome, layout: ClusterLayout) -> Option<LifeFinder<'a>> {
-        let lineage = Lineage::new(outcome.trace.as_ref()?);
-        Some(LifeFinder { lineage, outcome, layout, by_value: OnceCell::new() })
+        Some(LifeFinder::in_trace(outcome.trace.as_deref()?, outcome, layout))
+    }
+
+    pub fn in_trace(trace: &'a Trace, outcome: &'a RunOutcome, layout: ClusterLayout) -> Self {
+        LifeFinder { lineage: Lineage::new(trace), outcome, layout, by_value: OnceCell::new() }
     }
 
     /// Returns the lives of records, up to all rows that they are in.
@@ -332,7 +361,7 @@ impl<'a> LifeFinder<'a> {
     }
 
     /// Returns the lives of the records behind a change that a sink has made visible. `copy` is the
-    /// number of earlier changes with the same row.
+    /// number of earlier changes of this deployment with the same row.
     pub fn of_change(&self, sink: ComponentId, change: &VisibleChange, copy: usize) -> Lives {
         let trace = self.lineage.trace;
         let mut writes = self.lineage.writes_of(sink, &change.row.values);
