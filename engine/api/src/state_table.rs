@@ -172,12 +172,6 @@ impl KeyedState {
         rows.find(|(.., row)| !row.get(timers).is_some_and(is_set)).map(|(_, key, _)| key)
     }
 
-    /// Returns the row of the current key, if it has one.
-    #[inline]
-    pub(crate) fn current_row(&self) -> Option<&[Value]> {
-        Some(self.rows.row(self.position?))
-    }
-
     /// Returns the row of any key of this task, if it has one.
     #[inline]
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {

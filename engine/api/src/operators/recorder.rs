@@ -44,6 +44,7 @@ pub struct TaskState<'a> {
 impl<'a> TaskState<'a> {
     /// Returns the cells of a key, unless all are empty. Without keyed state these are the cells of
     /// the task, but not its watermark, which is the last.
+    #[inline]
     fn cells(self, key: &[Value]) -> Option<&'a [Value]> {
         let cells = match self.keyed {
             Some(keyed) => keyed.row(key)?,
@@ -213,9 +214,9 @@ impl Recorder {
         host.report_audit(&self.event(AuditEventKind::Upcoming(hashes)));
     }
 
-    /// Executes a tuple that it [wants](Recorder::wants), whose key is the current one. The host
-    /// must [flush](Recorder::flush) after consecutive tuples, also if the task fails. Only a
-    /// panic may skip that: it ends the run with a violation or an exceeded limit.
+    /// Executes a tuple that it [wants](Recorder::wants). The host must [flush](Recorder::flush)
+    /// after consecutive tuples, also if the task fails. Only a panic may skip that: it ends the
+    /// run with a violation or an exceeded limit.
     ///
     /// # Errors
     /// The bolt's. The call is then not reported, because the task fails.
@@ -243,11 +244,7 @@ impl Recorder {
             return Err(error);
         }
         let state = host.task_state();
-        let facts = state.facts(match state.keyed {
-            _ if !self.has_state => None,
-            Some(keyed) if !call.key.is_empty() => keyed.current_row(),
-            _ => state.cells(&call.key),
-        });
+        let facts = state.facts(if self.has_state { state.cells(&call.key) } else { None });
         let is_silent = repeats_key && call.effects.is_empty() && facts == call.state;
         if !(is_silent && silent_of(&mut self.silent).try_push(call, tuple)) {
             call.state = facts;

@@ -170,7 +170,7 @@ impl Spout for TableSpout {
         {
             return;
         }
-        // Each reader evaluates expressions itself, so that the oracle notices a stale memo.
+        // Each reader evaluates expressions itself, with memos of its own.
         let is_shared = self.steps.only_copies();
         let (cache, table) = (cache.clone(), Arc::clone(&self.table));
         let mut parsed = cache.get(&table, partition, records, |parsed| {
