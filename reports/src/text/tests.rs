@@ -413,7 +413,7 @@ fn every_finding_has_its_sentence() {
         },
         R::EarlyChange { index: Index(7), term: Term(2) }.for_replica(leader),
         C::RestartedInVain { generation }.for_process(leader),
-        F::Submitted { of: submitted, finding: Box::new(F::SinkFailed { task: publish }) },
+        F::Submitted { of: submitted.into(), finding: Box::new(F::SinkFailed { task: publish }) },
     ];
     assert_all(F::NAMES, all.iter().map(F::name));
     let names = cluster.names();

@@ -733,7 +733,7 @@ findings! {
 
     [_]
     /// A topology that was submitted to the cluster broke an invariant.
-    Submitted { of: FindingTopology, finding: Box<Finding> } = "submitted",
+    Submitted { of: Box<FindingTopology>, finding: Box<Finding> } = "submitted",
 }
 
 /// The submitted topology that a finding is about, with the context needed to format the finding.
@@ -789,7 +789,8 @@ impl Finding {
 impl FindingTopology {
     /// Prepares a violation of this topology for the outcome of another.
     pub fn attach(&self, violation: Violation) -> Violation {
-        let finding = Finding::Submitted { of: self.clone(), finding: Box::new(violation.finding) };
+        let finding =
+            Finding::Submitted { of: Box::new(self.clone()), finding: Box::new(violation.finding) };
         Violation { finding, events: Vec::new(), ..violation }
     }
 }
