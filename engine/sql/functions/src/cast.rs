@@ -399,10 +399,9 @@ pub fn format_value(value: &mut Value, ty: SqlType) {
         (&Value::Int(time), SqlType::Timestamp(_) | SqlType::Date | SqlType::Time(_)) => {
             value.set(Value::Str(datetime::to_text(time, ty)));
         }
-        (&Value::Int(units), SqlType::Decimal(_, scale))
-            if let Some(text) = decimal::to_short_text(units, scale) =>
-        {
-            value.set(Value::Str(text))
+        (&Value::Int(units), SqlType::Decimal(_, scale)) => {
+            decimal::write_short_text(units, scale, value)
+                .unwrap_or_else(|| format_other(value, ty));
         }
         _ => format_other(value, ty),
     }

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use ethnum::{I256, U256};
-use smol_str::SmolStr;
 use stormglass_api::value::Value;
 
 /// Encodes an unscaled number as a value.
@@ -102,7 +101,7 @@ pub fn to_text(units: i128, scale: u8) -> String {
 }
 
 /// As [`to_text`], without an allocation. Returns `None` if the text could be too long for that.
-pub(crate) fn to_short_text(units: i64, scale: u8) -> Option<SmolStr> {
+pub(crate) fn write_short_text(units: i64, scale: u8, value: &mut Value) -> Option<()> {
     let mut text = [b'-'; 23];
     let point = text.len().checked_sub(1 + usize::from(scale)).filter(|point| *point >= 2)?;
     let (mut rest, mut start) = (units.unsigned_abs(), text.len());
@@ -112,7 +111,7 @@ pub(crate) fn to_short_text(units: i64, scale: u8) -> Option<SmolStr> {
             if start == point { (b'.', rest) } else { (b'0' + (rest % 10) as u8, rest / 10) };
     }
     let shown = start - usize::from(units < 0)..text.len() - usize::from(scale == 0);
-    str::from_utf8(&text[shown]).ok().map(SmolStr::new)
+    str::from_utf8(&text[shown]).ok().map(|text| value.set_text(text))
 }
 
 /// Formats a number like Java's `BigDecimal.toString()`, which writes some with an exponent.
