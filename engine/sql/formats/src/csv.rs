@@ -135,8 +135,11 @@ impl CsvFormat {
     }
 
     fn can_scan(&self) -> bool {
-        let has_options =
-            !self.is_standard() || self.allows_comments || self.null_literal.is_some();
+        // A null literal with a digit could be scanned as a number or a timestamp.
+        let has_digit = |literal: &String| literal.bytes().any(|byte| byte.is_ascii_digit());
+        let has_options = !self.is_standard()
+            || self.allows_comments
+            || self.null_literal.as_ref().is_some_and(has_digit);
         !has_options && matches!(self.delimiter, b',' | b';' | b'|' | b'\t')
     }
 
@@ -174,7 +177,9 @@ impl CsvFormat {
         let quotes = usize::from(is_quoted);
         match (start < end).then(|| &text[start + quotes..end - quotes]) {
             _ if !is_read => {}
-            Some(field) if ty.is_text() => value.set_text(field),
+            Some(field) if ty.is_text() && self.null_literal.as_deref() != Some(field) => {
+                value.set_text(field)
+            }
             field => value.set(self.parse_field(field, ty)?),
         }
         Some(end + 1)
@@ -395,6 +400,10 @@ impl RowFormat for CsvFormat {
                 (SqlType::Timestamp(_), _) => {
                     let mut times = scanner::TimestampScanner::default();
                     let scan = |text: &[u8], start| times.scan(text, start);
+                    self.scan_column(column, cursors, values, width, scan)
+                }
+                (ty @ SqlType::Decimal(..), _) => {
+                    let scan = |text: &[u8], start| scanner::number(text, start, ty);
                     self.scan_column(column, cursors, values, width, scan)
                 }
                 _ => self.scan_column(column, cursors, values, width, |_, _| None),

@@ -232,7 +232,9 @@ fn a_scanned_row_is_the_decoded_row() {
 /// Scans and decodes records with two fields. Returns how many were scanned as CSV and as JSON.
 fn compare_scans(a: &str, b: &str, flags: u8) -> [usize; 2] {
     let [is_export, ignore_parse_errors, is_read] = [1, 2, 4].map(|bit| flags & bit > 0);
-    let csv = CsvFormat { is_export, ignore_parse_errors, ..CsvFormat::default() };
+    let null_literal =
+        [None, None, Some(""), Some(a), Some(b)][usize::from(flags % 5)].map(String::from);
+    let csv = CsvFormat { is_export, ignore_parse_errors, null_literal, ..CsvFormat::default() };
     let timestamps =
         [TimestampStyle::Sql, TimestampStyle::Iso, TimestampStyle::Any][usize::from(flags % 3)];
     let fail_on_missing_field = is_export;
@@ -281,10 +283,12 @@ proptest! {
         end in r"(:[0-6][0-9:](\.[0-9]{3}|\.[0-9x]{2,4})?)",
         is_export: bool,
         is_read: bool,
+        is_decimal: bool,
     ) {
         let format = CsvFormat { is_export, ..CsvFormat::default() };
+        let number = if is_decimal { SqlType::Decimal(4, 2) } else { SqlType::TinyInt };
         let columns = [
-            FormatColumn::new("a", SqlType::TinyInt),
+            FormatColumn::new("a", number),
             FormatColumn { is_read, ..FormatColumn::new("b", SqlType::STRING) },
             FormatColumn::new("c", SqlType::Timestamp(3)),
         ];
@@ -322,7 +326,7 @@ proptest! {
         date in "[0-9]{4}-[01][0-9]-[0-3][0-9][ T]",
         time in r"[0-2][0-9]:[0-6][0-9]:[0-6][0-9:](\.[0-9]{2,4})?",
         noise in r#"[-0-2.e", \\}ä\n]{0,5}"#,
-        flags in 0..24u8,
+        flags in 0..120u8,
     ) {
         let timestamp = format!("{date}{time}");
         for field in [&number, &timestamp, &noise] {
