@@ -282,6 +282,9 @@ impl CsvFormat {
             row.push(match value.unwrap_or(Some(Value::Null)) {
                 Some(value) => value,
                 None if self.ignore_parse_errors => Value::Null,
+                None if field.is_none() => {
+                    return Err(column.mismatch("", "; `'csv.null-literal' = ''` reads it as NULL"));
+                }
                 None => return Err(column.mismatch(field.unwrap_or_default(), "")),
             });
         }

@@ -93,7 +93,7 @@ fn csv_follows_flink_unless_it_is_an_export() {
     let other = CsvFormat { delimiter: b'|', null_literal: Some("NA".into()), ..flink.clone() };
     for (format, record, rows) in [
         (&flink, ", 9 ,", r#"{"s":"","n":9}"#),
-        (&flink, "a,", "`n` is INT, not ``"),
+        (&flink, "a,", "`n` is INT, not ``; `'csv.null-literal' = ''` reads it as NULL"),
         (&flink, "a,1,extra", "it has 3 values, but 2 columns"),
         (&flink, "h,1\ni,2", r#"{"s":"h","n":1}"#),
         (&lenient, "b", r#"{"s":"b","n":null}"#),
