@@ -112,7 +112,7 @@ impl TaskRecovery for TaskCheckpointer {
         }
         let refilled = env.cluster.barriers.may_overtake();
         if refilled {
-            runtime.outbox.resume(env);
+            runtime.outbox.send_restored(env);
         }
         refilled
     }

@@ -96,6 +96,20 @@ impl Outbox {
         channel.queue.push_back(Arc::new(data));
         true
     }
+
+    /// Sends the restored data for which there is credit. May be called on the main thread.
+    pub(crate) fn send_restored(&mut self, env: &mut Env) {
+        let has_local_data = |channel: &Channel| {
+            channel.is_stalled() && env.location(channel.to) == TaskLocation::Local
+        };
+        if self.channels.iter().any(has_local_data) {
+            // Posts keep their order only within a thread. Wait for the task's thread and hold it
+            // until the data has left, so that the data and a barrier cannot pass each other.
+            let lane = env.lane(self.task);
+            env.cx.spend(lane, Span::ZERO);
+        }
+        self.resume(env);
+    }
 }
 
 /// Adds the time that a batch has waited for credit to the age of its barrier.
