@@ -652,11 +652,15 @@ impl RecoveryChecker for AckingChecker {
             };
             self.last_execution = Some((task, root));
             let is_read = from == Sender::BROKER;
-            if !self.has_effect(generation) || is_read && generation != self.generation {
-                continue;
-            }
             if is_read && child.is_tick() {
                 // A tick only emits a watermark and reads no record.
+                continue;
+            }
+            if is_read && generation != self.generation {
+                self.required.on_stale_read(self.component_of(task), root, generation);
+                continue;
+            }
+            if !self.has_effect(generation) {
                 continue;
             }
             if is_read {

@@ -51,6 +51,15 @@ impl RequiredTuples {
         }
     }
 
+    /// Handles a read by a source of a replaced generation. It replaces no other delivery, but its
+    /// tree can fail, or be acked and allow the commit, like one that began before the restart.
+    pub(super) fn on_stale_read(&mut self, spout: u16, root: Root, generation: Generation) {
+        let readers = &mut self.0.entry(root).or_default().readers;
+        if readers.iter().all(|(reader, ..)| *reader != spout) {
+            readers.push((spout, generation, false));
+        }
+    }
+
     /// Handles an acked tree, at a source of the current or an older generation.
     pub(super) fn on_acked(&mut self, spout: u16, root: Root, is_current: bool) {
         let Some(delivery) = self.0.get_mut(&root) else { return };

@@ -170,6 +170,42 @@ fn a_filter_of_a_replaced_generation_counts_only_if_its_tree_is_acked() {
 }
 
 #[test]
+fn a_read_of_a_replaced_generation_allows_a_commit_once_it_is_published_and_acked() {
+    let (next, last, root) = (Generation(2), Generation(3), root(0));
+    for (is_published, acked_in, is_lost) in [
+        (true, Some(G), false),
+        // The source has survived the restart.
+        (true, Some(next), false),
+        (true, None, true),
+        (false, Some(G), true),
+    ] {
+        let mut history = History::new();
+        history.checker.commits_state = false;
+        history.observe(Observation::Granted { generation: next, workers: 1, restore: None });
+        if is_published {
+            history.process(0);
+        } else {
+            history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
+            history.execute(COUNT, WORDS, 0, WORD);
+        }
+        if let Some(generation) = acked_in {
+            history.acking(AckingEvent::Acked { task: WORDS, generation, root });
+        }
+        // A second delivery has another result, which is not published yet.
+        history.observe(Observation::Granted { generation: last, workers: 1, restore: None });
+        for (task, from, child) in
+            [(WORDS, Sender::BROKER, Child::ROOT), (PUBLISH, COUNT.into(), WORD.step(1))]
+        {
+            let (generation, group) = (last, None);
+            history.observe(Observation::Executed { task, from, generation, root, child, group });
+        }
+        history.commit_offset(1);
+        let expected = is_lost.then(|| (Invariant::NoLoss, history.passed_early("publish")));
+        assert_eq!(history.first_violation(), expected, "{is_published}, {acked_in:?}");
+    }
+}
+
+#[test]
 fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
     let mut history = History::new();
     history.execute(WORDS, Sender::BROKER, 0, Child::ROOT);
