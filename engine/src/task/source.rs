@@ -71,6 +71,8 @@ pub(crate) struct Source {
     is_poll_timer_set: bool,
     /// Whether the topology is deactivated, so that nothing is read.
     is_inactive: bool,
+    /// Whether ticks have failed while the topology was inactive, and are yet to be repeated.
+    has_failed_ticks: bool,
     reader: HostedReader,
     kind: SourceKind,
     /// Whether the reader is notified of completed checkpoints.
@@ -107,6 +109,7 @@ impl Source {
             fitting_fetch: cluster.flow.buffers.map(|_| 1),
             is_poll_timer_set: false,
             is_inactive: false,
+            has_failed_ticks: false,
             reader: HostedReader::new(task, component, cluster),
             kind: component.source.kind,
             awaits_checkpoints: component.source.awaits_checkpoints,
@@ -736,10 +739,16 @@ impl Source {
     }
 
     /// Sends the end or idleness again after a restart, since no replay does. Waits until all
-    /// records are acked, or their replays would be late.
+    /// records are acked, or their replays would be late. Also sends the ticks that have waited for
+    /// the activation.
     pub(crate) fn repeat_status(&mut self, outbox: &mut Outbox, env: &mut Env) {
+        if self.is_inactive || !env.is_running {
+            return;
+        }
+        if self.has_failed_ticks {
+            self.repeat_ticks(outbox, env);
+        }
         if let (Some(time), Some(tracker)) = (&mut self.time, &self.tracker)
-            && env.is_running
             && tracker.pending.in_flight_count() + tracker.pending.replay_queue().len() == 0
             && self.positions.first().is_some_and(|next| time.renew_status(*next))
         {
@@ -748,8 +757,10 @@ impl Source {
     }
 
     /// Sends the last marks that belong to no record again, after they were undone or lost.
-    pub(crate) fn repeat_ticks(&self, outbox: &mut Outbox, env: &mut Env) {
-        let Some(time) = &self.time else { return };
+    /// Like the replay of a record, this waits while the topology is inactive.
+    pub(crate) fn repeat_ticks(&mut self, outbox: &mut Outbox, env: &mut Env) {
+        self.has_failed_ticks = self.is_inactive;
+        let Some(time) = self.time.as_ref().filter(|_| !self.is_inactive) else { return };
         let component = env.component(self.task);
         time.repeat_ticks(&mut Emitter::new(self.task, component, None, None, outbox, env));
         env.flush_observations();

@@ -248,6 +248,7 @@ impl Task {
     pub(crate) fn activate(&mut self, active: bool, env: &mut Env) {
         if let Role::Source(source) = &mut self.runtime.role {
             source.activate(active);
+            source.repeat_status(&mut self.runtime.outbox, env);
             self.runtime.poll(env);
         }
     }
