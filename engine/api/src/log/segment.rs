@@ -106,7 +106,7 @@ pub struct PartitionWriter {
     /// The index of the open segment, as in [`Segment`].
     arrivals: Vec<Instant>,
     ends: Vec<u32>,
-    /// Its records, which are encoded if there is a store.
+    /// The records of the open segment: `encoded` if there is a store, otherwise `resident`.
     resident: Vec<Record>,
     encoded: RecordEncoder,
     /// Size of the closed segments.
