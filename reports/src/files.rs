@@ -18,7 +18,7 @@ use stormglass_multilang::Programs;
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_sql::TableOption;
+use stormglass_sql_plan::TableOption;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 

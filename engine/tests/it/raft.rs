@@ -2,7 +2,7 @@
 //!
 //! `paper` checks statements of the Raft thesis. The files in `raft/dialogues/` list the expected
 //! behaviour in specific situations (`script` has the syntax; `UPDATE_DIALOGUES=1` rewrites them).
-//! Randomized invariant tests are in `tests/raft`.
+//! Randomized invariant tests are in `tests/raft-faults`.
 #![expect(clippy::disallowed_methods, reason = "the dialogues are files beside this test")]
 
 mod lab;

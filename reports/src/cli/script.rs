@@ -10,7 +10,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, Override, flink_version, release_of};
 use stormglass_harness::help::heading;
 use stormglass_sim::settings::{SettingsTree, suggest};
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 use stormglass_topologies::Registry;
 
 use super::jar::JarArgs;

@@ -9,11 +9,11 @@ use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::{Override, ScenarioScript};
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::{PublishedRow, RowField};
+use stormglass_reference_sql::{StaticTable, select};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql_reference::{StaticTable, select};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;

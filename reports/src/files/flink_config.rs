@@ -6,7 +6,7 @@ use stormglass_flink::config::{FlinkConfig, UnusedKey};
 use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, FlinkOption, meant_key};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
-use stormglass_sql::{FlinkVersion, TableOption};
+use stormglass_sql_plan::{FlinkVersion, TableOption};
 
 use crate::page::{Terminal, labelled, printable};
 

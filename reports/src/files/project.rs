@@ -22,7 +22,7 @@ use stormglass_format::secrets::Secrets;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::catalog;
 use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
-use stormglass_sql::{FlinkVersion, TableOption};
+use stormglass_sql_plan::{FlinkVersion, TableOption};
 use stormglass_topologies::Registry;
 
 use self::checkout::{Checkout, join};

@@ -6,7 +6,7 @@ use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{FileReader, Override, Scenario, ScenarioScript};
 use stormglass_multilang::Programs;
-use stormglass_sql::{FlinkVersion, redact_secrets};
+use stormglass_sql_plan::{FlinkVersion, redact_secrets};
 use stormglass_topologies::Registry;
 
 /// Setting that `--flink` stands for.

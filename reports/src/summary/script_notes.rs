@@ -6,7 +6,7 @@ use stormglass_flink_rules::script_hazards;
 use stormglass_flink_rules::starts_at_end;
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
-use stormglass_sql::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
+use stormglass_sql_plan::{NoteTopic, ScriptNote, ScriptNoteKind, generator_rows};
 
 use crate::page::{LABEL_WIDTH, WIDTH, columns};
 use crate::text::words::{join_with_and, plural};

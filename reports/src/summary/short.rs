@@ -5,7 +5,7 @@ use stormglass_format::scenario::{InputSource, PaceSource, RecordedPace, Scenari
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Quantiles, Verdict};
 use stormglass_sim::time::Span;
-use stormglass_sql::duration_text;
+use stormglass_sql_plan::duration_text;
 use stormglass_verdict::checks::CheckKind;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 

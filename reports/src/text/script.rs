@@ -7,7 +7,7 @@ use stormglass_api::value::Value;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_format::problem::SourceLocation;
 use stormglass_format::scenario::ScenarioScript;
-use stormglass_sql::physical::facts::OriginPlace;
+use stormglass_sql_plan::physical::facts::OriginPlace;
 
 /// Terms of the engine, each with its counterpart in SQL. Longer phrases come first.
 const TERMS: [(&str, &str); 8] = [

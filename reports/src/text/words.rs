@@ -18,7 +18,7 @@ use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_sql::timestamp_text;
+use stormglass_sql_plan::timestamp_text;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::printable;

@@ -13,7 +13,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
 use stormglass_sim::settings::SettingsValue;
-use stormglass_sql::{FlinkVersion, TableOption};
+use stormglass_sql_plan::{FlinkVersion, TableOption};
 
 mod advice;
 mod files;

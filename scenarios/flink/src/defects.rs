@@ -2,12 +2,12 @@
 
 use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::auditor::AuditViolation;
-use stormglass_sql::job::Job;
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::run_oracle::comparison::InputComparison;
-use stormglass_sql_reference::run_oracle::deviations::DeviationCause;
-use stormglass_sql_reference::schedule::InputStep;
-use stormglass_sql_reference::table_input::ReadOrder;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::comparison::InputComparison;
+use stormglass_reference_sql::run_oracle::deviations::DeviationCause;
+use stormglass_reference_sql::schedule::InputStep;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_sql_plan::job::Job;
 
 pub(crate) fn describe(topology: &Topology, violation: &AuditViolation) -> String {
     format!("{}: {violation}", topology.component(violation.component).name)

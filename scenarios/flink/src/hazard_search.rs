@@ -14,9 +14,9 @@ use std::ops::Range;
 
 use stormglass_flink_rules::{HazardKind, PlanHazard, script_hazards};
 pub use stormglass_generated_rows::user_data::{FlawKind, SampleFlaw, StatedFact, UserData};
+use stormglass_reference_sql::meaning::{OpenCause, OpenPart};
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::Script;
-use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
+use stormglass_sql_plan::Script;
 
 pub use self::case::CaseInput;
 use self::case::{Case, CaseRows};

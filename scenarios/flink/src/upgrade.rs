@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_rules::options::table;
 use stormglass_flink_rules::unsimulated::can_bear_on_result;
-use stormglass_sql::{Script, TableOption};
+use stormglass_sql_plan::{Script, TableOption};
 
 pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,

@@ -5,7 +5,7 @@ use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
 use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES, OptionValue, ValueType};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
-use stormglass_sql::{FlinkVersion, ScriptNoteKind, ScriptSettings};
+use stormglass_sql_plan::{FlinkVersion, ScriptNoteKind, ScriptSettings};
 use stormglass_studies::failure::case::Case;
 
 const JOB: &str = "CREATE TABLE t (k INT) WITH ('connector' = 'datagen');

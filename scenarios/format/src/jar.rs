@@ -11,8 +11,8 @@ use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_multilang::Programs;
-use stormglass_sql::Script;
-use stormglass_sql_reference::hosted::topology::on_flink;
+use stormglass_reference_sql::hosted::topology::on_flink;
+use stormglass_sql_plan::Script;
 use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid};

@@ -398,7 +398,7 @@ impl Scenario {
     pub fn clock_epoch(&self) -> Span {
         self.origin
             .script()
-            .map_or(Span::ZERO, |_| self.pace.epoch.unwrap_or(stormglass_sql::SCRIPT_EPOCH))
+            .map_or(Span::ZERO, |_| self.pace.epoch.unwrap_or(stormglass_sql_plan::SCRIPT_EPOCH))
     }
 
     /// Returns the times of `phases.storm` since the start of the run, for an input of this length.

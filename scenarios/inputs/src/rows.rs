@@ -17,7 +17,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
-use stormglass_sql::{SqlType, parse_type};
+use stormglass_sql_plan::{SqlType, parse_type};
 
 use self::canonical::{NormalizedRow, normalize};
 use crate::file::Loader;

@@ -15,7 +15,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::event_time::LateEntry;
-use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, UserText};
 use stormglass_verdict::report::Findings;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
-pub use stormglass_sql_audit::declared_hard_inputs;
+pub use stormglass_audit_sql::declared_hard_inputs;
 use stormglass_verdict::checks::{CheckKind, Skipped};
 
 use super::RunOutcome;

@@ -1,8 +1,8 @@
 //! The result of comparing each SQL sink with the meaning of its query.
 
 use serde::{Serialize, Serializer};
-use stormglass_sql_reference::meaning::RowCounts;
-pub use stormglass_sql_reference::run_oracle::deviations::{Deviation, DeviationCause};
+use stormglass_reference_sql::meaning::RowCounts;
+pub use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause};
 use stormglass_verdict::checks::Skipped;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowField};
+use stormglass_reference_sql::sink_files::VisibleFile;
 use stormglass_sim::time::Instant;
-use stormglass_sql::Script;
-use stormglass_sql_reference::sink_files::VisibleFile;
+use stormglass_sql_plan::Script;
 
 mod executed;
 mod files;

@@ -13,10 +13,10 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{AuditScope, Guarantee};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
+use stormglass_reference_sql::meaning::ClockRange;
+use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql_reference::meaning::ClockRange;
-use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 

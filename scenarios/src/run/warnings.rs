@@ -17,11 +17,11 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
+use stormglass_reference_sql::flink_defects::defects_on;
+use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
-use stormglass_sql::{duration_text, is_plausible_time, timestamp_text};
-use stormglass_sql_reference::flink_defects::defects_on;
-use stormglass_sql_reference::schedule::{InputStep, StepRecord};
+use stormglass_sql_plan::{duration_text, is_plausible_time, timestamp_text};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 

@@ -1,7 +1,7 @@
 //! Scalar functions of literals have the values that Flink gave them.
 //!
 //! These are the recorded expressions that need no parser and no planner, so that a change of a
-//! function is tested at once. The crate `stormglass-sql-reference` tests all of them.
+//! function is tested at once. The crate `stormglass-reference-sql` tests all of them.
 //!
 //! Compiled expressions and other fast paths have the results of the general code.
 

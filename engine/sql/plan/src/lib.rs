@@ -6,7 +6,7 @@
 //! a deleted row. A [`SqlPlan`] (in `scenario_query`) is one query over the topics of a scenario.
 //!
 //! ```
-//! let query = stormglass_sql::SqlPlan::read(
+//! let query = stormglass_sql_plan::SqlPlan::read(
 //!     "CREATE TABLE words (word STRING);
 //!      SELECT word, COUNT(*) AS n FROM words GROUP BY word",
 //! ).unwrap();

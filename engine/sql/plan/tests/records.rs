@@ -2,8 +2,8 @@
 
 use stormglass_api::ids::Root;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{Script, ScriptOptions};
 use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_plan::{Script, ScriptOptions};
 
 /// Turns a line into a record of a table, and describes the record and its rows.
 fn round_trip(declaration: &str, line: &str) -> String {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use stormglass_api::topology::Component;
 use stormglass_format::scenario::Scenario;
-use stormglass_sql::job::{Insert, Job, WrittenSource};
-use stormglass_sql::{physical, redact_secrets};
-use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_sql_plan::job::{Insert, Job, WrittenSource};
+use stormglass_sql_plan::{physical, redact_secrets};
 use stormglass_studies::failure::explain::lives::{blamed_component, wrong_tables};
 use stormglass_verdict::finding::{Finding, Invariant};
 

@@ -6,11 +6,11 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::{Effect, FlinkOption, OPTIONS};
 use stormglass_flink_rules::unsimulated::rules::{OptionRule, OptionValues};
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::create_table::{CONNECTORS, FORMATS, connector_options, takes_effect};
-use stormglass_sql::{
+use stormglass_sql_formats::options::known_options;
+use stormglass_sql_plan::create_table::{CONNECTORS, FORMATS, connector_options, takes_effect};
+use stormglass_sql_plan::{
     ChangelogMode, Script, ScriptNoteKind, TableConnector, TableDescription, built_in,
 };
-use stormglass_sql_formats::options::known_options;
 
 use super::markdown::{code, code_list, escaped, first_cells, paragraph, table};
 

@@ -6,7 +6,7 @@ use stormglass_harness::output::to_json;
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::SinkRows;
-use stormglass_sql::{SqlType, parse_type};
+use stormglass_sql_plan::{SqlType, parse_type};
 use stormglass_verdict::checks::CheckKind;
 
 use crate::text::words::Names;

@@ -1,8 +1,6 @@
 //! Traces the expressions of a job back to the slots that they read, and records their demands.
 
 use stormglass_api::value::Value;
-use stormglass_sql::job::Job;
-use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::cast;
@@ -11,6 +9,8 @@ use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 
 use crate::patterns;
 use crate::slots::{Access, Slots};

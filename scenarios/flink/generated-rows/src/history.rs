@@ -5,10 +5,10 @@
 use stormglass_api::ids::Partition;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
-use stormglass_sql::job::Job;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableConnector;
+use stormglass_sql_plan::create_table::datagen::{FieldOptions, generator_rows};
+use stormglass_sql_plan::job::Job;
 
 use self::excerpts::SampleIndex;
 use crate::analysis::Analysis;

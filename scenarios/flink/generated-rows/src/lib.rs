@@ -18,14 +18,14 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
-use stormglass_sql::{SCRIPT_EPOCH, Script};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::create_table::datagen::{FieldOptions, generator_rows};
+use stormglass_sql_plan::{SCRIPT_EPOCH, Script};
 
 use crate::analysis::{Analysis, TableUse};
 use crate::values::{RowDraw, ValueSource};

@@ -1,10 +1,10 @@
 //! Texts that match a pattern, or a rule of `datagen` or `faker`.
 
 use regex_syntax::hir::{Class, Hir, HirKind};
-use stormglass_sql::create_table::datagen::{FieldRule, TemplatePart};
 use stormglass_sql_functions::datetime;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::create_table::datagen::{FieldRule, TemplatePart};
 
 /// Maximum length of a text in bytes, after which loops end.
 const MAX_LENGTH: usize = 4_096;

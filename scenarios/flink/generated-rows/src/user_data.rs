@@ -3,7 +3,7 @@
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::job::Job;
+use stormglass_sql_plan::job::Job;
 
 pub use self::fact::StatedFact;
 use self::fact::TableFacts;

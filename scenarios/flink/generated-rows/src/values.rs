@@ -1,12 +1,12 @@
 //! Draws the values of slots.
 
 use stormglass_api::value::Value;
-use stormglass_sql::create_table::datagen::{FieldOptions, FieldRule, parse_regex};
 use stormglass_sql_functions::cast::{self, list};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::datetime::pattern::{DatePattern, PatternUse};
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_plan::create_table::datagen::{FieldOptions, FieldRule, parse_regex};
 
 use crate::patterns;
 use crate::slots::{Access, Slots};

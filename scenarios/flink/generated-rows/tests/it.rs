@@ -6,7 +6,7 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_generated_rows::GeneratedTable;
 use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{Script, ScriptOptions};
+use stormglass_sql_plan::{Script, ScriptOptions};
 
 const COUNT: usize = 240;
 

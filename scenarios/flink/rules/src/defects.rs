@@ -7,7 +7,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use stormglass_sql::{FlinkVersion, Script};
+use stormglass_sql_plan::{FlinkVersion, Script};
 
 pub use self::input::{DefectInput, TimedChange};
 pub use self::kind::{DefectEffect, DefectKind};

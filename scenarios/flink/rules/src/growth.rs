@@ -1,15 +1,15 @@
 //! The limits of each operator's state, as they follow from the plan.
 
 use stormglass_sim::time::Span;
-use stormglass_sql::physical::facts::{Caveat, CaveatKind, PlannedJob, StatefulBolt};
-use stormglass_sql::relation::upsert_keys::{UpsertKeys, is_constant};
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::physical::facts::{Caveat, CaveatKind, PlannedJob, StatefulBolt};
+use stormglass_sql_plan::relation::upsert_keys::{UpsertKeys, is_constant};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 #[derive(Clone, Debug)]
 pub struct StateGrowth {

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use stormglass_sim::units::Names;
-pub use stormglass_sql::is_bounded;
-use stormglass_sql::physical::facts::{
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
+pub use stormglass_sql_plan::is_bounded;
+use stormglass_sql_plan::physical::facts::{
     Caveat, CaveatKind, ExpiringState, PlannedJob, PlannedSink, StateContent,
 };
-use stormglass_sql::{Explanation, Script, duration_text};
-use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
+use stormglass_sql_plan::{Explanation, Script, duration_text};
 
 /// The cause of a hazard. The guide shows the comments of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]

@@ -5,7 +5,7 @@
 //! the planner. The rules are those of Flink 2.3.0 and 1.20.3, recorded in
 //! `tests/golden/flink-config`. `legacy` has the rules under which old cases were saved.
 
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 mod legacy;
 mod scenario_keys;

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_sim::settings::nearest;
-use stormglass_sql::create_table::takes_effect;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::{IgnoredInput, Script, ScriptNote, TableConnector, TableOption};
+use stormglass_sql_plan::create_table::takes_effect;
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::{IgnoredInput, Script, ScriptNote, TableConnector, TableOption};
 
 use self::rules::{JobFeature, SETTINGS, TABLE_OPTIONS};
 use crate::options::{FlinkOptions, table};

@@ -12,12 +12,12 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::value::Value;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_generated_rows::generate;
+use stormglass_reference_sql::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
+use stormglass_reference_sql::sink_files::SinkFiles;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{
+use stormglass_sql_plan::{
     FlinkVersion, Script, ScriptError, ScriptPhase, TableConnector, TableDescription,
 };
-use stormglass_sql_reference::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
-use stormglass_sql_reference::sink_files::SinkFiles;
 
 /// The wall clock at the first step: 2026-01-01.
 pub(super) const START_MS: i64 = 1_767_225_600_000;

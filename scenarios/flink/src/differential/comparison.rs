@@ -5,7 +5,7 @@ use std::panic::catch_unwind;
 
 use serde_json::Value as Json;
 use stormglass_flink_rules::{DefectEffect, DefectKind};
-use stormglass_sql_reference::flink_defects::defects_on;
+use stormglass_reference_sql::flink_defects::defects_on;
 
 use super::case::{JobResult, difference, is_compared, list, parse, parsed, run_script, steps};
 

@@ -11,15 +11,15 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::{HistorySource, TableEvent};
+use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::schedule::{InputStep, Schedule, StepEnd, StepRecord};
 use stormglass_sim::time::Span;
-use stormglass_sql::Script;
-use stormglass_sql::job::Job;
-use stormglass_sql::relation::{Operator, Relation, is_below_changelog};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::dice::Dice;
-use stormglass_sql_reference::meaning::Row;
-use stormglass_sql_reference::schedule::{InputStep, Schedule, StepEnd, StepRecord};
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::relation::{Operator, Relation, is_below_changelog};
 
 use super::trial::CheckTrial;
 

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use stormglass_sql::create_table::file_policy::{CommitTrigger, FilePolicy};
+use stormglass_reference_sql::sink_files::SinkFiles;
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
-use stormglass_sql_reference::sink_files::SinkFiles;
+use stormglass_sql_plan::create_table::file_policy::{CommitTrigger, FilePolicy};
 
 use super::case::Case;
 use super::subject::Subject;

@@ -5,11 +5,11 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth};
-use stormglass_sql::TableDescription;
-use stormglass_sql::physical::facts::{ExpiringState, StateContent};
+use stormglass_reference_sql::meaning::{OpenCause, OpenPart, Row, RowCounts, misses_row_outside};
+use stormglass_reference_sql::schedule::{BoltRule, StepRecord};
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts, misses_row_outside};
-use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
+use stormglass_sql_plan::TableDescription;
+use stormglass_sql_plan::physical::facts::{ExpiringState, StateContent};
 
 use super::case::{Case, CaseInput, stamped};
 use super::reference::{depends_on_order, surplus};

@@ -8,9 +8,9 @@ use stormglass_api::component::ComponentError;
 use stormglass_flink_host::graph::{JobGraph, JobSpec, ScriptSpec, ScriptTable};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
-use stormglass_sql_reference::hosted::HostedDriver;
-use stormglass_sql_reference::meaning::Row;
-use stormglass_sql_reference::schedule::Schedule;
+use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::schedule::Schedule;
 
 use super::subject::Void;
 

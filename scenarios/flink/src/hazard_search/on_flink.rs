@@ -9,12 +9,12 @@ use std::sync::Arc;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_rules::HazardKind;
+use stormglass_reference_sql::hosted::target_name;
+use stormglass_reference_sql::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
+use stormglass_reference_sql::schedule::{Schedule, ScheduleResult, SinkChanges};
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::Script;
-use stormglass_sql::job::Insert;
-use stormglass_sql_reference::hosted::target_name;
-use stormglass_sql_reference::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
-use stormglass_sql_reference::schedule::{Schedule, ScheduleResult, SinkChanges};
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::job::Insert;
 
 use super::case::{Case, CaseInput, CaseRows};
 use super::finding::{Blame, CheckFinding, TriedRemedy};

@@ -1,8 +1,8 @@
 //! A finding as a case that can be run on a real Flink.
 
 use serde_json::{Value as Json, json};
-use stormglass_sql::{ColumnOrigin, Script, TableConnector};
-use stormglass_sql_reference::schedule::{InputStep, StepEnd, StepRecord};
+use stormglass_reference_sql::schedule::{InputStep, StepEnd, StepRecord};
+use stormglass_sql_plan::{ColumnOrigin, Script, TableConnector};
 
 use super::finding::CheckCase;
 

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql::job::Job;
-use stormglass_sql::physical::facts::PlannedJob;
-use stormglass_sql::relation::determinism::unstable_results;
-use stormglass_sql::relation::upsert_keys::ColumnSet;
+use stormglass_reference_sql::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, Row, RowCounts};
+use stormglass_reference_sql::naive::SinkQuery;
+use stormglass_reference_sql::schedule::StepRecord;
+use stormglass_reference_sql::table_input::TableInput;
 use stormglass_sql_formats::table::description::TableConnector;
-use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, Row, RowCounts};
-use stormglass_sql_reference::naive::SinkQuery;
-use stormglass_sql_reference::schedule::StepRecord;
-use stormglass_sql_reference::table_input::TableInput;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::physical::facts::PlannedJob;
+use stormglass_sql_plan::relation::determinism::unstable_results;
+use stormglass_sql_plan::relation::upsert_keys::ColumnSet;
 
 use super::case::{ChangeKind, TrueChange};
 

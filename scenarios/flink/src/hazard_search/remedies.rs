@@ -3,10 +3,10 @@
 
 use regex_lite::{Captures, Regex};
 use stormglass_flink_rules::HazardKind;
-use stormglass_sql::Script;
 use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnOrigin, TableConnector, TableDescription,
 };
+use stormglass_sql_plan::Script;
 
 use super::case::{Case, CaseRows};
 use super::finding::{CheckFinding, TriedRemedy};

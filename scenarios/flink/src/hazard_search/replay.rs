@@ -2,9 +2,9 @@
 
 use stormglass_audit::specification::Rule;
 use stormglass_flink_rules::{HazardKind, StateGrowth};
-use stormglass_sql::Script;
-use stormglass_sql_reference::meaning::Row;
-use stormglass_sql_reference::schedule::{BoltRule, Schedule, ScheduleDriver};
+use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::schedule::{BoltRule, Schedule, ScheduleDriver};
+use stormglass_sql_plan::Script;
 
 use super::finding::{CheckCase, CheckFinding};
 use super::on_flink::FlinkScript;

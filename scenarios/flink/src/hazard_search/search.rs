@@ -3,11 +3,11 @@
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
 use stormglass_generated_rows::user_data::FlawKind;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::case::{Case, CaseRows, versioned_tables};
 use super::finding::Blame;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use stormglass_flink_rules::{StateGrowth, state_growth};
 use stormglass_generated_rows::history::HistorySource;
+use stormglass_reference_sql::schedule::ScheduleDriver;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::Script;
-use stormglass_sql_reference::schedule::ScheduleDriver;
+use stormglass_sql_plan::Script;
 
 use super::case::Case;
 use super::trial::CheckTrial;

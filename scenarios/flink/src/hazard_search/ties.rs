@@ -1,11 +1,11 @@
 //! Tells a tie for a place in a top-N from one that decides which version of a key is kept.
 
-use stormglass_sql::relation::{Operator, Relation};
+use stormglass_reference_sql::meaning::{OpenCause, OpenPart};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Node;
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 /// Whether a part of a result is open by a tie for a place. In doubt it is not.
 pub(super) fn is_rank_tie(query: &Relation, part: &OpenPart) -> bool {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use regex_lite::Regex;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
-use stormglass_sql::relation::upsert_keys::ColumnSet;
+use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::schedule::Schedule;
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_reference::meaning::RowCounts;
-use stormglass_sql_reference::schedule::Schedule;
+use stormglass_sql_plan::relation::upsert_keys::ColumnSet;
 
 use super::case::CaseInput;
 use super::hosted_sink::HostedSink;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use stormglass_flink_rules::options::table::{self, FlinkOption};
 use stormglass_format::problem::Diagnostic;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 use crate::config::FlinkConfig;
 

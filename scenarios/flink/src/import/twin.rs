@@ -9,7 +9,7 @@ use stormglass_format::scenario::{ClusterSettings, Exchange, Profile, Scenario};
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size, Text};
-use stormglass_sql::{FlinkVersion, flink_duration};
+use stormglass_sql_plan::{FlinkVersion, flink_duration};
 use stormglass_studies::failover::{Outage, span};
 
 use super::answers::{deployment_millis, items, number, text};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_sql::built_in::is_user_function;
-use stormglass_sql::{UserFunction, parse_type};
+use stormglass_sql_plan::built_in::is_user_function;
+use stormglass_sql_plan::{UserFunction, parse_type};
 use stormglass_sql_syntax::{
     Definition, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement, parse,
 };

@@ -7,7 +7,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::secrets::{Secrets, hide_value};
 use stormglass_format::yaml::error_at;
-use stormglass_sql::{is_secret_name, redact_secrets, secrets_in_value};
+use stormglass_sql_plan::{is_secret_name, redact_secrets, secrets_in_value};
 
 use super::regex;
 

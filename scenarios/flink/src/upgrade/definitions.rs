@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_sql::job::{Insert, WrittenQuery, WrittenSource};
-use stormglass_sql::relation::upsert_keys::{columns_read, projection};
-use stormglass_sql::relation::{Operator, Relation};
-use stormglass_sql::{Script, ScriptSettings};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::job::{Insert, WrittenQuery, WrittenSource};
+use stormglass_sql_plan::relation::upsert_keys::{columns_read, projection};
+use stormglass_sql_plan::relation::{Operator, Relation};
+use stormglass_sql_plan::{Script, ScriptSettings};
 use stormglass_sql_syntax::{ParsedStatement, Statement, parse, spelling};
 
 /// A script with the user's text.

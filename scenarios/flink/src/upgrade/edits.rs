@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use stormglass_sql::job::Insert;
-use stormglass_sql::{Script, SqlType};
 use stormglass_sql_formats::table::description::{ColumnOrigin, TableDescription};
+use stormglass_sql_plan::job::Insert;
+use stormglass_sql_plan::{Script, SqlType};
 use stormglass_sql_syntax::{Definition, ParsedStatement, Statement};
 
 pub use super::definitions::ScriptVersion;

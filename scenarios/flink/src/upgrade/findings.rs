@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+pub use stormglass_reference_sql::schedule::SinkChanges;
 use stormglass_sim::units::Names;
-pub use stormglass_sql_reference::schedule::SinkChanges;
 
 use self::StateEffect::*;
 

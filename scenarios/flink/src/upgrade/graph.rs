@@ -6,11 +6,11 @@ use std::ops::Range;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Span;
-use stormglass_sql::ScriptSettings;
-use stormglass_sql::physical::state_fields::{AccumulatorRow, StateField};
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::slicing::Slicing;
+use stormglass_sql_plan::ScriptSettings;
+use stormglass_sql_plan::physical::state_fields::{AccumulatorRow, StateField};
 
 /// Declares the kinds of operators, each with Flink's name for it.
 macro_rules! operator_kinds {

@@ -6,9 +6,9 @@ use stormglass_api::component::Record;
 use stormglass_generated_rows::generate_topic;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::relation::{Operator, Relation};
-use stormglass_sql::{SCRIPT_EPOCH, Script};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
+use stormglass_sql_plan::relation::{Operator, Relation};
+use stormglass_sql_plan::{SCRIPT_EPOCH, Script};
 
 /// The records of all tables, in order of arrival.
 #[derive(Clone, Debug)]

@@ -6,9 +6,9 @@ use stormglass_audit::auditor::Auditor;
 use stormglass_flink_host::protocol::StateFate;
 use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
-use stormglass_sql::duration_text;
-use stormglass_sql::physical::state_fields::{StateField, meanings, row_type};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
+use stormglass_sql_plan::duration_text;
+use stormglass_sql_plan::physical::state_fields::{StateField, meanings, row_type};
 
 use super::findings::RefusalPhase::{Running, Submission, TaskStart};
 use super::findings::StateEffect::{self, *};

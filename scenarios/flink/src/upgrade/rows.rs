@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::value::Value;
-use stormglass_sql::Script;
-use stormglass_sql::physical::facts::PlannedSink;
-use stormglass_sql::relation::upsert_keys::{columns_read, projection};
-use stormglass_sql::relation::{Operator, Relation};
+use stormglass_reference_sql::meaning::RowCounts;
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_reference::meaning::RowCounts;
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::physical::facts::PlannedSink;
+use stormglass_sql_plan::relation::upsert_keys::{columns_read, projection};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::edits::{SinkPair, source_pairs};
 use super::input::{UpgradeInput, places};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::value::Value;
-use stormglass_sql::physical::state_fields::meanings;
+use stormglass_sql_plan::physical::state_fields::meanings;
 
 use super::findings::StateEffect::{self, Lost, Outdated};
 use super::findings::{SinkChanges, UpgradeCause};

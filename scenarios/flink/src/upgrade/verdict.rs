@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::suggest;
-use stormglass_sql::Script;
+use stormglass_sql_plan::Script;
 
 use super::findings::{RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, UpgradeFindings};
 

@@ -9,22 +9,22 @@ use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::Auditor;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
-use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::Script;
-use stormglass_sql::job::Job;
-use stormglass_sql::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
-use stormglass_sql_formats::table::description::ColumnOrigin;
-use stormglass_sql_reference::hosted::HostedDriver;
-use stormglass_sql_reference::hosted::topology::{
+use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_reference_sql::hosted::topology::{
     check_tables, column_types, insert_into, with_sorted_maps,
 };
-use stormglass_sql_reference::meaning::{Meaning, RowCounts};
-use stormglass_sql_reference::naive::SinkQuery;
-use stormglass_sql_reference::schedule::{
+use stormglass_reference_sql::meaning::{Meaning, RowCounts};
+use stormglass_reference_sql::naive::SinkQuery;
+use stormglass_reference_sql::schedule::{
     InputStep, Schedule, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
 };
-use stormglass_sql_reference::table_input::TableInput;
-use stormglass_sql_reference::with_reference;
+use stormglass_reference_sql::table_input::TableInput;
+use stormglass_reference_sql::with_reference;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sql_formats::table::description::ColumnOrigin;
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
 
 use super::graph::{FlinkOperator, StateShape};
 use super::input::{UpgradeInput, places};

@@ -9,7 +9,7 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 use stormglass_topologies::Registry;
 
 use super::{JobTopic, stand_in, topics_of};

@@ -3,7 +3,7 @@
 
 use stormglass_flink_host::graph::{JobGraph, ScriptColumn, ScriptTable};
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::{Script, parse_type};
+use stormglass_sql_plan::{Script, parse_type};
 use stormglass_sql_syntax::Statement;
 
 /// The key of the scenario that holds its text.

@@ -17,8 +17,8 @@ use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
 use stormglass_sim::units::Names;
-use stormglass_sql::{FlinkVersion, UserFunction, parse_type, redact_secrets};
 use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
+use stormglass_sql_plan::{FlinkVersion, UserFunction, parse_type, redact_secrets};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

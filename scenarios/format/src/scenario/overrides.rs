@@ -5,7 +5,7 @@ use std::ops::{Deref, Range};
 
 use serde::{Deserialize, Serialize};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
-use stormglass_sql::may_have_secret;
+use stormglass_sql_plan::may_have_secret;
 use toml::de::DeTable;
 
 use super::document::{migrate_keys, parse};

@@ -12,7 +12,7 @@ use stormglass_flink_rules::options::table::{Effect, STATE_BACKEND};
 use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
-use stormglass_sql::{
+use stormglass_sql_plan::{
     ChangelogMode, FlinkVersion, IgnoredInput, NoteTopic, Script, ScriptNote, ScriptNoteKind,
     ScriptOptions, TableConnector, TableDescription, UserFunction,
 };

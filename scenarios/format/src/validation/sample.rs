@@ -3,7 +3,7 @@
 use std::path::{Component, Path};
 
 use stormglass_sim::settings::TreeNode;
-use stormglass_sql::{TableConnector, TableDescription};
+use stormglass_sql_plan::{TableConnector, TableDescription};
 
 use crate::jar::implied::rate_for;
 use crate::problem::Diagnostic;

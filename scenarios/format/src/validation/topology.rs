@@ -7,10 +7,10 @@ use std::sync::Arc;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::with_reference;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::units::Size;
-use stormglass_sql::{PlannedJob, Script, SqlPlan};
-use stormglass_sql_reference::with_reference;
+use stormglass_sql_plan::{PlannedJob, Script, SqlPlan};
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, service, table, trigger};

@@ -2,7 +2,7 @@
 
 use stormglass_api::component::{Record, RecordText};
 use stormglass_sim::time::Instant;
-use stormglass_sql::timestamp_millis;
+use stormglass_sql_plan::timestamp_millis;
 
 /// Remedy for the error of [`RecordFields::record`].
 pub(crate) const TIMESTAMP_HELP: &str =

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::value::RawValue;
 use stormglass_api::component::Record;
 use stormglass_sim::time::Instant;
-use stormglass_sql::TableDescription;
+use stormglass_sql_plan::TableDescription;
 
 use super::fields::parse_timestamp;
 use super::jsonl::text_of;

@@ -12,8 +12,8 @@ use stormglass_format::scenario::{
 };
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Rate, Text};
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::{TableConnector, TableDescription, is_plausible_time};
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::{TableConnector, TableDescription, is_plausible_time};
 
 use super::irregularities;
 

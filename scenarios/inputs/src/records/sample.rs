@@ -6,7 +6,7 @@
 use stormglass_api::component::Record;
 use stormglass_format::SampleSize;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
-use stormglass_sql::{TableDescription, is_hidden};
+use stormglass_sql_plan::{TableDescription, is_hidden};
 
 use self::dump::DumpFormat;
 use self::options::{declares, option};

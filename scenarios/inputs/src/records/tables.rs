@@ -8,7 +8,9 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, ScenarioScript};
 use stormglass_generated_rows::generate_topic;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableConnector, TableDescription, is_hidden};
+use stormglass_sql_plan::{
+    ColumnOrigin, SCRIPT_EPOCH, TableConnector, TableDescription, is_hidden,
+};
 
 use super::irregularities::Arrivals;
 use super::sample::Sample;

@@ -1,7 +1,7 @@
 //! One text for each value, so that expected rows are compared by value.
 
 use stormglass_sim::settings::{SettingsTree, TreeNode};
-use stormglass_sql::{SqlType, fine_times, timestamp_millis};
+use stormglass_sql_plan::{SqlType, fine_times, timestamp_millis};
 
 /// Returns the same text for `2` and `2.00`, or for `08:05:00` and `08:05:00.000`. `value` is a
 /// part of `json`. Outside SQL, `ty` is that of null.

@@ -3,13 +3,13 @@
 use stormglass_api::component::Record;
 use stormglass_api::time::BEGINNING;
 use stormglass_flink_rules::{DefectInput, FlinkDefect, TimedChange, find_defects};
-use stormglass_sql::Script;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::physical::build_part;
-use stormglass_sql::relation::Relation;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::decode_kind;
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::physical::build_part;
+use stormglass_sql_plan::relation::Relation;
 
 use crate::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
 

@@ -8,7 +8,7 @@ use stormglass_flink_host::local_run::LocalRun;
 use stormglass_flink_host::protocol::{
     HostFailure, HostedRow, SessionMode, SourceRecord, StateMatch, TaskAction,
 };
-use stormglass_sql::job::{Insert, Job};
+use stormglass_sql_plan::job::{Insert, Job};
 
 use crate::schedule::{
     InputStep, Schedule, ScheduleResult, SinkChanges, StepEnd, StepRecord, has_transactions,

@@ -13,11 +13,11 @@
 //! * `partitions` groups open lines, `order` sorts them, and `fold` with `sums` aggregates them.
 
 use stormglass_api::topology::ReadPartition;
-use stormglass_sql::job::{Insert, WrittenQuery};
-use stormglass_sql::physical::facts::{OverCallSite, PlannedJob, PlannedSink};
-use stormglass_sql::{OnConflict, UpsertMaterialize};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::job::{Insert, WrittenQuery};
+use stormglass_sql_plan::physical::facts::{OverCallSite, PlannedJob, PlannedSink};
+use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
 
 use self::context::{Context, Database, Inputs, Moment};
 use crate::cell::OpenCause;

@@ -15,15 +15,17 @@ use stormglass_api::topology::{Topology, WholeInput};
 use stormglass_api::value::Value;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
-use stormglass_sql::job::Job;
-use stormglass_sql::physical::build_job;
-use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
-use stormglass_sql::relation::Operator;
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::physical::build_job;
+use stormglass_sql_plan::physical::facts::{
+    EmittedRelation, PlannedJob, PlannedSink, StatefulBolt,
+};
+use stormglass_sql_plan::relation::Operator;
 
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
 use crate::table_input::InputGaps;
-use stormglass_sql::physical::stages::{Stage, label_kind};
+use stormglass_sql_plan::physical::stages::{Stage, label_kind};
 
 pub mod comparison;
 mod control_run;

@@ -15,12 +15,12 @@ use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::{AuditViolation, SharedAuditor};
 use stormglass_audit::specification::AppliedRule;
+use stormglass_audit_sql::specification;
 use stormglass_sim::time::Instant;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql_audit::specification;
 use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::lookup::CACHE;
+use stormglass_sql_plan::job::{Insert, Job};
 
 use self::flink_key::{key_fields, key_group};
 use self::mini_batch::MapBundle;

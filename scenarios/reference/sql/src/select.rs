@@ -4,12 +4,12 @@ use stormglass_api::ids::Partition;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::job::WrittenQuery;
-use stormglass_sql::query::plan_static_query;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_plan::job::WrittenQuery;
+use stormglass_sql_plan::query::plan_static_query;
 use stormglass_sql_syntax::{fail_at, parse_query};
 
 use crate::meaning::{NoMeaning, Row};
@@ -60,7 +60,7 @@ fn coerce_value(value: &Value, ty: SqlType) -> Value {
 /// Runs a query over static tables. The result values are formatted for display.
 ///
 /// ```
-/// use stormglass_sql_reference::{StaticTable, select};
+/// use stormglass_reference_sql::{StaticTable, select};
 /// let rows = vec![vec!["a".into(), 2.into()], vec!["b".into(), 5.into()]];
 /// let columns = vec!["word".into(), "n".into()];
 /// let counts = StaticTable { name: "counts".into(), columns, types: Vec::new(), rows };

@@ -10,13 +10,13 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::ids::Partition;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
-use stormglass_sql::create_table::file_policy::{CommitTrigger, FilePolicy};
-use stormglass_sql::job::Job;
-use stormglass_sql::physical::trace;
-use stormglass_sql::relation::is_streamed;
-use stormglass_sql::{TableCodec, TableConnector};
 use stormglass_sql_formats::table::files::folder_of;
 use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_plan::create_table::file_policy::{CommitTrigger, FilePolicy};
+use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::physical::trace;
+use stormglass_sql_plan::relation::is_streamed;
+use stormglass_sql_plan::{TableCodec, TableConnector};
 
 use crate::schedule::{InputStep, StepEnd};
 

@@ -55,7 +55,7 @@ impl AuditCheck {
     pub(crate) fn new(run: &RunDescription) -> Self {
         let topology = Arc::clone(&run.dataflow.topology);
         AuditCheck {
-            auditor: Auditor::new(topology, run.audited_keys, stormglass_sql_audit::specification),
+            auditor: Auditor::new(topology, run.audited_keys, stormglass_audit_sql::specification),
             dataflow: Arc::clone(&run.dataflow),
             is_off: false,
             timer_outputs: SortedMap::new(),

@@ -6,9 +6,9 @@ use stormglass_api::topology::{Component, TableChecksum, Topology, WholeInput, W
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_inputs::rows::RowField;
 use stormglass_reference::dataflow::last_write_wins;
-use stormglass_sql_reference::meaning::RowCounts;
-use stormglass_sql_reference::run_oracle::comparison::Processing;
-use stormglass_sql_reference::table_input::InputGaps;
+use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::run_oracle::comparison::Processing;
+use stormglass_reference_sql::table_input::InputGaps;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, OutputRow};
 use stormglass_verdict::report::Findings;

@@ -7,7 +7,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism, Scenario};
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::JobOracle;
 
 use crate::checkers::checker::RunDescription;
 use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet};

@@ -9,18 +9,18 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_format::budget::Name;
 use stormglass_reference::results::SinkResults;
-use stormglass_sql_reference::meaning::{Meaning, OpenCause, RowCounts, misses_row_outside};
-use stormglass_sql_reference::run_oracle::comparison::{
+use stormglass_reference_sql::meaning::{Meaning, OpenCause, RowCounts, misses_row_outside};
+use stormglass_reference_sql::run_oracle::comparison::{
     InputComparison, PlanCheck, Processing, SinkRun, split_off_orphans,
 };
-use stormglass_sql_reference::run_oracle::deviations::{
+use stormglass_reference_sql::run_oracle::deviations::{
     Deviation, DeviationCause, FinalTable, subtract,
 };
-use stormglass_sql_reference::run_oracle::disturbances::LateInputs;
-use stormglass_sql_reference::run_oracle::on_flink::PossibleRules;
-use stormglass_sql_reference::run_oracle::{JobOracle, SinkOracle};
-use stormglass_sql_reference::schedule::BoltRule;
-use stormglass_sql_reference::table_input::ReadOrder;
+use stormglass_reference_sql::run_oracle::disturbances::LateInputs;
+use stormglass_reference_sql::run_oracle::on_flink::PossibleRules;
+use stormglass_reference_sql::run_oracle::{JobOracle, SinkOracle};
+use stormglass_reference_sql::schedule::BoltRule;
+use stormglass_reference_sql::table_input::ReadOrder;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, OutputRow, UserText};
 use stormglass_verdict::report::Findings;

@@ -12,11 +12,11 @@ use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
+use stormglass_reference_sql::schedule::{InputStep, StepRecord};
+use stormglass_reference_sql::sink_files::SinkFiles;
 use stormglass_sim::time::Instant;
-use stormglass_sql::TableConnector;
-use stormglass_sql::job::Job;
-use stormglass_sql_reference::schedule::{InputStep, StepRecord};
-use stormglass_sql_reference::sink_files::SinkFiles;
+use stormglass_sql_plan::TableConnector;
+use stormglass_sql_plan::job::Job;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 

@@ -20,8 +20,8 @@ use stormglass_sim::node::MachineId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::timers::PendingTimer;
-use stormglass_sql::TableConnector;
-use stormglass_sql::create_table::file_policy::FilePolicy;
+use stormglass_sql_plan::TableConnector;
+use stormglass_sql_plan::create_table::file_policy::FilePolicy;
 
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::QuietFacts;

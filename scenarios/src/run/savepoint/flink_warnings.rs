@@ -7,8 +7,8 @@ use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::graph::{Chain, ChainedOperator};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Operation, Role};
-use stormglass_sql::TableConnector;
-use stormglass_sql::create_table::file_policy::FilePolicy;
+use stormglass_sql_plan::TableConnector;
+use stormglass_sql_plan::create_table::file_policy::FilePolicy;
 use stormglass_verdict::checks::Warning;
 
 use super::start_effects::{JobStart, is_transactional};

@@ -10,9 +10,9 @@ use stormglass_format::scenario::{
 };
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::order_free;
+use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
-use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, FindingTopology, Subject, UserText, Violation};
 

@@ -10,7 +10,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 use crate::Outcome;
 

@@ -13,12 +13,12 @@ use stormglass_api::topology::ReadPartition;
 use stormglass_flink::differential::case::steps;
 use stormglass_flink::differential::comparison::{Agreement, CaseComparison, predicts};
 use stormglass_flink_rules::{DefectEffect, DefectKind};
-use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
+use stormglass_reference_sql::flink_defects::defects_on;
+use stormglass_reference_sql::run_oracle::comparison::InputComparison;
+use stormglass_reference_sql::run_oracle::{JobOracle, with_reference};
+use stormglass_reference_sql::table_input::ReadOrder;
 use stormglass_sql_formats::SqlType;
-use stormglass_sql_reference::flink_defects::defects_on;
-use stormglass_sql_reference::run_oracle::comparison::InputComparison;
-use stormglass_sql_reference::run_oracle::{JobOracle, with_reference};
-use stormglass_sql_reference::table_input::ReadOrder;
+use stormglass_sql_plan::{ChangelogMode, Script, TableConnector, TableDescription};
 
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 

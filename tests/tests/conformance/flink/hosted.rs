@@ -15,9 +15,9 @@ use stormglass_flink_host::graph::{JobSpec, ScriptSpec};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind, HostedRow, ScriptRefusal};
+use stormglass_reference_sql::hosted::HostedDriver;
+use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql_reference::hosted::HostedDriver;
-use stormglass_sql_reference::schedule::{InputStep, StepRecord};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host/tests/sql");
 

@@ -10,13 +10,13 @@ use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::SharedAuditor;
 use stormglass_sim::time::Instant;
-use stormglass_sql::SqlPlan;
+use stormglass_sql_plan::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::schedule::visible_table;
-use stormglass_sql_reference::table_input::ReadOrder;
-use stormglass_sql_reference::with_reference;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::schedule::visible_table;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_reference_sql::with_reference;
 
 /// Intended deviations from Flink, as (text that identifies the query, rule). A rule applies only
 /// if our result equals that of the case's second reference system.
@@ -170,7 +170,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let topology = plan.plan("case").map(with_reference).map_err(|mistake| mistake.message)?;
     let topology = topology.build().map_err(|error| error.to_string())?;
     let mut harness = TopologyHarness::new(&topology);
-    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_audit_sql::specification);
     let reads = |name: &str| topology.find(name).is_some();
     let mut order: Vec<usize> = Vec::new();
     let named = input["order"].as_array().into_iter().flatten().filter_map(Json::as_str);

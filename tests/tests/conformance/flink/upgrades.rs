@@ -12,7 +12,7 @@ use stormglass_flink::upgrade::{
 };
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::{Script, timestamp_millis, timestamp_text};
+use stormglass_sql_plan::{Script, timestamp_millis, timestamp_text};
 
 use super::jobs::list;
 use crate::Outcome;
@@ -96,7 +96,7 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let input = UpgradeInput {
         stop: first.len(),
         records: [first, second].concat(),
-        epoch: stormglass_sql::SCRIPT_EPOCH,
+        epoch: stormglass_sql_plan::SCRIPT_EPOCH,
     };
     let options = UpgradeOptions {
         pause: Span::millis(after["pause_ms"].as_u64().unwrap_or(0)),

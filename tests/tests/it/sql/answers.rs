@@ -5,10 +5,10 @@ use std::sync::Arc;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
+use stormglass_reference_sql::{StaticTable, select, with_reference};
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_sql::SqlPlan;
-use stormglass_sql_reference::{StaticTable, select, with_reference};
+use stormglass_sql_plan::SqlPlan;
 use stormglass_tests::runs::assert_holds;
 use stormglass_topologies::Registry;
 

@@ -13,9 +13,9 @@ use stormglass_flink::hazard_search::{
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
+use stormglass_reference_sql::schedule::{StepEnd, StepRecord};
 use stormglass_sim::units::{Rate, Text as _};
-use stormglass_sql::{ScriptNoteKind, duration_text};
-use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
+use stormglass_sql_plan::{ScriptNoteKind, duration_text};
 
 use super::job::CheckedJob;
 use super::user_data::GivenData;

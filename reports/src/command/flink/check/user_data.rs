@@ -8,7 +8,7 @@ use stormglass_flink::hazard_search::{FlawKind, SampleFlaw, StatedFact, UserData
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Pace, Scenario};
 use stormglass_scenarios::run::Setup;
-use stormglass_sql::{Script, duration_text};
+use stormglass_sql_plan::{Script, duration_text};
 use stormglass_topologies::Registry;
 
 use crate::files::Files;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use stormglass_flink::upgrade::edits::SinkPair;
 use stormglass_format::problem::Diagnostic;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 use super::report::ReviewFinding;
 use super::report::Severity::{Change, Harm, Note, Unjudged};

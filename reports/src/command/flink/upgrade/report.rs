@@ -9,7 +9,7 @@ use stormglass_flink::upgrade::{
 };
 use stormglass_flink_rules::unsimulated::function_caveat;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
-use stormglass_sql::ScriptNoteKind;
+use stormglass_sql_plan::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::summary::script_notes::{self, NoteKind};

@@ -7,9 +7,9 @@ use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, U
 use stormglass_flink_rules::options::{DEFAULTS, LEGACY_RULES};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
+use stormglass_reference_sql::schedule::StepRecord;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::{SCRIPT_EPOCH, Script, TableOption};
-use stormglass_sql_reference::schedule::StepRecord;
+use stormglass_sql_plan::{SCRIPT_EPOCH, Script, TableOption};
 use stormglass_topologies::Registry;
 
 use super::render;

@@ -4,9 +4,9 @@ use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
-use stormglass_sql::job::Job;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ColumnOrigin;
+use stormglass_sql_plan::job::Job;
 
 const FORMS: &str = "write `TABLE: never deleted`, `TABLE: equal COLUMN, .. are equal rows` or \
                      `TABLE: at most 20s late`";

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::relation::upsert_keys::{is_constant, projection, source_column};
-use stormglass_sql::relation::{Operator, Relation};
-use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::cast::to_float;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::relation::upsert_keys::{is_constant, projection, source_column};
+use stormglass_sql_plan::relation::{Operator, Relation};
+use stormglass_sql_plan::{ChangelogMode, FlinkVersion, SqlType};
 
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::rankings::is_taken_for_first_row;

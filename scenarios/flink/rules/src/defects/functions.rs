@@ -1,8 +1,6 @@
 //! Defects of functions.
 
 use stormglass_api::value::Value;
-use stormglass_sql::relation::Operator;
-use stormglass_sql::{FlinkVersion, SqlType};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::datetime::{DAY, Unit};
@@ -10,6 +8,8 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::scalar::has_offset;
 use stormglass_sql_functions::scalar::json::RETURNED;
 use stormglass_sql_functions::types::Arithmetic;
+use stormglass_sql_plan::relation::Operator;
+use stormglass_sql_plan::{FlinkVersion, SqlType};
 
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;

@@ -3,8 +3,8 @@
 use stormglass_api::component::Record;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql::job::Insert;
-use stormglass_sql::relation::Relation;
+use stormglass_sql_plan::job::Insert;
+use stormglass_sql_plan::relation::Relation;
 
 /// The known input of a job.
 pub trait DefectInput {

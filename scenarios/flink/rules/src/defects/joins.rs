@@ -3,11 +3,11 @@
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::FlinkVersion;
-use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::FlinkVersion;
+use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 
 use super::input::TimedChange;
 use super::kind::{DefectKind, WRONG_ROWS};

@@ -1,6 +1,6 @@
 //! The description of a defect.
 
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 use super::site::Site;
 

@@ -2,10 +2,10 @@
 
 use stormglass_api::component::Record;
 use stormglass_api::value::Value;
-use stormglass_sql::SqlType;
 use stormglass_sql_functions::datetime::fine_times;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::scalar::time::{cuts_time, fine_time_arguments, has_fine_type};
+use stormglass_sql_plan::SqlType;
 
 use super::functions::{arguments, can_read, has_part, reads};
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};

@@ -1,11 +1,11 @@
 //! Valid queries on which Flink's planner fails.
 
-use stormglass_sql::FlinkVersion;
-use stormglass_sql::relation::upsert_keys::ColumnSet;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::FlinkVersion;
+use stormglass_sql_plan::relation::upsert_keys::ColumnSet;
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;

@@ -3,17 +3,17 @@
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::FlinkVersion;
-use stormglass_sql::physical::rank_strategy;
-use stormglass_sql::relation::Operator;
-use stormglass_sql::relation::changelog_mode::Monotonicity;
-use stormglass_sql::relation::upsert_keys::{
-    ColumnSet, UpsertKeys, is_constant, projection, source_column,
-};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::rank::RankStrategy;
 use stormglass_sql_operators::sort::{Order, compare_rows};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::FlinkVersion;
+use stormglass_sql_plan::physical::rank_strategy;
+use stormglass_sql_plan::relation::Operator;
+use stormglass_sql_plan::relation::changelog_mode::Monotonicity;
+use stormglass_sql_plan::relation::upsert_keys::{
+    ColumnSet, UpsertKeys, is_constant, projection, source_column,
+};
 
 use super::aggregates::has_unnoticed_changes;
 use super::kind::{DefectKind, WRONG_ROWS};

@@ -2,9 +2,9 @@
 
 use serde_json::Value as Json;
 use stormglass_api::component::Record;
-use stormglass_sql::relation::upsert_keys::projection;
-use stormglass_sql::{ChangelogMode, FlinkVersion, SqlType, TableConnector};
 use stormglass_sql_formats::table::Table;
+use stormglass_sql_plan::relation::upsert_keys::projection;
+use stormglass_sql_plan::{ChangelogMode, FlinkVersion, SqlType, TableConnector};
 
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;

@@ -4,17 +4,17 @@ use std::ops::Range;
 
 use stormglass_api::component::Record;
 use stormglass_api::value::Value;
-use stormglass_sql::Script;
-use stormglass_sql::job::Insert;
-use stormglass_sql::physical::{traits_of, upsert_columns};
-use stormglass_sql::relation::changelog_mode::ChangelogTraits;
-use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
+use stormglass_sql_plan::Script;
+use stormglass_sql_plan::job::Insert;
+use stormglass_sql_plan::physical::{traits_of, upsert_columns};
+use stormglass_sql_plan::relation::changelog_mode::ChangelogTraits;
+use stormglass_sql_plan::relation::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::input::{DefectInput, TimedChange};
 use crate::options::table::STATE_BACKEND;

@@ -1,8 +1,6 @@
 //! Defects of the operators that work in event time.
 
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sql::relation::Operator;
-use stormglass_sql::{FlinkVersion, OnConflict, SCRIPT_EPOCH};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
@@ -12,6 +10,8 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::relation::Operator;
+use stormglass_sql_plan::{FlinkVersion, OnConflict, SCRIPT_EPOCH};
 
 use super::input::TimedChange;
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};

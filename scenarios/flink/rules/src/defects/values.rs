@@ -1,9 +1,9 @@
 //! Defects of functions with unusual arguments. Most raise a warning only for known rows.
 
 use stormglass_api::value::Value;
-use stormglass_sql::SqlType;
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_plan::SqlType;
 
 use super::functions::{arguments, has_part, reads};
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};

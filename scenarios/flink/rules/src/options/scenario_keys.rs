@@ -2,7 +2,7 @@
 
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql_plan::FlinkVersion;
 
 use super::table::{self, Effect, FlinkOption};
 use super::values::OptionValue::{self, Duration, Flag, Name, Unset, Whole};

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::{
+use stormglass_sql_plan::{
     AppliedOption, OptionReader, ScriptOptions, ScriptSettings, SetEffect, TableOption,
 };
 

@@ -4,7 +4,7 @@
 //! are passed over because they are not simulated.
 
 use stormglass_sim::settings::nearest;
-use stormglass_sql::{FlinkVersion, LengthEnforcer, ScriptSettings, UpsertMaterialize};
+use stormglass_sql_plan::{FlinkVersion, LengthEnforcer, ScriptSettings, UpsertMaterialize};
 
 use self::Effect::{Barriers, Insert, Job, RestartParameter, Scenario, Upgrade};
 use super::values::OptionValue;

@@ -1,8 +1,8 @@
 //! The values of options, read as Flink reads them.
 
 use stormglass_sim::time::Span;
-use stormglass_sql::{FlinkVersion, flink_duration, flink_size, parse_duration};
 use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_plan::{FlinkVersion, flink_duration, flink_size, parse_duration};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {

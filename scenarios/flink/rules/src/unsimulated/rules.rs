@@ -4,10 +4,10 @@
 //! its connectors document; they were not recorded.
 
 use stormglass_sim::time::Span;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::relation::Operator;
-use stormglass_sql::{ChangelogMode, parse_duration};
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::relation::Operator;
+use stormglass_sql_plan::{ChangelogMode, parse_duration};
 
 use self::JobFeature::{
     Any, Batch, EventTime, ExpiringState, Join, Lookup, Sql, Streaming, Windows,

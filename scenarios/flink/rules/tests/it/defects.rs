@@ -2,7 +2,7 @@
 
 use stormglass_flink_rules::flink_defects;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::{FlinkVersion, Script};
+use stormglass_sql_plan::{FlinkVersion, Script};
 
 #[test]
 fn shapes_are_told_apart() {

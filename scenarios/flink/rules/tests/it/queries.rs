@@ -3,7 +3,7 @@
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::Script;
+use stormglass_sql_plan::Script;
 
 const TABLES: &str = "
     CREATE TABLE a (k INT, v INT, pt AS PROCTIME());

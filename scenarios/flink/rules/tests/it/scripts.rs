@@ -2,7 +2,7 @@
 
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::unsimulated::{self, RowOrigin};
-use stormglass_sql::{FlinkVersion, Script, redact_secrets};
+use stormglass_sql_plan::{FlinkVersion, Script, redact_secrets};
 
 const PRELUDE: &str = "
     CREATE TABLE t (id INT, name STRING)
@@ -77,7 +77,7 @@ fn statements_have_their_outcomes() {
 
 #[test]
 fn no_function_of_flink_gets_a_stand_in() {
-    for name in stormglass_sql::built_in::names() {
+    for name in stormglass_sql_plan::built_in::names() {
         assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("StandIn"), "{name}");
     }
     assert!(outcome("SELECT shout(name) FROM t").contains("StandIn"));
@@ -85,9 +85,9 @@ fn no_function_of_flink_gets_a_stand_in() {
 
 #[test]
 fn each_refused_function_is_named_with_its_reason() {
-    for (names, reason) in stormglass_sql::built_in::REFUSED {
+    for (names, reason) in stormglass_sql_plan::built_in::REFUSED {
         for name in names.split(' ') {
-            assert!(stormglass_sql::built_in::names().any(|known| known == name), "{name}");
+            assert!(stormglass_sql_plan::built_in::names().any(|known| known == name), "{name}");
             let found = outcome(&format!("SELECT {name}(id) FROM t GROUP BY name"));
             assert!(found.contains(&format!("{name} is not supported: {reason}")), "{found}");
         }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::{FlinkVersion, Script, ScriptError};
+use stormglass_sql_plan::{FlinkVersion, Script, ScriptError};
 
 const TEXT: &str = include_str!("statements.txt");
 const SHOWN: &str = "> ";

@@ -3,18 +3,20 @@
 use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
-use stormglass_sql::physical::facts::TracedOperator;
-use stormglass_sql::physical::state_fields::{AccumulatorRow, StateField};
-use stormglass_sql::relation::clock_windows::ClockWindows;
-use stormglass_sql::relation::slicing::find_slicing;
-use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, columns_read, is_constant};
-use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::physical::facts::TracedOperator;
+use stormglass_sql_plan::physical::state_fields::{AccumulatorRow, StateField};
+use stormglass_sql_plan::relation::clock_windows::ClockWindows;
+use stormglass_sql_plan::relation::slicing::find_slicing;
+use stormglass_sql_plan::relation::upsert_keys::{
+    ColumnSet, UpsertKeys, columns_read, is_constant,
+};
+use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 
 use super::{Flow, GraphPlanner, PendingWindow, needed_of, operator, state};
 use crate::upgrade::graph::OperatorKind::*;

@@ -6,7 +6,7 @@ use stormglass_api::ids::Partition;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
 use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
-use stormglass_sql::TableDescription;
+use stormglass_sql_plan::TableDescription;
 
 use crate::scenario::{InputSettings, InputSource, Medium, Scenario};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use stormglass_sim::settings::suggest;
-use stormglass_sql::is_secret_name;
+use stormglass_sql_plan::is_secret_name;
 
 use crate::problem::Diagnostic;
 use crate::secrets::Secrets;

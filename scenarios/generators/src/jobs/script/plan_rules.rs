@@ -5,11 +5,6 @@
 use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_sim::time::Span;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::relation::Operator;
-use stormglass_sql::{
-    OnConflict, TableConnector, TableDescription, UpsertMaterialize, parse_duration,
-};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_operators::definition::{BoltDefinition, OperatorDefinition, SqlOperator};
 use stormglass_sql_operators::group::GroupAggregate;
@@ -18,6 +13,11 @@ use stormglass_sql_operators::join::lookup::{LookupCache, LookupJoin};
 use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
 use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::relation::Operator;
+use stormglass_sql_plan::{
+    OnConflict, TableConnector, TableDescription, UpsertMaterialize, parse_duration,
+};
 
 /// The error names the property that differs.
 type Agreement = Result<(), &'static str>;
@@ -256,7 +256,7 @@ fn cache(table: &TableDescription) -> Option<LookupCache> {
 #[cfg(test)]
 mod tests {
     use stormglass_flink_rules::options::FlinkOptions;
-    use stormglass_sql::Script;
+    use stormglass_sql_plan::Script;
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 use stormglass_format::scenario::InputSource;
-use stormglass_sql::{ColumnOrigin, TableDescription};
+use stormglass_sql_plan::{ColumnOrigin, TableDescription};
 
 use super::options::{declares, option};
 use crate::file::jsonl::text_of;

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::value::RawValue;
-use stormglass_sql::{ColumnDescription, ColumnOrigin, SqlType, TableDescription, timestamp_text};
 use stormglass_sql_functions::datetime::{DAY, FOUR_DIGIT_YEARS};
 use stormglass_sql_functions::decimal;
+use stormglass_sql_plan::{
+    ColumnDescription, ColumnOrigin, SqlType, TableDescription, timestamp_text,
+};
 
 use crate::decoding::SampleValue;
 use crate::file::jsonl::text_of;

@@ -1,6 +1,6 @@
 //! The options of a table for the `key` or the `value` of its records.
 
-use stormglass_sql::TableDescription;
+use stormglass_sql_plan::TableDescription;
 
 /// Whether the format that a table declares for its `key` or `value` has this word in its name.
 pub(super) fn declares(table: Option<&TableDescription>, side: &str, word: &str) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{TableCodec, TableConnector, TableDescription};
+use stormglass_sql_plan::{TableCodec, TableConnector, TableDescription};
 
 use super::dump::DumpFormat;
 use super::json::{JsonWriter, from_json};

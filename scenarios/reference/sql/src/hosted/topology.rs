@@ -13,9 +13,9 @@ use stormglass_api::value::Value;
 use stormglass_flink_host::chain::{HostedOptions, TopicReader, add_chains};
 use stormglass_flink_host::graph::{JobGraph, JobSink, ScriptTable};
 use stormglass_flink_host::job::LoadedJob;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::physical::facts::{PlannedJob, PlannedSink};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::physical::facts::{PlannedJob, PlannedSink};
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::target_name;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::STRING;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::relation::{Operator, Relation};
 use stormglass_sql_syntax::{ChangelogCall, Direction, Ident, TableRef, TableRefKind, TextRange};
 
 use super::context::{Context, Evaluated, Moment, unsupported};

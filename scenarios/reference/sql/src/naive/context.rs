@@ -1,12 +1,12 @@
 //! The surroundings in which a part of a query is evaluated.
 
-use stormglass_sql::job::{Insert, WrittenQuery};
-use stormglass_sql::physical::facts::OverCallSite;
-use stormglass_sql::query::resolve::resolve_scalar;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::job::{Insert, WrittenQuery};
+use stormglass_sql_plan::physical::facts::OverCallSite;
+use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;

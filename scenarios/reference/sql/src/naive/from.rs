@@ -1,10 +1,10 @@
 //! `FROM`: tables, views, and the kinds of joins.
 
-use stormglass_sql::binder::Scope;
-use stormglass_sql::job::WrittenSource;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
+use stormglass_sql_plan::job::WrittenSource;
+use stormglass_sql_plan::relation::{Operator, Relation};
 use stormglass_sql_syntax::{
     Expr, Ident, JoinClause, Query, Select, TableRef, TableRefKind, conjuncts,
 };

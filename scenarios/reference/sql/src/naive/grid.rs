@@ -1,8 +1,8 @@
 //! A grid is an intermediate result: lines with named columns.
 
-use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
 use stormglass_sql_syntax::Ident;
 
 use super::formula::{Formula, all_hold, eval_all};

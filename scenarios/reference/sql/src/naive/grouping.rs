@@ -3,11 +3,11 @@
 use std::cell::OnceCell;
 use std::ops::Range;
 
-use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, has_window};
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
 use stormglass_sql_syntax::{Expr, ExprKind, Query, Select, SortKey, WindowCall};
 
 use super::context::{Context, Evaluated, Moment, check_size};

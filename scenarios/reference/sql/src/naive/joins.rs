@@ -1,9 +1,9 @@
 //! Joins. An interval join and a window join are ordinary ones.
 
-use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::{AT_LEAST, EQUAL, Expression, Operation};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
 use stormglass_sql_syntax::{Expr, JoinClause};
 
 use super::context::{Context, Evaluated, check_size};

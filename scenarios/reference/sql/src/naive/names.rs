@@ -1,9 +1,9 @@
 //! Binds expressions whose aggregates, `OVER` calls and subqueries are columns already.
 
 use stormglass_api::value::Value;
-use stormglass_sql::binder::{Binder, Scope};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_plan::binder::{Binder, Scope};
 use stormglass_sql_syntax::{
     Expr, ExprKind, FunctionCall, Over, Select, SelectItem, SortKey, SqlResult, error_at,
 };
@@ -50,7 +50,7 @@ impl Names<'_> {
 
 pub(super) fn bind_aggregate(call: &FunctionCall, binder: &Binder<'_>) -> SqlResult<AggregateCall> {
     let function = Aggregate::find(&call.name.name).expect("the planner has accepted the call");
-    stormglass_sql::query::bind_aggregate(call, function, binder)
+    stormglass_sql_plan::query::bind_aggregate(call, function, binder)
 }
 
 /// Returns the value of a constant number, or of an interval in milliseconds.

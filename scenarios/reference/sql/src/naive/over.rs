@@ -1,9 +1,9 @@
 //! Calls with `OVER`. A top-N and a deduplication are filters on `ROW_NUMBER`.
 
 use stormglass_api::value::Value;
-use stormglass_sql::physical::facts::OverCallSite;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::physical::facts::OverCallSite;
 use stormglass_sql_syntax::{Expr, ExprKind, Ident, Over, Select};
 
 use super::context::{Context, Evaluated, Moment};

@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 
-use stormglass_sql::binder::{Binder, Scope};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::{Binder, Scope};
 use stormglass_sql_syntax::{Expr, ExprKind, MatchRecognize, SkipTo, SqlResult};
 
 use super::context::{Context, Evaluated, can_wait, check_size};

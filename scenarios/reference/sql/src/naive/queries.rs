@@ -1,9 +1,9 @@
 //! The clauses of a query in their logical order.
 
-use stormglass_sql::binder::{Binder, Scope};
-use stormglass_sql::relation::Operator;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_plan::binder::{Binder, Scope};
+use stormglass_sql_plan::relation::Operator;
 use stormglass_sql_syntax::{
     Expr, ExprKind, Ident, Query, QueryBody, Select, SelectItem, SortKey, TextRange,
 };

@@ -1,9 +1,9 @@
 //! `VALUES`, `DISTINCT`, `UNION`, `INTERSECT` and `EXCEPT`.
 
-use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
 use stormglass_sql_syntax::{Expr, QueryBody, SetOperator, TextRange};
 
 use super::context::{Context, Evaluated};

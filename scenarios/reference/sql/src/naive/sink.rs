@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
-use stormglass_sql::binder::Scope;
-use stormglass_sql::job::{Insert, WrittenInsert};
-use stormglass_sql::{LengthEnforcer, OnConflict};
 use stormglass_sql_formats::table::description::ColumnDescription;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_plan::binder::Scope;
+use stormglass_sql_plan::job::{Insert, WrittenInsert};
+use stormglass_sql_plan::{LengthEnforcer, OnConflict};
 
 use super::context::{Context, Evaluated, unsupported};
 use crate::cell::Cell;

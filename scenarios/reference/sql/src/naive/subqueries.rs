@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sql::binder::{Binder, Scope};
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::{Binder, Scope};
 use stormglass_sql_syntax::{Expr, ExprKind, Query, QueryBody, Select, TableRefKind, conjuncts};
 
 use super::context::{Context, Evaluated};

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql::binder::Scope;
-use stormglass_sql::relation::is_below_changelog;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
+use stormglass_sql_plan::binder::Scope;
+use stormglass_sql_plan::relation::is_below_changelog;
 use stormglass_sql_syntax::TextRange;
 
 use super::context::{Context, Evaluated, Inputs, Moment, can_wait};

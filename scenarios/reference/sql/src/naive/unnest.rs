@@ -2,10 +2,10 @@
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
-use stormglass_sql::binder::Scope;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{Expression, Node, Operation, UserCall};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_plan::binder::Scope;
 use stormglass_sql_syntax::{Ident, JoinClause, TableRef, TableRefKind};
 
 use super::context::{Context, Evaluated, unsupported};

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::topology::{ReadPartition, Topology, WholeInput};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
-use stormglass_sql::physical::build_job;
-use stormglass_sql::physical::facts::{ExpiringState, StateContent};
-use stormglass_sql::relation::determinism::unstable_results;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::physical::build_job;
+use stormglass_sql_plan::physical::facts::{ExpiringState, StateContent};
+use stormglass_sql_plan::relation::determinism::unstable_results;
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::deviations::{
     Attribution, Deviation, DeviationCause, FinalTable, identifying_columns, stable_part, subtract,

@@ -4,12 +4,12 @@
 use stormglass_api::component::ComponentError;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, Topology};
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::physical::traits_of;
-use stormglass_sql::relation::determinism::{draws_random_numbers, unstable_columns};
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::physical::traits_of;
+use stormglass_sql_plan::relation::determinism::{draws_random_numbers, unstable_columns};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::source_keys::{decode, records};
 use crate::schedule::{InputStep, ScheduleDriver, ScheduleResult, StepRecord};

@@ -6,14 +6,14 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::ReadPartition;
 use stormglass_audit::auditor::LateInput;
-use stormglass_sql::relation::clock_windows::ClockWindows;
-use stormglass_sql::relation::determinism::unstable_columns;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::relation::clock_windows::ClockWindows;
+use stormglass_sql_plan::relation::determinism::unstable_columns;
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use super::JobOracle;
 use super::reach::{RowPattern, exact, outputs_of_bolt, reach};

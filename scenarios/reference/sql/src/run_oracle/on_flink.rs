@@ -16,11 +16,11 @@ use stormglass_flink_host::graph::JobSpec;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::options::table::STATE_TTL;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::parse_duration;
-use stormglass_sql::physical::facts::{PlannedJob, StateContent};
-use stormglass_sql::relation::clock_windows::ClockWindows;
-use stormglass_sql::relation::determinism::unstable_columns;
 use stormglass_sql_formats::table::Table;
+use stormglass_sql_plan::parse_duration;
+use stormglass_sql_plan::physical::facts::{PlannedJob, StateContent};
+use stormglass_sql_plan::relation::clock_windows::ClockWindows;
+use stormglass_sql_plan::relation::determinism::unstable_columns;
 use stormglass_sql_syntax::Statement;
 
 use super::comparison::upstream_names;

@@ -6,16 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::value::Value;
-use stormglass_sql::LengthEnforcer;
-use stormglass_sql::relation::determinism::is_unstable;
-use stormglass_sql::relation::slicing::find_slicing;
-use stormglass_sql::relation::upsert_keys::projection;
-use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_plan::LengthEnforcer;
+use stormglass_sql_plan::relation::determinism::is_unstable;
+use stormglass_sql_plan::relation::slicing::find_slicing;
+use stormglass_sql_plan::relation::upsert_keys::projection;
+use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 
 use crate::meaning::Row;
 

@@ -1,10 +1,10 @@
 //! Decides whether two scripts differ only in their text.
 
-use stormglass_sql::ScriptSettings;
-use stormglass_sql::job::{Insert, Job};
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableDescription;
+use stormglass_sql_plan::ScriptSettings;
+use stormglass_sql_plan::job::{Insert, Job};
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 pub(super) struct JobPair<'a> {
     pub(super) old: &'a Job,

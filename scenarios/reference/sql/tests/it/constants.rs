@@ -1,8 +1,8 @@
 //! The planner computes a relation of literal rows as the naive evaluation does, also in its order.
 
 use stormglass_api::test_driver::TopologyHarness;
-use stormglass_sql::SqlPlan;
-use stormglass_sql_reference::select;
+use stormglass_reference_sql::select;
+use stormglass_sql_plan::SqlPlan;
 
 const V: &str = "(VALUES (2, 5), (1, 7), (2, 3), (1, 7), (3, CAST(NULL AS INT))) AS v(k, n)";
 const W: &str = "(VALUES (4, 'd'), (2, 'b'), (2, 'c')) AS w(k, s)";

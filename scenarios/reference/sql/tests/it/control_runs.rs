@@ -4,17 +4,17 @@ use stormglass_api::component::Record;
 use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::comparison::{InputComparison, Processing, SinkRun};
+use stormglass_reference_sql::run_oracle::deviations::{DeviationCause, FinalTable};
+use stormglass_reference_sql::run_oracle::disturbances::RecordsBySpout;
+use stormglass_reference_sql::schedule::BoltRule;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_reference_sql::with_reference;
 use stormglass_sim::time::Instant;
-use stormglass_sql::physical::build_job;
-use stormglass_sql::{Script, SqlPlan};
-use stormglass_sql_reference::meaning::RowCounts;
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::run_oracle::comparison::{InputComparison, Processing, SinkRun};
-use stormglass_sql_reference::run_oracle::deviations::{DeviationCause, FinalTable};
-use stormglass_sql_reference::run_oracle::disturbances::RecordsBySpout;
-use stormglass_sql_reference::schedule::BoltRule;
-use stormglass_sql_reference::table_input::ReadOrder;
-use stormglass_sql_reference::with_reference;
+use stormglass_sql_plan::physical::build_job;
+use stormglass_sql_plan::{Script, SqlPlan};
 
 fn filter(condition: &str) -> Topology {
     let plan = SqlPlan::read(&format!("CREATE TABLE t (k INT); SELECT k FROM t WHERE {condition}"));

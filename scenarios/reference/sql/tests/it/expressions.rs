@@ -1,7 +1,7 @@
 //! Expressions have the values that Flink gives them, see `expressions.txt`.
 
+use stormglass_reference_sql::{StaticTable, select};
 use stormglass_sql_functions::FLINK_EXPRESSIONS;
-use stormglass_sql_reference::{StaticTable, select};
 
 /// Replaces the Unicode literals of the table, which the parser does not know, by plain ones.
 fn unescape(expression: &str) -> String {

@@ -7,12 +7,12 @@ use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, TableChecksum};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_audit::auditor::SharedAuditor;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::schedule::visible_table;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_reference_sql::with_reference;
 use stormglass_sim::time::Instant;
-use stormglass_sql::SqlPlan;
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::schedule::visible_table;
-use stormglass_sql_reference::table_input::ReadOrder;
-use stormglass_sql_reference::with_reference;
+use stormglass_sql_plan::SqlPlan;
 
 const ROWS: i64 = 6_000;
 
@@ -24,7 +24,7 @@ fn check(query: &str, is_late: bool) {
     let plan = SqlPlan::read(&format!("{table}; {query}")).unwrap();
     let topology = plan.plan("long").map(with_reference).unwrap().build().unwrap();
     let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
-    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_audit_sql::specification);
     for n in 0..ROWS {
         let delay = match is_late {
             true if n % 97 == 0 => 15_001,

@@ -6,13 +6,13 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::meaning::{Meaning, NoMeaning, Row, RowCounts};
+use stormglass_reference_sql::naive::SinkQuery;
+use stormglass_reference_sql::schedule::{InputStep, Schedule, StepRecord};
+use stormglass_reference_sql::table_input::{ReadOrder, TableInput};
 use stormglass_sim::time::Instant;
-use stormglass_sql::{PlannedJob, Script};
 use stormglass_sql_functions::dice::Dice;
-use stormglass_sql_reference::meaning::{Meaning, NoMeaning, Row, RowCounts};
-use stormglass_sql_reference::naive::SinkQuery;
-use stormglass_sql_reference::schedule::{InputStep, Schedule, StepRecord};
-use stormglass_sql_reference::table_input::{ReadOrder, TableInput};
+use stormglass_sql_plan::{PlannedJob, Script};
 
 const TABLES: &str = "
 CREATE TABLE t (id INT, k INT, v INT, d DOUBLE, s STRING, ms BIGINT, part AS MOD(id, 2),

@@ -7,12 +7,12 @@ use stormglass_api::ids::Root;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::topology::ReadPartition;
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::schedule::visible_table;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_reference_sql::with_reference;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{FlinkVersion, Script};
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::schedule::visible_table;
-use stormglass_sql_reference::table_input::ReadOrder;
-use stormglass_sql_reference::with_reference;
+use stormglass_sql_plan::{FlinkVersion, Script};
 
 const TABLES: &str = "
 CREATE TABLE a (id INT, k INT, v INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'unknown');

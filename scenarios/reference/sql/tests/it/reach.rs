@@ -7,17 +7,17 @@ use stormglass_api::value::Value;
 use stormglass_audit::auditor::LateInput;
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::meaning::{ClockRange, RowCounts};
+use stormglass_reference_sql::naive::SinkQuery;
+use stormglass_reference_sql::run_oracle::JobOracle;
+use stormglass_reference_sql::run_oracle::comparison::{InputComparison, Processing, SinkRun};
+use stormglass_reference_sql::run_oracle::deviations::FinalTable;
+use stormglass_reference_sql::run_oracle::disturbances::{LateInputs, RecordsBySpout, WaitingKeys};
+use stormglass_reference_sql::schedule::BoltRule;
+use stormglass_reference_sql::table_input::ReadOrder;
+use stormglass_reference_sql::with_reference;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{PlannedJob, Script, SqlPlan};
-use stormglass_sql_reference::meaning::{ClockRange, RowCounts};
-use stormglass_sql_reference::naive::SinkQuery;
-use stormglass_sql_reference::run_oracle::JobOracle;
-use stormglass_sql_reference::run_oracle::comparison::{InputComparison, Processing, SinkRun};
-use stormglass_sql_reference::run_oracle::deviations::FinalTable;
-use stormglass_sql_reference::run_oracle::disturbances::{LateInputs, RecordsBySpout, WaitingKeys};
-use stormglass_sql_reference::schedule::BoltRule;
-use stormglass_sql_reference::table_input::ReadOrder;
-use stormglass_sql_reference::with_reference;
+use stormglass_sql_plan::{PlannedJob, Script, SqlPlan};
 
 const COUNTS: &str = "SELECT k, COUNT(*) FROM t GROUP BY k";
 const INSERTS: [&str; 2] =

@@ -5,8 +5,8 @@ use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_audit::auditor::SharedAuditor;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::Script;
-use stormglass_sql_reference::with_reference;
+use stormglass_reference_sql::with_reference;
+use stormglass_sql_plan::Script;
 
 const MINUTE: i64 = 60_000;
 
@@ -22,7 +22,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
     let script = Script::parse(&text, &FlinkOptions::default().for_script()).unwrap();
     let topology = script.plan("slices").map(with_reference).unwrap().build().unwrap();
     let mut harness = TopologyHarness::new(&topology);
-    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_audit_sql::specification);
     let now = |n: i64| start + (n + n / 250 * 200) * MINUTE;
     let row = |n: i64| {
         let ms = now(n) - if n % 5 == 0 { n * n % 97 } else { -(n % 23) } * MINUTE;

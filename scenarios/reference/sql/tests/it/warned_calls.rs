@@ -3,10 +3,10 @@
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_reference_sql::flink_defects::defects_on;
+use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::time::Instant;
-use stormglass_sql::{FlinkVersion, Script};
-use stormglass_sql_reference::flink_defects::defects_on;
-use stormglass_sql_reference::schedule::{InputStep, StepRecord};
+use stormglass_sql_plan::{FlinkVersion, Script};
 
 fn warnings(columns: &str, selected: &str, value: &str) -> Vec<&'static str> {
     let text = format!(

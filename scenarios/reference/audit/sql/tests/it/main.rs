@@ -14,13 +14,13 @@ use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::SharedAuditor;
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{Mismatch, Rule, Specification};
+use stormglass_audit_sql::{declared_hard_inputs, specification};
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sql::Script;
-use stormglass_sql_audit::{declared_hard_inputs, specification};
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
 use stormglass_sql_operators::join::JoinSide;
 use stormglass_sql_operators::over::{Frame, OverTime};
+use stormglass_sql_plan::Script;
 
 const MINUTE: i64 = 60_000;
 /// An hour before the clocks of Berlin skip one.
