@@ -15,7 +15,6 @@ pub(crate) use stormglass_harness::values;
 use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
-pub use crate::command::bugs::BugsArgs;
 pub use crate::command::campaign::CampaignArgs;
 pub use crate::command::explain::ExplainArgs;
 pub use crate::command::fault_plan::FaultPlanArgs;
@@ -197,9 +196,6 @@ pub enum CliCommand {
     },
     /// Print the manual page, for `man`
     Manual(ManualArgs),
-    /// Check that Stormglass catches the bugs planted in its engine
-    #[command(alias = "bugs")]
-    SelfTest(BugsArgs),
     /// Compare the SQL engine with Flink on generated scripts
     ///
     /// Both engines get the same records, watermarks and crashes. Each difference that no warning
@@ -308,10 +304,10 @@ fn parse_and_run(
 
 /// Returns the end of a report that names no command to replay it by itself.
 fn footer(command: &CliCommand, matches: &ArgMatches, exit: ExitStatus) -> Option<String> {
-    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Review, SelfTest, Upgrade};
+    use CliCommand::{Advise, Calibrate, Campaign, Check, Compare, Review, Upgrade};
     let gap = match command {
         Check(_) | Review(_) | Upgrade(_) => "",
-        Advise(_) | Calibrate(_) | Compare(_) | SelfTest(_) => "\n",
+        Advise(_) | Calibrate(_) | Compare(_) => "\n",
         Campaign(_) if exit != ExitStatus::Broken => "\n",
         _ => return None,
     };
@@ -409,7 +405,6 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         }
         CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
-        CliCommand::SelfTest(args) => command::bugs::bugs(args),
         CliCommand::DiffFlink(args) => command::flink::differential::diff_flink(args, registry),
         CliCommand::UpdateReference(args) => command::reference::update(args),
         CliCommand::UpdatePairs(args) => command::reference::pairs::update(args),

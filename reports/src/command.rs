@@ -1,7 +1,6 @@
 //! The subcommands, one module each. Each turns its arguments into text output.
 
 pub mod budget;
-pub mod bugs;
 pub mod campaign;
 pub mod explain;
 pub mod fault_plan;

@@ -1,5 +1,5 @@
 //! The user interface: the command line, run summaries, failure explanations, timelines, and the
-//! tables of campaigns and planted bugs.
+//! tables of campaigns.
 //!
 //! A crate with topologies of its own gets the whole command line with one call. `stormglass new`
 //! writes such a crate.

@@ -4,8 +4,6 @@
 
 use stormglass_format::plan::PlannedFault;
 use stormglass_studies::failure::regression::RegressionResult;
-use stormglass_studies::planted_bugs::BugEvidence;
-use stormglass_studies::planted_bugs::fork::ForkDivergence;
 
 use crate::text::words::Names;
 
@@ -25,20 +23,6 @@ pub mod words;
 pub use topic::describe_topic;
 pub use unjudged::describe_proof;
 pub(crate) use unjudged::removed_records;
-
-pub fn describe_detection(detection: BugEvidence<'_>) -> String {
-    match detection {
-        BugEvidence::Broken(violation, scenario, topology) => {
-            Names::new(scenario, topology).finding(&violation.finding)
-        }
-        BugEvidence::Fork(ForkDivergence { at, baseline, clone, original }) => format!(
-            "a run that was cloned at {} ends with digest {original}, its clone with {clone}, and \
-             the same run without a clone with {baseline}: a spout or bolt shares something \
-             between clones, such as an `Arc` with a cell, a static or a lock",
-            crate::text::words::instant(*at)
-        ),
-    }
-}
 
 pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
     match result {

@@ -3,12 +3,22 @@
 //!
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
 //! where two runs diverge; [`sources`] reads the source tree; [`generated`] runs generated jobs;
-//! [`mutation`] finds small changes of the engine for the command `mutants`; [`production`] has
-//! scenarios of production size.
+//! [`production`] has scenarios of production size.
+//!
+//! The tools of `cargo xtask`:
+//!
+//! * [`self_test`] searches for the planted bugs, and [`pins`] keeps a seed that catches each.
+//! * [`mutants`] runs the small changes of the engine that [`mutation`] finds.
 
 pub mod divergence;
 pub mod generated;
+pub mod mutants;
 pub mod mutation;
+pub mod pins;
 pub mod production;
 pub mod runs;
+pub mod self_test;
 pub mod sources;
+
+/// The result of a tool. Its error is printed.
+pub type Fallible<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;

@@ -1,14 +1,17 @@
 //! Helpers that set up and check a run in one line.
 
+use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
+use stormglass_harness::campaign::job_count;
+use stormglass_runner::parallel::{self, Next};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::hash::Mixer;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 /// Returns overrides that make a catalog scenario short enough to run often. Faults keep their
@@ -88,6 +91,31 @@ pub fn assert_clones_share_its_future(setup: &Setup) {
         }
     }
     assert_eq!(original.finish(), expected, "a run that was cloned twenty times");
+}
+
+/// Whether a clone that is taken halfway, and the original after it, end like a run without a
+/// clone. They do unless spouts or bolts share state between clones.
+pub fn clones_are_independent(setup: &Setup) -> bool {
+    let expected = setup.clone().run().digest;
+    let mut original = Run::new(setup.clone());
+    original.advance(Instant::ZERO + setup.input_duration().scale(1, 2) + Span::millis(1));
+    original.clone().finish().digest == expected && original.finish().digest == expected
+}
+
+/// Maximum number of threads of one loop. Each may start a JVM.
+const MAX_THREADS: usize = 8;
+
+/// Maps the items on several cores, and keeps their order.
+pub fn map_in_parallel<T: Sync, R: Send>(items: &[T], map: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let map_item = |at: u64| Ok::<R, Infallible>(map(&items[at as usize]));
+    let threads = job_count(None).min(MAX_THREADS);
+    let indices = 0..items.len() as u64;
+    let mut results = Vec::new();
+    let Ok(()) = parallel::run(&map_item, threads, indices, &|_| true, |result| {
+        results.push(result);
+        Next::Continue
+    });
+    results
 }
 
 /// Returns the range of random inputs that a test should try: `usual`, unless the environment

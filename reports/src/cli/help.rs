@@ -279,13 +279,6 @@ const DEVELOP: CommandGroup = CommandGroup {
     purpose: "Work on Stormglass",
     commands: &[
         CommandHelp {
-            name: "self-test",
-            examples: &[CommandExample {
-                purpose: "Catch one planted bug in the scenario that targets it",
-                arguments: "self-test --directed stale-tasks-kept",
-            }],
-        },
-        CommandHelp {
             name: "diff-flink",
             examples: &[CommandExample {
                 purpose: "Run 100 scripts on both engines, and save them",

@@ -1,12 +1,11 @@
 //! `campaign` and `merge` for stream jobs. The commands themselves are in the harness.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::scenario::{InputSource, Override, Scenario};
 use stormglass_harness::campaign::args::{CampaignOptions, MergeArgs};
 use stormglass_harness::campaign::command::CampaignCommand;
 use stormglass_harness::campaign::manifest::SavedScenario;
@@ -16,9 +15,9 @@ use stormglass_harness::campaign::tally::Coverage;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
 use stormglass_harness::shrink::FailedRun;
+use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
-use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
@@ -39,6 +38,8 @@ mod row;
 const DEFAULT_SEEDS: u64 = 100;
 /// Default number of seeds per scenario when the whole catalog runs.
 const DEFAULT_CATALOG_SEEDS: u64 = 10;
+/// The scenario whose seeds enumerate fault plans. A few of them say little.
+const ENUMERATED_SCENARIO: &str = "aimed";
 const MAX_SHRINK_RUNS: u64 = 200;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -75,8 +76,13 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
     let planted = super::bugs(&args.bugs)?;
     let mut names = args.scenarios.clone();
     if whole_catalog {
-        let catalog = SearchCorpus::load(CorpusKind::Random)?;
-        names.extend(BTreeSet::from_iter(catalog.names()).into_iter().map(str::to_string));
+        for entry in catalog::list() {
+            let needs_other_job =
+                matches!(entry.scenario()?.input.source, InputSource::Topic { .. });
+            if !needs_other_job && entry.name != ENUMERATED_SCENARIO {
+                names.push(entry.name.to_string());
+            }
+        }
     }
     // Load all scenarios before running any, so that errors are reported at once.
     let mut subjects: Vec<Box<dyn Subject>> = Vec::new();

@@ -7,7 +7,7 @@ use stormglass_format::scenario::{ActionEntry, ActionKind};
 use stormglass_format::schema;
 use stormglass_harness::help::heading;
 use stormglass_scenarios::catalog::{self, CatalogEntry};
-use stormglass_studies::planted_bugs::{ALL, Bug, BugSite};
+use stormglass_studies::planted_bugs::{ALL, Bug};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_topologies::Registry;
 
@@ -41,8 +41,7 @@ struct Item {
 
 pub fn list(args: &ListArgs) -> CommandResult {
     let (sections, help) = if args.bugs {
-        let help = "See one caught: PROGRAM self-test --directed NAME\n\
-            Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
+        let help = "See one caught: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
         (vec![("Planted bugs", bug_items())], help)
     } else if args.faults {
         (vec![("Faults", fault_items())], "The keys of each fault: PROGRAM schema")
@@ -86,14 +85,9 @@ fn scenario_items(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<I
 
 fn bug_items() -> Vec<Item> {
     let item = |bug: &Bug| Item {
-        name: bug.name,
-        description: bug.description.to_string(),
-        scenario: match bug.site {
-            BugSite::Bug(_) if bug.settings.is_empty() && bug.harmless.is_none() => {
-                Some(bug.scenario)
-            }
-            _ => None,
-        },
+        name: bug.planted.name(),
+        description: bug.planted.declaration.description.to_string(),
+        scenario: (bug.settings.is_empty() && bug.harmless.is_none()).then_some(bug.scenario),
     };
     ALL.iter().map(item).collect()
 }
@@ -134,7 +128,7 @@ fn with_possible_values(cli: Command) -> Command {
     let names: [(&str, Vec<&'static str>); 5] = [
         ("scenario", scenarios.clone().collect()),
         ("scenarios", scenarios.collect()),
-        ("bugs", ALL.iter().map(|bug| bug.name).collect()),
+        ("bugs", ALL.iter().map(|bug| bug.planted.name()).collect()),
         ("measure", Measure::ALL.iter().map(|measure| measure.name()).collect()),
         ("figure", figures.collect()),
     ];

@@ -119,7 +119,6 @@ fn old_names_work_and_are_hidden() {
         ("sql", "query-state", "NAME a.sql"),
         ("plan", "fault-plan", "NAME a.sql"),
         ("budget", "fault-budget", "NAME"),
-        ("bugs", "self-test", "NAME --directed"),
         ("--plan", "--fault-plan", "run a.sql NAME plan.json"),
     ] {
         assert_eq!(parsed(&line.replace("NAME", old)), parsed(&line.replace("NAME", new)));

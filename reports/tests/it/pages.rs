@@ -47,39 +47,6 @@ fn a_short_timeline() {
 }
 
 #[test]
-fn the_matrix_of_planted_bugs() {
-    let bugs = [
-        "restore-one-too-far",
-        "shared-counter",
-        "stale-tasks-kept",
-        "raft-vote-kept",
-        "raft-self-ack",
-        "raft-read-retry",
-    ];
-    let directed = ["self-test", "--directed", "--seeds", "0..3"];
-    let output = Folder::new("matrix").run(&[&directed[..], &bugs[..]].concat());
-    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
-    assert_plain_layout(&output.out);
-    insta::assert_snapshot!(output.out);
-}
-
-/// Three seeds are too few to catch the bug of Raft's figure 8. Both the report and the exit code
-/// show that.
-#[test]
-fn a_bug_that_nobody_catches() {
-    let arguments = ["self-test", "raft-commit-by-counting", "--directed", "--seeds", "0..3"];
-    let output = Folder::new("uncaught").run(&arguments);
-    assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
-    assert_plain_layout(&output.out);
-    insta::assert_snapshot!(output.out);
-    let output = Folder::new("mistyped").run(&["self-test", "raft-vote-keep"]);
-    insta::assert_snapshot!(output.err, @r#"
-    there is no planted bug `raft-vote-keep`
-    help: did you mean `raft-vote-kept`?
-    "#);
-}
-
-#[test]
 fn the_catalog() {
     insta::assert_snapshot!(Folder::new("catalog").run(&["list"]).out);
 }

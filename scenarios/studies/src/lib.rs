@@ -7,7 +7,7 @@
 //! * [`failover`]: how long does a job need to recover from the loss of a worker?
 //! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
 //! * [`calibrate`]: do simulated failures match measured ones?
-//! * [`planted_bugs`]: do the checkers catch every planted bug?
+//! * [`planted_bugs`]: which scenario and which invariant catch each planted bug?
 //!
 //! **Invariant:** a result does not depend on the number of threads. Nothing here prints, or reads
 //! the machine's clock or files.

@@ -53,7 +53,6 @@
 //! * [`machines`] monitors the load of machines.
 //! * [`answers`] consists of ready-made bolts.
 //! * [`documents`] has large state.
-//! * [`shared`] has a planted bug.
 //! * [`topic`] reads the output of another topology.
 //! * [`configurable`] consists of the components that its settings list.
 //! * [`auctions`] generates records for SQL queries.
@@ -87,7 +86,6 @@ pub mod lookups;
 pub mod machines;
 pub mod orders;
 pub mod rows;
-pub mod shared;
 pub mod shop;
 #[cfg(test)]
 mod tests;

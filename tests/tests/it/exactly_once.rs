@@ -7,9 +7,6 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
-use stormglass_studies::failure::case::Case;
-use stormglass_studies::planted_bugs::hunt::{CleanRuns, HuntResult};
-use stormglass_studies::planted_bugs::{self, ExpectedCheck};
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Invariant, Subject};
@@ -85,89 +82,6 @@ fn faults_change_when_things_are_published_and_not_what() {
         assert_eq!(stormy.published, calm.published);
         assert_ne!(stormy.digest, calm.digest);
     }
-}
-
-/// First seed that catches each bug which the lowest seeds miss. Starting there keeps the search
-/// short.
-const REACHED_AT: &[(&str, u64)] = &[
-    ("abandoned-upload-kept", 2),
-    ("acker-without-ticks", 16),
-    ("broken-job-adopted", 50),
-    ("credits-held-back", 1),
-    ("damaged-frame-skipped", 2),
-    ("damaged-replica-counts", 6),
-    ("failures-never-expire", 5),
-    ("file-name-reused", 23),
-    ("first-ballot-counts", 4),
-    ("hint-counts", 9),
-    ("input-unnoticed", 15),
-    ("late-answer-taken", 3),
-    ("local-path-shared", 2),
-    ("newest-record-compacted", 2),
-    ("old-owner-answers", 13),
-    ("other-workers-killed", 1),
-    ("pattern-outlives-its-time", 3),
-    ("pipeline-failure-hidden", 3),
-    ("pre-commits-compacted", 3),
-    ("raft-commit-by-counting", 7),
-    ("raft-commit-unmatched", 6),
-    ("raft-snapshot-drops-tail", 5),
-    ("raft-transfer-unchecked", 7),
-    ("read-repair-skipped", 17),
-    ("replayed-frame-taken", 13),
-    ("rollback-acks-inputs", 3),
-    ("rot-overlooked", 16),
-    ("savepoints-not-mended", 16),
-    ("sink-window-ignored", 1),
-    ("store-memory-leak", 2),
-    ("unclean-election", 2),
-    ("unconfirmed-forgotten", 5),
-];
-
-#[test]
-#[ignore = "slow: many seeds"]
-fn every_planted_bug_is_caught_by_the_checker_that_should() {
-    let (mut clean, mut wrong) = (CleanRuns::default(), Vec::new());
-    for (number, bug) in planted_bugs::ALL.iter().enumerate() {
-        let known = REACHED_AT.iter().find(|(name, _)| *name == bug.name);
-        let from = known.map_or(0, |(_, seed)| *seed);
-        let seeds = from..if bug.harmless.is_some() { from + 2 } else { 300 };
-        let hunt = bug.hunt(seeds, 1, &|_| String::new(), &mut clean).unwrap();
-        let first = match bug.checker {
-            ExpectedCheck::Invariants(all) => all.first(),
-            ExpectedCheck::CheckFork => None,
-        };
-        match &hunt.result {
-            HuntResult::Missed if bug.harmless.is_some() => {}
-            HuntResult::Caught { by, .. } if first.is_some_and(|first| first.name() != by) => {
-                wrong.push(format!("{} breaks {by}, not the first invariant of its row", bug.name));
-            }
-            // Replay only a sample of the catches, to save time.
-            HuntResult::Caught { by, seed, .. } if number % 32 == 0 => {
-                assert_replays(bug, *seed, by);
-            }
-            HuntResult::Caught { .. } => {}
-            _ => wrong.push(format!("{hunt:?}")),
-        }
-        if !hunt.clean_passes {
-            wrong.push(format!("the clean engine fails where {} is caught", bug.name));
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-/// Asserts that a catch is reproducible and that its saved case replays to the same digest.
-fn assert_replays(bug: &planted_bugs::Bug, seed: u64, by: &str) {
-    let planted_bugs::BugSite::Bug(planted) = bug.site else { return };
-    let scenario = std::sync::Arc::new(catalog::load(bug.scenario, bug.settings).unwrap());
-    let planted = Setup { bugs: vec![planted], ..setup(&scenario, seed) };
-    let scenario = planted.scenario.clone();
-    let case = Case::new(&scenario, &planted.run()).unwrap();
-    assert_eq!(case.header.invariant.as_deref(), Some(by), "{}", bug.name);
-    let read = Case::from_json(&case.to_json(), "case.json").unwrap();
-    let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
-    assert_eq!(again.digest.to_string(), case.header.digest, "{}", bug.name);
-    assert_eq!(again.violations()[0].invariant().name(), by, "{}", bug.name);
 }
 
 #[test]

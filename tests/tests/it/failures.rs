@@ -5,4 +5,5 @@ pub(crate) mod forks;
 pub(crate) mod lives;
 pub(crate) mod pinned;
 pub(crate) mod regressions;
+mod shared_counter;
 pub(crate) mod shrinking;

@@ -9,6 +9,7 @@ mod failures;
 mod faults;
 mod generated;
 mod operators;
+mod planted_bugs;
 mod recovery;
 mod sql;
 mod state;

@@ -102,6 +102,6 @@ fn find_unreached(outcome: &RunOutcome) -> Option<RegressionResult> {
 /// Returns the descriptions of the case's planted bugs, joined by semicolons.
 pub fn describe_bugs(case: &Case) -> Option<String> {
     let bugs = case.bugs.iter().filter_map(|name| planted_bugs::find(name).ok());
-    let descriptions = Vec::from_iter(bugs.map(|bug| bug.description));
+    let descriptions = Vec::from_iter(bugs.map(|bug| bug.planted.declaration.description));
     (!descriptions.is_empty()).then(|| descriptions.join("; "))
 }

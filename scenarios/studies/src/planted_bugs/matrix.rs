@@ -3,6 +3,7 @@
 //! Name, source and description are in the `bugs.rs` beside the code that a bug breaks. Reports
 //! list the bugs in the order of this table.
 
+use stormglass_api::planted::PlantedBug;
 use stormglass_api::{operators, time};
 use stormglass_cluster::{micro_batches, raft, services, store_client};
 use stormglass_connectors::{cassandra, hdfs, kafka, part_files, postgres, rabbitmq, table_format};
@@ -12,7 +13,7 @@ use stormglass_engine::{acker, clients, coordinator, supervisor, task, worker};
 use stormglass_sql_operators as sql;
 use stormglass_verdict::finding::Invariant;
 
-use super::{Bug, BugSite, ExpectedCheck};
+use super::Bug;
 
 /// A row: the bug; the scenario and settings that reach it; the invariant that breaks first there,
 /// then those that may in other runs; and optionally why no checker can catch it.
@@ -20,35 +21,16 @@ macro_rules! bug {
     ($($bug:ident)::+ in $scenario:literal $(with $settings:expr,)? breaks $($invariant:ident)|+
      $(, harmless: $why:literal)?) => {
         Bug {
-            name: $($bug)::+.name(),
-            source: $($bug)::+.declaration.source,
-            description: $($bug)::+.declaration.description,
-            site: BugSite::Bug($($bug)::+),
-            scenario: $scenario,
-            checker: ExpectedCheck::Invariants(&[$(Invariant::$invariant),+]),
             $(settings: $settings,)?
-            ..DEFAULTS
-        }$(.harmless($why))?
+            $(harmless: Some($why),)?
+            ..row($($bug)::+, $scenario, &[$(Invariant::$invariant),+])
+        }
     };
 }
 
-impl Bug {
-    const fn harmless(self, why: &'static str) -> Bug {
-        Bug { harmless: Some(why), ..self }
-    }
+const fn row(planted: PlantedBug, scenario: &'static str, invariants: &'static [Invariant]) -> Bug {
+    Bug { planted, scenario, settings: &[], invariants, harmless: None }
 }
-
-/// Default values for the rows of the table.
-const DEFAULTS: Bug = Bug {
-    name: "",
-    source: "",
-    description: "",
-    site: BugSite::Nothing,
-    scenario: "",
-    settings: &[],
-    checker: ExpectedCheck::CheckFork,
-    harmless: None,
-};
 
 /// Checkpoints share files, and only one is retained.
 const INCREMENTAL: &[&str] = &[
@@ -133,14 +115,6 @@ pub(super) const ROWS: &[Bug] = &[
         breaks StateEqualsOracle),
     bug!(task::bugs::LOCAL_PATH_SHARED in "power" breaks StateEqualsOracle),
     bug!(services::bugs::ZOMBIE_ACCEPTED in "flight-delays" breaks Fencing),
-    Bug {
-        name: "shared-counter",
-        source: "a user's mistake",
-        description: "a bolt shares a counter between clones, so copies of a run affect each other",
-        site: BugSite::Topology("shared-counter"),
-        scenario: "word-count",
-        ..DEFAULTS
-    },
     bug!(task::bugs::IN_FLIGHT_NOT_PERSISTED in "overtaken" breaks ConsistentCut),
     bug!(task::bugs::IN_FLIGHT_BEHIND in "overtaken" breaks LegalOrder),
     bug!(task::bugs::LATE_BARRIER_ENDS_PERSISTING in "overtaken" breaks ConsistentCut),

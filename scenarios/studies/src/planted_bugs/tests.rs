@@ -6,7 +6,7 @@ use stormglass_scenarios::catalog;
 use stormglass_sim::node::BugId;
 use stormglass_topologies::Registry;
 
-use super::{ALL, ExpectedCheck, engine_bugs};
+use super::{ALL, engine_bugs};
 
 #[test]
 fn no_two_bugs_have_the_same_id() {
@@ -15,10 +15,9 @@ fn no_two_bugs_have_the_same_id() {
 }
 
 #[test]
-fn every_row_has_source_description_and_check() {
-    for bug in ALL {
+fn every_bug_has_source_and_description() {
+    for bug in engine_bugs().map(|bug| bug.declaration) {
         assert!(!bug.source.is_empty() && !bug.description.is_empty(), "{bug:?}");
-        assert!(!matches!(bug.checker, ExpectedCheck::Invariants([])), "{bug:?}");
     }
 }
 

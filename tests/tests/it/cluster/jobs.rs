@@ -1,10 +1,6 @@
 //! Topologies are deactivated, activated and killed while they run.
 
-use stormglass_engine::coordinator::bugs::DEACTIVATION_FORGOTTEN;
-use stormglass_engine::supervisor::bugs::OTHER_WORKERS_KILLED;
-use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
-use stormglass_verdict::finding::Invariant;
 
 /// An input of 12 s.
 const SHORT: &str = "input.words.count=12000";
@@ -18,14 +14,10 @@ const INACTIVE: &[&str] = &[
 
 #[test]
 fn an_inactive_topology_reads_nothing_and_continues_later() {
-    let setup = setup(&scenario("reference", INACTIVE), 1);
-    let outcome = setup.clone().run();
+    let outcome = setup(&scenario("reference", INACTIVE), 1).run();
     assert_holds(&outcome);
     assert_eq!((outcome.published["publish"], outcome.failovers().len()), (12_000, 1));
     assert!(outcome.flow.max_lag > 5_000, "it has read all the time: {}", outcome.flow.max_lag);
-
-    let outcome = Setup { bugs: vec![DEACTIVATION_FORGOTTEN], ..setup }.run();
-    assert_eq!(outcome.violations()[0].invariant(), Invariant::Inactive);
 }
 
 /// The output published before the kill remains, and nothing is added.
@@ -41,16 +33,12 @@ fn a_killed_topology_ends_and_releases_what_it_had() {
 /// Three topologies share the worker machines of a cluster.
 #[test]
 fn submitted_topologies_keep_their_guarantees_on_shared_machines() {
-    let setup = setup(&scenario("shared-cluster", &[]), 1);
-    let outcome = setup.clone().run();
+    let outcome = setup(&scenario("shared-cluster", &[]), 1).run();
     assert_holds(&outcome);
     let [views, killed] = &outcome.submitted[..] else { panic!("{:?}", outcome.submitted) };
     assert_eq!((views.records, views.killed), (10_000, None));
     assert!(killed.killed.is_some() && killed.records < 30_000, "{killed:?}");
     assert!(views.restarts > 0, "a machine that they share has failed");
-
-    let outcome = Setup { bugs: vec![OTHER_WORKERS_KILLED], ..setup }.run();
-    assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
 }
 
 /// No machine fails, so only the shared process can make the second topology restart.

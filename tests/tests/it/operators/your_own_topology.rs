@@ -15,7 +15,7 @@ use stormglass_format::scenario::{ActionSpec, FaultSpec, InputSource, Scenario, 
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::units::{Rate, Text};
-use stormglass_studies::planted_bugs::fork::check_fork;
+use stormglass_tests::runs::clones_are_independent;
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
@@ -77,7 +77,7 @@ fn the_longest_words_survive_a_crash() {
     for seed in 0..10 {
         let setup = Setup::new(&scenario, &registry, &catalog::file, seed).unwrap();
         // Checks that the bolts are plain values, which they must be.
-        check_fork(&setup).unwrap();
+        assert!(clones_are_independent(&setup));
         let outcome = setup.run();
         assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.verdict);
         assert_eq!(outcome.effective_faults(), 1);

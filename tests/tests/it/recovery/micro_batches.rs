@@ -3,11 +3,8 @@
 
 use std::sync::Arc;
 
-use stormglass_cluster::micro_batches::bugs::BATCH_RENUMBERED;
-use stormglass_engine::task::bugs::BATCH_END_FORGOTTEN;
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
-use stormglass_verdict::finding::Invariant;
 
 /// Returns a scenario in which workers crash after sums are written and before the checkpoint
 /// completes.
@@ -34,20 +31,5 @@ fn the_kinds_of_spout_and_state_decide_whether_records_count_again() {
     }
     for (spout, state) in [("transactional", "plain"), ("opaque", "plain"), ("plain", "opaque")] {
         assert!(counted_again(spout, state, "at-least-once") > 0, "{spout}, {state}");
-    }
-}
-
-#[test]
-fn a_batch_that_is_not_the_same_again_is_noticed() {
-    for (bug, expected) in
-        [(BATCH_RENUMBERED, Invariant::NoDuplicate), (BATCH_END_FORGOTTEN, Invariant::NoLoss)]
-    {
-        let caught = (0..10).any(|seed| {
-            let mut setup = setup(&batches("transactional", "transactional", "exactly-once"), seed);
-            setup.bugs = vec![bug];
-            let outcome = setup.run();
-            outcome.violations().iter().any(|violation| violation.invariant() == expected)
-        });
-        assert!(caught, "{bug:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! The two commands of the README share one build.
+//! The two commands of the README and `cargo xtask` share one build.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -18,8 +18,10 @@ fn packages(selection: &str) -> BTreeSet<String> {
 /// One more feature of a library would compile it again, and every crate above it.
 #[test]
 fn the_tests_build_no_package_of_the_program_again() {
-    let program = packages("--package=stormglass --edges=normal,build");
     let tests = packages("--workspace --edges=normal,build,dev");
-    let differing: Vec<&String> = program.difference(&tests).collect();
-    assert!(differing.is_empty(), "add the tests' features to reports/Cargo.toml: {differing:?}");
+    for package in ["stormglass", "stormglass-tests"] {
+        let program = packages(&format!("--package={package} --edges=normal,build"));
+        let differing: Vec<&String> = program.difference(&tests).collect();
+        assert!(differing.is_empty(), "add the tests' features to `{package}`: {differing:?}");
+    }
 }

@@ -1,6 +1,4 @@
 //! A deliberately invalid topology: clones of its bolt share a counter.
-//!
-//! This is a planted bug, which `check_fork` must catch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -9,8 +7,8 @@ use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
-
-use super::{Registry, words};
+use stormglass_tests::runs::{clones_are_independent, scenario, setup, setup_with, short};
+use stormglass_topologies::{Registry, words};
 
 /// Counts all words in a cell that all clones share. The simulator cannot see or fork this state.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +35,11 @@ fn topology() -> TopologyBuilder {
     builder
 }
 
-#[must_use]
-pub fn register(registry: Registry) -> Registry {
-    registry.with("shared-counter", topology)
+#[test]
+fn a_shared_counter_makes_clones_diverge() {
+    let mut scenario = scenario("word-count", short("word-count"));
+    assert!(clones_are_independent(&setup(&scenario, 0)));
+    Arc::make_mut(&mut scenario).topology.name = "shared-counter".to_string();
+    let registry = Registry::default().with("shared-counter", topology);
+    assert!(!clones_are_independent(&setup_with(&scenario, &registry, 0)));
 }

@@ -1,0 +1,107 @@
+//! The checkers catch each planted bug.
+
+use stormglass_api::planted::PlantedBug;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::time::Span;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::planted_bugs::{self, Bug};
+use stormglass_tests::pins::{Pins, harmful_bugs};
+use stormglass_tests::runs::{map_in_parallel, scenario, setup};
+use stormglass_tests::self_test::{BugSearch, Catch, SEEDS, first_broken, setup_with_bug};
+use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
+
+/// One in this number of catches is saved and replayed.
+const REPLAY_STEP: usize = 32;
+
+#[test]
+#[ignore = "slow: one run for each bug"]
+fn each_planted_bug_breaks_its_pinned_seed() {
+    let pins = Pins::read().unwrap();
+    let results = map_in_parallel(&harmful_bugs(), |bug| pins.check(bug));
+    let problems = Vec::from_iter(results.into_iter().filter_map(Result::err));
+    assert!(problems.is_empty(), "{}\nSearch again: cargo xtask refresh pins", problems.join("\n"));
+}
+
+/// Each search begins at the pin. Harmless bugs must be reached, and break nothing.
+#[test]
+#[ignore = "slow: many seeds"]
+fn every_planted_bug_is_caught_by_the_checker_that_should() {
+    let pins = Pins::read().unwrap();
+    let search = BugSearch::default();
+    let results = map_in_parallel(planted_bugs::ALL, |bug| {
+        search.run(bug, pins.seed(bug).unwrap_or(SEEDS.start)..SEEDS.end)
+    });
+    let problems = Vec::from_iter(results.iter().cloned().filter_map(Result::err));
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+    for (bug, result) in planted_bugs::ALL.iter().zip(results).step_by(REPLAY_STEP) {
+        if let Ok(Some(catch)) = result {
+            assert_replays(bug, catch);
+        }
+    }
+}
+
+/// Asserts that a catch is reproducible and that its saved case replays to the same digest.
+fn assert_replays(bug: &Bug, Catch { seed, invariant }: Catch) {
+    let planted = Setup { fail_fast: false, ..setup_with_bug(bug, seed) };
+    let scenario = planted.scenario.clone();
+    let case = Case::new(&scenario, &planted.run()).unwrap();
+    assert_eq!(case.header.invariant.as_deref(), Some(invariant.name()), "{bug:?}");
+    let read = Case::from_json(&case.to_json(), "case.json").unwrap();
+    let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
+    assert_eq!(again.digest.to_string(), case.header.digest, "{bug:?}");
+    assert_eq!(first_broken(&again), Some(invariant), "{bug:?}");
+}
+
+#[test]
+fn another_invariant_or_an_unreached_bug_is_no_catch() {
+    let bug = *planted_bugs::find("visible-before-complete").unwrap();
+    let other_invariant = Bug { invariants: &[Invariant::PatientSpout], ..bug };
+    let bug = *planted_bugs::find("lease-unchecked").unwrap();
+    let unreached = Bug { scenario: "owners", settings: &[], ..bug };
+    for (bug, words) in [(other_invariant, "is not expected"), (unreached, " 0 seeds reach")] {
+        assert!(Pins::read().unwrap().check(&bug).is_err());
+        for harmless in [None, Some("an excuse")] {
+            let problem = BugSearch::default().run(&Bug { harmless, ..bug }, 0..1).unwrap_err();
+            assert!(problem.contains(words), "{problem}");
+        }
+    }
+}
+
+/// Regression test: a source that skipped a record after a restore had an offset above its read
+/// count. The replay counter failed on that, which hid the checkers' findings.
+#[test]
+fn a_run_that_ends_at_a_violation_has_an_outcome() {
+    let bug = Bug { scenario: "aimed", ..*planted_bugs::find("restore-one-too-far").unwrap() };
+    BugSearch::default().run(&bug, 0..20).unwrap();
+}
+
+/// Generated jobs use the occasions of bugs as probes. That must be sound for every bug, including
+/// those in Raft, which has no access to a context.
+#[test]
+fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
+    let is_reached = |outcome: &RunOutcome, bug: PlantedBug| {
+        outcome.bug_occasions.iter().any(|(name, _)| *name == bug.name())
+    };
+    for name in ["consensus", "swarm"] {
+        let setup = setup(&scenario(name, &[]), 0);
+        let watched = setup.clone().recording(|record| record.disabled_bugs = true).run();
+        let clean = setup.clone().run();
+        assert_eq!(watched.digest, clean.digest, "{name}: who counts occasions changes nothing");
+        assert!(clean.bug_occasions.is_empty() && watched.bug_occasions.len() > 10, "{name}");
+        let (reached, unreached): (Vec<PlantedBug>, Vec<PlantedBug>) =
+            planted_bugs::engine_bugs().partition(|bug| is_reached(&watched, *bug));
+        // If any of these bugs took effect, the digest would differ.
+        let planted = Setup { bugs: unreached, ..setup.clone() }.run();
+        assert!(planted.reached.iter().all(|(_, times)| *times == 0), "{name}: {planted:#?}");
+        assert_eq!(planted.digest, clean.digest, "{name}");
+        for bug in reached {
+            let mut run = Run::new(Setup { bugs: vec![bug], ..setup.clone() });
+            let acted = |run: &Run| run.world().bug_occasions(bug) > 0;
+            while !acted(&run) && run.advance(run.now() + Span::secs(1)) {}
+            assert!(acted(&run), "{name}: {}", bug.name());
+        }
+    }
+}
