@@ -19,7 +19,6 @@ pub use crate::command::campaign::CampaignArgs;
 pub use crate::command::explain::ExplainArgs;
 pub use crate::command::fault_plan::FaultPlanArgs;
 pub use crate::command::flink::check::CheckArgs;
-pub use crate::command::flink::differential::DiffFlinkArgs;
 pub use crate::command::flink::import::{ImportArgs, ImportCommand};
 pub use crate::command::flink::review::ReviewArgs;
 pub use crate::command::flink::upgrade::UpgradeArgs;
@@ -196,12 +195,6 @@ pub enum CliCommand {
     },
     /// Print the manual page, for `man`
     Manual(ManualArgs),
-    /// Compare the SQL engine with Flink on generated scripts
-    ///
-    /// Both engines get the same records, watermarks and crashes. Each difference that no warning
-    /// predicts is shrunk and printed. The command fails if such a difference concerns acceptance
-    /// or the final table.
-    DiffFlink(DiffFlinkArgs),
     /// Refresh the generated parts of the guide
     UpdateReference(UpdateReferenceArgs),
     /// Refresh the covering array of generated jobs
@@ -405,7 +398,6 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         }
         CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
-        CliCommand::DiffFlink(args) => command::flink::differential::diff_flink(args, registry),
         CliCommand::UpdateReference(args) => command::reference::update(args),
         CliCommand::UpdatePairs(args) => command::reference::pairs::update(args),
         CliCommand::New(args) => command::new::new(args),

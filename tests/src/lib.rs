@@ -8,8 +8,10 @@
 //! The tools of `cargo xtask`:
 //!
 //! * [`self_test`] searches for the planted bugs, and [`pins`] keeps a seed that catches each.
+//! * [`differential`] runs generated scripts on our engine and on Flink, and compares them.
 //! * [`mutants`] runs the small changes of the engine that [`mutation`] finds.
 
+pub mod differential;
 pub mod divergence;
 pub mod generated;
 pub mod mutants;

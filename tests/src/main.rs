@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use stormglass_tests::differential::command::{DiffFlinkArgs, diff_flink};
 use stormglass_tests::mutants::{self, MutantsArgs};
 use stormglass_tests::self_test::{self, SelfTestArgs};
 
@@ -11,12 +12,14 @@ use stormglass_tests::self_test::{self, SelfTestArgs};
 #[command(bin_name = "cargo xtask")]
 enum Tool {
     SelfTest(SelfTestArgs),
+    DiffFlink(DiffFlinkArgs),
     Mutants(MutantsArgs),
 }
 
 fn main() -> ExitCode {
     let result = match Tool::parse() {
         Tool::SelfTest(args) => self_test::run(&args),
+        Tool::DiffFlink(args) => diff_flink(&args),
         Tool::Mutants(args) => mutants::measure(args),
     };
     if let Err(error) = result {

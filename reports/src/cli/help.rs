@@ -279,13 +279,6 @@ const DEVELOP: CommandGroup = CommandGroup {
     purpose: "Work on Stormglass",
     commands: &[
         CommandHelp {
-            name: "diff-flink",
-            examples: &[CommandExample {
-                purpose: "Run 100 scripts on both engines, and save them",
-                arguments: "diff-flink --flink auto --seeds 100 --out cases",
-            }],
-        },
-        CommandHelp {
             name: "update-reference",
             examples: &[CommandExample {
                 purpose: "Refresh the reference after a change of the code",

@@ -1,7 +1,6 @@
 //! The commands about jobs of Flink.
 
 pub mod check;
-pub mod differential;
 pub(crate) mod finding_file;
 pub mod import;
 pub mod review;

@@ -5,7 +5,6 @@
 //! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * [`import`] makes the scenario of a running job from the replies of its REST API.
-//! * [`differential`] runs generated scripts on our engine and on Flink, and compares them.
 //!
 //! Two crates in this folder lie below the scenario files, which use them: `rules` knows options,
 //! hazards, defects and the growth of state, and `generated-rows` makes up the input of a script.
@@ -13,7 +12,6 @@
 
 pub mod config;
 mod defects;
-pub mod differential;
 pub mod hazard_search;
 pub mod import;
 pub mod project;

@@ -48,24 +48,6 @@ fn the_sandbox_seeds_guards_and_shows_a_job() {
 }
 
 #[test]
-fn generated_scripts_agree_with_flink_and_with_their_saved_cases() {
-    let Some(project) = Project::new("diff", &FLINK_2) else { return };
-    for arguments in ["--seeds 4 --out cases", "cases/*.json"] {
-        let output = project.stormglass(&format!("diff-flink --jobs 1 {arguments}"));
-        assert_says(&output, 0, "equal record by record");
-    }
-}
-
-#[test]
-fn a_saved_case_has_a_limit_of_steps() {
-    let folder = Folder::new("diff-steps");
-    for far in [r#""crash_after_step": 10001"#, r#""inputs": { "kafka:t": [{ "step": 10001 }] }"#] {
-        folder.write("case.json", &format!(r#"{{ "script": "SELECT 1", {far} }}"#));
-        assert_says(&folder.run(&["diff-flink", "case.json"]), 64, "step 10001 is above the limit");
-    }
-}
-
-#[test]
 fn an_unfit_flink_or_jdk_is_named() {
     let folder = Folder::new("jars-unfit");
     folder.shell(

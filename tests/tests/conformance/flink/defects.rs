@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_api::topology::ReadPartition;
-use stormglass_flink::differential::case::steps;
-use stormglass_flink::differential::comparison::{Agreement, CaseComparison, predicts};
 use stormglass_flink_rules::{DefectEffect, DefectKind};
 use stormglass_reference_sql::flink_defects::defects_on;
 use stormglass_reference_sql::run_oracle::comparison::InputComparison;
@@ -19,6 +17,8 @@ use stormglass_reference_sql::run_oracle::{JobOracle, with_reference};
 use stormglass_reference_sql::table_input::ReadOrder;
 use stormglass_sql_formats::SqlType;
 use stormglass_sql_plan::{ChangelogMode, Script, TableConnector, TableDescription};
+use stormglass_tests::differential::case::steps;
+use stormglass_tests::differential::comparison::{Agreement, CaseComparison, predicts};
 
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 

@@ -9,8 +9,6 @@ use std::{env, fs};
 use serde_json::{Value as Json, json};
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
-use stormglass_flink::differential::case::{difference, list};
-use stormglass_flink::differential::recorder::CaseRecorder;
 use stormglass_flink_host::graph::{JobSpec, ScriptSpec};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
@@ -18,6 +16,9 @@ use stormglass_flink_host::protocol::{HostFailure, HostFailureKind, HostedRow, S
 use stormglass_reference_sql::hosted::HostedDriver;
 use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_tests::differential::case::{difference, list};
+use stormglass_tests::differential::recorder::CaseRecorder;
+use stormglass_tests::runs::map_in_parallel;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/flink-host/tests/sql");
 
@@ -54,13 +55,12 @@ fn the_hosted_flink_repeats_the_recordings() {
     let recorder = CaseRecorder { flink, folder: FOLDER.into() };
     let known = fs::read_to_string(format!("{FOLDER}/differences.txt")).unwrap();
     let files = crate::entries(&crate::root().join("flink-jobs"));
+    let mut cases = Vec::from_iter(files.iter().flat_map(|file| crate::cases(file)));
+    cases.retain(|case| !case["version"].as_str().is_some_and(|version| version.starts_with("1.")));
+    let differences = map_in_parallel(&cases, |case| first_difference(&recorder, case));
     let (mut equal, mut unexpected) = (0, Vec::new());
-    for case in files.iter().flat_map(|file| crate::cases(file)) {
-        if case["version"].as_str().is_some_and(|version| version.starts_with("1.")) {
-            continue;
-        }
+    for (case, first) in cases.iter().zip(differences) {
         let name = case["case"].as_str().unwrap();
-        let first = first_difference(&recorder, &case);
         equal += u32::from(first.is_none());
         if first.is_some() != known.lines().any(|line| line == name) {
             unexpected.push(format!("{name}\n{}", first.as_deref().unwrap_or("  is equal now")));
@@ -68,6 +68,21 @@ fn the_hosted_flink_repeats_the_recordings() {
     }
     println!("{equal} cases are equal");
     assert!(equal > 0 && unexpected.is_empty(), "{}", unexpected.join("\n"));
+}
+
+#[test]
+#[ignore = "slow: starts a planner twice"]
+fn generated_scripts_agree_with_flink_and_with_their_saved_cases() {
+    let Some(flink) = installed("2.3") else { return };
+    let folder = tempfile::tempdir().unwrap();
+    for arguments in [r#"--flink "$1" --seeds 4 --out ."#, r#"--flink "$1" *.json"#, "*.json"] {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!(r#""$0" diff-flink --jobs 1 {arguments}"#)]);
+        shell.arg(env!("CARGO_BIN_EXE_xtask")).arg(&flink.home).current_dir(&folder);
+        let output = shell.output().unwrap();
+        let is_equal = String::from_utf8_lossy(&output.stdout).contains(" equal ");
+        assert!(output.status.success() && is_equal, "{output:?}");
+    }
 }
 
 /// Returns a line for each row of a script of `scripts.sql`, or one for its refusal.

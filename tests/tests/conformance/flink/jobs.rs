@@ -1,7 +1,7 @@
 //! Runs whole Flink SQL scripts, and compares the records that they write with Flink's.
 
 use serde_json::Value as Json;
-pub(super) use stormglass_flink::differential::case::{
+pub(super) use stormglass_tests::differential::case::{
     JobResult, difference, lines, list, parse, parsed, run_script, step_of,
 };
 

@@ -34,11 +34,6 @@ impl Agreement {
     pub fn agrees(self) -> bool {
         self.is_equal() || self == Self::EqualTable
     }
-
-    /// Whether both jobs run to their end.
-    pub fn has_run(self) -> bool {
-        matches!(self, Self::EqualRecords | Self::EqualTable | Self::OtherTable)
-    }
 }
 
 #[derive(Clone, Debug)]
