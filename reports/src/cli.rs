@@ -27,8 +27,6 @@ pub use crate::command::new::NewArgs;
 use crate::command::panics;
 pub use crate::command::pin::PinArgs;
 pub use crate::command::query_state::QueryStateArgs;
-pub use crate::command::reference::UpdateReferenceArgs;
-pub use crate::command::reference::pairs::UpdatePairsArgs;
 pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
@@ -51,7 +49,7 @@ mod secrets;
 mod tests;
 
 pub use help::HELP;
-pub(crate) use help::usage;
+pub use help::usage;
 pub use jar::JarArgs;
 pub use manual::ManualArgs;
 pub use project::ProjectArgs;
@@ -195,10 +193,6 @@ pub enum CliCommand {
     },
     /// Print the manual page, for `man`
     Manual(ManualArgs),
-    /// Refresh the generated parts of the guide
-    UpdateReference(UpdateReferenceArgs),
-    /// Refresh the covering array of generated jobs
-    UpdatePairs(UpdatePairsArgs),
 }
 
 /// Returns the whole command line of a program with this name, to generate documents from it.
@@ -398,8 +392,6 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         }
         CliCommand::Advise(args) => command::studies::advise::advise(args, registry),
         CliCommand::Calibrate(args) => command::studies::calibrate::calibrate(args, registry),
-        CliCommand::UpdateReference(args) => command::reference::update(args),
-        CliCommand::UpdatePairs(args) => command::reference::pairs::update(args),
         CliCommand::New(args) => command::new::new(args),
         CliCommand::FaultBudget => Ok(command::budget::budget()),
         CliCommand::List(args) => Ok(command::list::list(args)),

@@ -10,7 +10,6 @@ pub mod new;
 pub(crate) mod panics;
 pub mod pin;
 pub mod query_state;
-pub mod reference;
 pub mod replay;
 pub mod result;
 pub mod run;

@@ -1,9 +1,12 @@
-//! The guide shows what this package's program prints. `UPDATE_README=1` refreshes the page.
+//! The guide shows what this package's program prints.
 //!
 //! In a `shell` block, each line `$ PACKAGE ..` is followed by its standard output.
 
 use std::path::Path;
 use std::process::Command;
+
+#[path = "../../engine/tests/it/stored.rs"]
+mod stored;
 
 #[test]
 fn the_guide_shows_the_output_of_the_program() {
@@ -34,8 +37,6 @@ fn the_guide_shows_the_output_of_the_program() {
         }
     }
     assert!(commands > 0);
-    if std::env::var_os("UPDATE_README").is_some() {
-        return std::fs::write(path, now).unwrap();
-    }
-    assert_eq!(page.lines().zip(now.lines()).find(|(old, new)| old != new), None);
+    let kind = if env!("CARGO_PKG_NAME") == "replicas" { "guide" } else { "raft-rs" };
+    stored::check(kind, &path, &now).unwrap_or_else(|difference| panic!("{difference}"));
 }

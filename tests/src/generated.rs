@@ -11,7 +11,7 @@ use stormglass::text::words::{Names, instant};
 use stormglass_audit::hard_input::HardInput;
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
-use stormglass_generators::jobs::{Feature, GeneratedJob, paired_dimensions};
+use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
@@ -116,7 +116,9 @@ impl JobCounts {
     /// Returns the dimensions whose pairs are to be covered, but which no job has.
     pub fn unknown_paired_dimensions(&self) -> BTreeSet<&'static str> {
         let drawn = BTreeSet::from_iter(self.drawn.iter().map(|(dimension, _)| *dimension));
-        paired_dimensions().filter(|dimension| !drawn.contains(dimension)).collect()
+        crate::covering_array::paired_dimensions()
+            .filter(|dimension| !drawn.contains(dimension))
+            .collect()
     }
 
     /// Returns the offered alternatives that appeared in no judged job.

@@ -7,10 +7,12 @@
 //!
 //! The tools of `cargo xtask`:
 //!
+//! * [`refresh`] writes the stored texts, among them the [`covering_array`] of generated jobs.
 //! * [`self_test`] searches for the planted bugs, and [`pins`] keeps a seed that catches each.
 //! * [`differential`] runs generated scripts on our engine and on Flink, and compares them.
 //! * [`mutants`] runs the small changes of the engine that [`mutation`] finds.
 
+pub mod covering_array;
 pub mod differential;
 pub mod divergence;
 pub mod generated;
@@ -18,6 +20,7 @@ pub mod mutants;
 pub mod mutation;
 pub mod pins;
 pub mod production;
+pub mod refresh;
 pub mod runs;
 pub mod self_test;
 pub mod sources;

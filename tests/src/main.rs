@@ -5,12 +5,14 @@ use std::process::ExitCode;
 use clap::Parser;
 use stormglass_tests::differential::command::{DiffFlinkArgs, diff_flink};
 use stormglass_tests::mutants::{self, MutantsArgs};
+use stormglass_tests::refresh::{self, RefreshArgs};
 use stormglass_tests::self_test::{self, SelfTestArgs};
 
 /// Tools for work on Stormglass.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask")]
 enum Tool {
+    Refresh(RefreshArgs),
     SelfTest(SelfTestArgs),
     DiffFlink(DiffFlinkArgs),
     Mutants(MutantsArgs),
@@ -18,6 +20,7 @@ enum Tool {
 
 fn main() -> ExitCode {
     let result = match Tool::parse() {
+        Tool::Refresh(args) => refresh::run(args),
         Tool::SelfTest(args) => self_test::run(&args),
         Tool::DiffFlink(args) => diff_flink(&args),
         Tool::Mutants(args) => mutants::measure(args),

@@ -8,4 +8,6 @@ mod host;
 mod raft;
 mod raft_host;
 mod raft_recovery;
+#[expect(clippy::disallowed_methods, reason = "stored texts are files")]
+mod stored;
 mod unaligned;

@@ -7,7 +7,7 @@ use stormglass_harness::help::{CommandExample, CommandGroup, CommandHelp, Progra
 
 pub const HELP: ProgramHelp = ProgramHelp {
     everyday: &[TEST, UNDERSTAND],
-    occasional: &[SETTINGS, INSPECT, SET_UP, DEVELOP],
+    occasional: &[SETTINGS, INSPECT, SET_UP],
     examples: &[
         CommandExample {
             purpose: "Run a script that comes with the program",
@@ -21,7 +21,7 @@ pub const HELP: ProgramHelp = ProgramHelp {
 };
 
 /// Returns the form of a command, e.g. `stormglass run [OPTIONS] <SCENARIO>`.
-pub(crate) fn usage(command: &Command) -> String {
+pub fn usage(command: &Command) -> String {
     command.clone().help_template("{usage}").render_help().to_string().trim().to_string()
 }
 
@@ -270,26 +270,6 @@ const SET_UP: CommandGroup = CommandGroup {
             examples: &[CommandExample {
                 purpose: "Write all pages, to read them with `man -M ./man`",
                 arguments: "manual --out man/man1",
-            }],
-        },
-    ],
-};
-
-const DEVELOP: CommandGroup = CommandGroup {
-    purpose: "Work on Stormglass",
-    commands: &[
-        CommandHelp {
-            name: "update-reference",
-            examples: &[CommandExample {
-                purpose: "Refresh the reference after a change of the code",
-                arguments: "update-reference reports/guide/reference/*.md",
-            }],
-        },
-        CommandHelp {
-            name: "update-pairs",
-            examples: &[CommandExample {
-                purpose: "Cover a new alternative, and print the table of pairs",
-                arguments: "update-pairs scenarios/generators/src/jobs/array.txt",
             }],
         },
     ],

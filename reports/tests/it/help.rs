@@ -93,13 +93,8 @@ fn the_examples_run() {
     let folder = Folder::new("help-examples");
     folder.run(&flights_with_bug(&["--case", "failure.case.json"]));
     folder.write("failures.csv", "ckpt_age_ms,caught_up_ms\n8924,14288\n107,4431\n");
-    std::fs::create_dir_all(folder.path("reports/guide/reference")).unwrap();
-    folder.write("reports/guide/reference/page.md", "# A page\n");
     let cluster = imports::cluster_arguments();
-    // The search for the covering array takes minutes, and `diff-flink` needs Flink.
-    let commands =
-        HELP.commands().filter(|command| !["update-pairs", "diff-flink"].contains(&command.name));
-    for example in commands.flat_map(|command| command.examples).chain(HELP.examples) {
+    for example in HELP.commands().flat_map(|command| command.examples).chain(HELP.examples) {
         let arguments = example.arguments.replace("http://localhost:8081", &cluster);
         let output = folder.shell(&format!("stormglass {arguments}"));
         let code = i32::from(FIND_A_FAILURE.contains(&example.arguments));

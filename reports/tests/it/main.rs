@@ -17,5 +17,7 @@ mod rows;
 mod run_folders;
 mod shrinking;
 mod signals;
+#[path = "../../../engine/tests/it/stored.rs"]
+mod stored;
 mod studies;
 mod verdict;

@@ -1,5 +1,5 @@
 //! The README and the guide show what the program prints. After an intended change, refresh them:
-//! `UPDATE_README=1 cargo test -p stormglass --test it readme -- --ignored`.
+//! `cargo xtask refresh guide`.
 //!
 //! In a `console` block, a line that starts with `$ ` is a command, and the lines up to the next
 //! one are its standard output, which must not be empty. Their last line states the exit code of
@@ -8,11 +8,13 @@
 //! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the examples
 //! `parcels`, `shop` and `own_sink`, which have tests of their own.
 
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stormglass::command::reference;
 use stormglass_format::scenario::Scenario;
+use stormglass_harness::campaign::job_count;
+use stormglass_runner::parallel::{self, Next};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 
@@ -119,31 +121,27 @@ fn a_dead_example_is_noticed() {
 #[test]
 #[ignore = "slow: every command of the guide"]
 fn readme_and_guide_show_the_output_of_the_program() {
+    let pages = pages();
+    let check = |at: u64| Ok::<String, Infallible>(check_outputs(&pages[at as usize]));
     let mut complaints = String::new();
-    for path in pages() {
-        let name = path.strip_prefix(root()).unwrap().to_string_lossy();
-        let page = std::fs::read_to_string(&path).unwrap();
-        if page.contains("$ stormglass new words --python")
-            && !crate::programs::has_python("pystorm")
-        {
-            continue;
-        }
-        let (now, dead) =
-            refreshed(&page, &Folder::new(&format!("readme-{}", name.replace('/', "-"))));
-        complaints.extend(dead.iter().map(|what| format!("{name}: {what}\n")));
-        if std::env::var_os("UPDATE_README").is_some() {
-            std::fs::write(&path, &now).unwrap();
-        } else if page != now {
-            let same = page.lines().zip(now.lines()).take_while(|(old, new)| old == new).count();
-            let line = |text: &str| text.lines().nth(same).unwrap_or_default().to_string();
-            let (old, new) = (line(&page), line(&now));
-            complaints += &format!("{name}:{}: shows\n  {old}\nnot\n  {new}\n", same + 1);
-        }
+    let Ok(()) = parallel::run(&check, job_count(None), 0..pages.len() as u64, &|_| true, |more| {
+        complaints.push_str(&more);
+        Next::Continue
+    });
+    assert!(complaints.is_empty(), "{complaints}");
+}
+
+/// Runs the commands of a page, and returns the complaints.
+fn check_outputs(path: &Path) -> String {
+    let name = path.strip_prefix(root()).unwrap().to_string_lossy();
+    let page = std::fs::read_to_string(path).unwrap();
+    if page.contains("$ stormglass new words --python") && !crate::programs::has_python("pystorm") {
+        return String::new();
     }
-    assert!(
-        complaints.is_empty(),
-        "{complaints}UPDATE_README=1 cargo test -p stormglass --test it readme -- --ignored"
-    );
+    let (now, dead) = refreshed(&page, &Folder::new(&format!("readme-{}", name.replace('/', "-"))));
+    let mut complaints = String::from_iter(dead.iter().map(|what| format!("{name}: {what}\n")));
+    complaints.extend(crate::stored::check("guide", path, &now).err());
+    complaints
 }
 
 #[test]
@@ -171,31 +169,6 @@ fn readme_and_guide_have_valid_examples() {
             assert!(there, "{}: no such file: {link}", path.display());
         }
     }
-}
-
-#[test]
-fn the_reference_is_that_of_the_code() {
-    for path in pages() {
-        let (page, name) = (std::fs::read_to_string(&path).unwrap(), path.display());
-        let now = reference::updated(&page).unwrap_or_else(|problem| panic!("{name}: {problem}"));
-        assert!(
-            page == now,
-            "{name} is out of date: cargo run -- update-reference reports/guide/reference/*.md"
-        );
-    }
-}
-
-#[test]
-fn a_wrong_reference_is_noticed() {
-    let update = |part: &str, cell: &str| {
-        reference::updated(&format!("<!-- generated: {part} -->\n| `{cell}` | |\n<!-- end -->"))
-    };
-    let hazards = update("hazards", "removed").unwrap();
-    assert!(hazards.contains("| `ttl` |") && !hazards.contains("`removed`"), "{hazards}");
-    assert!(update("sql-accepted", "DELETE FROM db").is_err());
-    assert!(update("sql-refused", "SELECT n FROM t").is_err());
-    assert!(update("misspelt", "").is_err());
-    assert!(reference::updated("<!-- generated: hazards -->").is_err());
 }
 
 #[test]

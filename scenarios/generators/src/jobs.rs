@@ -17,30 +17,26 @@
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
 //! `faults` (the other dimensions); `keys` (all further keys, from their declarations).
 //!
-//! `choice` makes one choice. `array` searches for the array that covers `pairs`.
+//! `choice` makes one choice. `cargo xtask refresh pairs` searches for the array.
 
 use stormglass_sim::draw::RandomStream;
 use stormglass_topologies::Registry;
 
-pub use self::array::{ARRAY_SEEDS, CoverageGoal, CoveringArray, FIRST_SEEDS, GoalGroup};
 use self::choice::{ArrayRow, Offer, hash};
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
-pub use self::pairs::paired_dimensions;
 pub use self::script::{GENERATED_SCRIPT, RecordedScript};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};
 
-mod array;
-mod choice;
+pub mod choice;
 mod cluster;
 mod connectors;
 mod draft;
 mod faults;
 mod fragment;
 mod keys;
-mod pairs;
 mod query;
 mod records;
 mod script;
@@ -71,8 +67,8 @@ impl GeneratedJob {
         GeneratedJob::draw_with(seed, allowed, overrides, &|offer| row.choose(offer))
     }
 
-    /// As [`GeneratedJob::try_draw`], but `chooser` makes the choices.
-    fn draw_with(
+    /// Generates a job with the choices of `chooser`, or returns the last refusal.
+    pub fn draw_with(
         seed: u64,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],

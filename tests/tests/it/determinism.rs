@@ -3,7 +3,7 @@
 //!
 //! `digests.txt` pins the digests of some runs. Update it after an intended change of behaviour:
 //!
-//!     UPDATE_DIGESTS=1 cargo test -p stormglass-tests --test it determinism
+//!     cargo xtask refresh digests
 
 use std::fmt::Write as _;
 use std::process::Command;
@@ -107,24 +107,9 @@ fn a_run_repeats_in_two_processes() {
 
 #[test]
 fn pinned_digests_hold() {
-    let ours = pinned_runs();
-    if std::env::var_os("UPDATE_DIGESTS").is_some() {
-        std::fs::write(PINNED, &ours).unwrap();
-        return;
+    if let Err(difference) = crate::stored::check("digests", PINNED.as_ref(), &pinned_runs()) {
+        panic!("{difference}Otherwise debug and release, or two machines, run differently.");
     }
-    let pinned = std::fs::read_to_string(PINNED).unwrap_or_default();
-    let both = pinned.lines().zip(ours.lines());
-    let mut changed = String::new();
-    for (old, new) in both.filter(|(then, now)| then != now) {
-        write!(changed, "  pinned  {old}\n  now     {new}\n").unwrap();
-    }
-    assert!(
-        pinned == ours,
-        "runs went differently than they did when their digests were pinned:\n{changed}\
-         If that is meant, pin them anew and look at the difference:\n\n    \
-         UPDATE_DIGESTS=1 cargo test -p stormglass-tests --test it determinism\n\n\
-         If nothing was meant to change, debug and release, or two machines, part ways.",
-    );
 }
 
 /// Runs the pinned seeds and returns one line per run: scenario, seed, digest, verdict.

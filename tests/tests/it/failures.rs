@@ -4,6 +4,7 @@ pub(crate) mod combinations;
 pub(crate) mod forks;
 pub(crate) mod lives;
 pub(crate) mod pinned;
+mod planted_bugs;
 pub(crate) mod regressions;
 mod shared_counter;
 pub(crate) mod shrinking;

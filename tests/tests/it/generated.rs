@@ -6,10 +6,11 @@ use std::sync::Arc;
 use stormglass_flink::hazard_search::{UserData, search_hazards};
 use stormglass_flink_rules::HazardKind;
 use stormglass_format::scenario::Scenario;
-use stormglass_generators::jobs::{FIRST_SEEDS, Feature, GeneratedJob};
+use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
+use stormglass_tests::covering_array::FIRST_SEEDS;
 use stormglass_tests::generated::{self, JobCounts, SEEDS};
 use stormglass_tests::runs::range_from_env;
 use stormglass_topologies::Registry;
@@ -56,12 +57,8 @@ fn generated_jobs_hold() {
 
 fn assert_the_array_is_current(counts: &JobCounts) {
     let (missing, unknown) = (counts.never_drawn(), counts.unknown_paired_dimensions());
-    assert!(unknown.is_empty(), "`jobs/pairs.rs` names {unknown:?}, which no job draws");
-    assert!(
-        missing.is_empty(),
-        "the first seeds lack {missing:?}: \
-         cargo run -- update-pairs scenarios/generators/src/jobs/array.txt"
-    );
+    assert!(unknown.is_empty(), "`pairs.rs` names {unknown:?}, which no job draws");
+    assert!(missing.is_empty(), "the first seeds lack {missing:?}: cargo xtask refresh pairs");
 }
 
 /// In `check`, operators and oracle differ only where a hazard explains it.

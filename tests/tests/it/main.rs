@@ -9,9 +9,10 @@ mod failures;
 mod faults;
 mod generated;
 mod operators;
-mod planted_bugs;
 mod recovery;
 mod sql;
 mod state;
+#[path = "../../../engine/tests/it/stored.rs"]
+mod stored;
 mod tidy;
 mod verdict;

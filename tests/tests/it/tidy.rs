@@ -11,6 +11,7 @@ pub(crate) mod bans;
 pub(crate) mod bug_declarations;
 mod build;
 mod import_cycles;
+mod reference;
 
 /// A rule, its rationale, and example files that violate it.
 struct Rule {

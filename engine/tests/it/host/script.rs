@@ -46,7 +46,7 @@
 //! * `sinks 2`: the number of sink tasks, which share one partition
 //! * `asks WHAT, WHAT`: a client's requests (must come last; see `replicas`)
 //!
-//! `UPDATE_DIALOGUES=1` rewrites the files with the actual effects.
+//! `cargo xtask refresh dialogues` rewrites the files with the actual effects.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -94,26 +94,6 @@ pub(crate) fn play(text: &str) -> String {
         effects.iter().for_each(|line| writeln!(actual, "{line}").expect("strings take all"));
     }
     actual
-}
-
-/// Formats the lines around the first difference.
-pub(crate) fn difference(expected: &str, actual: &str) -> String {
-    let (expected, told): (Vec<&str>, Vec<&str>) =
-        (expected.lines().collect(), actual.lines().collect());
-    let same = expected.iter().zip(&told).take_while(|(a, b)| a == b).count();
-    let command = told[..same].iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
-    let mut shown = format!("line {}, after\n", same + 1);
-    told[command..same].iter().for_each(|line| writeln!(shown, "      {line}").expect("fits"));
-    let until = |lines: &[&str]| {
-        let next = lines[same.min(lines.len())..].iter().position(|line| line.is_empty());
-        next.map_or(lines.len(), |n| same + n)
-    };
-    for (mark, lines) in [("-", &expected), ("+", &told)] {
-        for line in &lines[same.min(lines.len())..until(lines)] {
-            writeln!(shown, "    {mark} {line}").expect("fits");
-        }
-    }
-    shown
 }
 
 impl DialogueRunner {

@@ -10,24 +10,24 @@ use stormglass_sim::hash::Mixer;
 /// A line of comment, then one row per seed.
 const ARRAY: &str = include_str!("array.txt");
 
-pub(super) fn hash(first: u64, second: u64) -> u64 {
+pub fn hash(first: u64, second: u64) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(first, second);
     mixer.finish64()
 }
 
-pub(super) struct Offer<'a> {
-    pub(super) dimension: &'a str,
-    pub(super) kind: OfferKind,
+pub struct Offer<'a> {
+    pub dimension: &'a str,
+    pub kind: OfferKind,
     /// Hash of the seed, the dimension, and the number of its earlier choices in the job.
-    pub(super) place: u64,
+    pub place: u64,
     /// Number of all earlier choices, without those that were taken back.
-    pub(super) position: usize,
-    pub(super) candidates: Vec<Candidate<'a>>,
+    pub position: usize,
+    pub candidates: Vec<Candidate<'a>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum OfferKind {
+pub enum OfferKind {
     Named,
     /// The named alternatives that remain after a refusal.
     Remaining,
@@ -35,17 +35,17 @@ pub(super) enum OfferKind {
     Parts,
 }
 
-pub(super) struct Candidate<'a> {
-    pub(super) name: &'a str,
+pub struct Candidate<'a> {
+    pub name: &'a str,
     /// Identifies the alternative within its dimension.
-    pub(super) id: u64,
-    pub(super) mark: Mark,
+    pub id: u64,
+    pub mark: Mark,
     lot: u64,
 }
 
 /// Hash of an alternative at a place, in 24 bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Mark(u64);
+pub struct Mark(u64);
 
 impl<'a> Offer<'a> {
     pub(super) fn add(&mut self, name: &'a str, id: u64, weight: u64) {
@@ -55,24 +55,24 @@ impl<'a> Offer<'a> {
     }
 
     /// Returns the index of the candidate with the highest rank. Lots decide among equal ranks.
-    pub(super) fn best(&self, rank: impl Fn(usize) -> i64) -> usize {
+    pub fn best(&self, rank: impl Fn(usize) -> i64) -> usize {
         let best =
             (0..self.candidates.len()).max_by_key(|at| (rank(*at), self.candidates[*at].lot));
         best.unwrap_or_else(|| panic!("no alternative of `{}` is allowed", self.dimension))
     }
 
     /// Returns the index of the candidate that a free draw takes.
-    pub(super) fn favourite(&self) -> usize {
+    pub fn favourite(&self) -> usize {
         self.best(|_| 0)
     }
 }
 
 /// The steered choices of a seed, sorted. A mark whose alternative is not offered has no effect.
 #[derive(Default)]
-pub(super) struct ArrayRow(Vec<Mark>);
+pub struct ArrayRow(Vec<Mark>);
 
 impl ArrayRow {
-    pub(super) fn new(mut marks: Vec<Mark>) -> ArrayRow {
+    pub fn new(mut marks: Vec<Mark>) -> ArrayRow {
         marks.sort_unstable();
         ArrayRow(marks)
     }
@@ -88,7 +88,7 @@ impl ArrayRow {
         ArrayRow::new(marks.map(Mark).collect())
     }
 
-    pub(super) fn choose(&self, offer: &Offer<'_>) -> usize {
+    pub fn choose(&self, offer: &Offer<'_>) -> usize {
         offer.best(|at| i64::from(self.0.binary_search(&offer.candidates[at].mark).is_ok()))
     }
 }

@@ -36,7 +36,7 @@ pub struct GeneratedJob {
     /// The last text that was accepted, with its parsed script.
     pub(super) accepted: SourceText,
     /// Number of choices so far.
-    pub(super) choices: usize,
+    pub choices: usize,
     /// Number of choices so far, by the fingerprint of their dimension.
     pub(super) occurrences: BTreeMap<u64, u64>,
 }

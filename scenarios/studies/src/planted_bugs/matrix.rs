@@ -172,8 +172,8 @@ pub(super) const ROWS: &[Bug] = &[
         breaks Linearizable),
     bug!(raft::bugs::RAFT_READ_RETRY in "lease" with &["raft.lease=false"], breaks Linearizable,
         harmless: "a client counts all attempts as one operation, for which the first answer is \
-                   correct; the checker in `tests/raft-faults` tells attempts apart and catches the \
-                   bug"),
+                   correct; the checker in `tests/raft-faults` tells attempts apart and catches \
+                   the bug"),
     bug!(raft::bugs::RAFT_LEASE_UNBOUNDED in "lease" breaks Linearizable),
     bug!(raft::bugs::RAFT_INFLIGHT_LEAK in "flow" breaks Available | Progress),
     bug!(raft::bugs::RAFT_VOTE_LOST_ON_COMPACTION in "votes" breaks OneVote | ElectionSafety),

@@ -1,10 +1,10 @@
 //! The help as a page of the guide.
 
 use clap::{Arg, Command};
+use stormglass::cli::{HELP, usage};
 use stormglass_harness::help::{CommandExample, CommandHelp};
 
 use super::markdown::{code, code_list, escaped, paragraph, table};
-use crate::cli::{HELP, usage};
 
 pub(super) fn page(root: &Command) -> String {
     let global = Vec::from_iter(root.get_arguments().filter(|option| option.is_global_set()));

@@ -8,74 +8,67 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fs;
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_generators::jobs::GeneratedJob;
+use stormglass_generators::jobs::choice::ArrayRow;
 
 use self::coverage::{Coverage, Pair, Strategy};
+use self::pairs::GROUPS;
+pub use self::pairs::paired_dimensions;
 pub use self::ranking::FIRST_SEEDS;
 use self::ranking::{Aim, Greedy, URGENT_FROM};
-use super::choice::ArrayRow;
-use super::draft::GeneratedJob;
-use super::pairs::GROUPS;
+use crate::Fallible;
+use crate::sources::root;
 
 mod coverage;
+mod pairs;
 mod ranking;
 
 /// Number of seeds that the array steers.
-pub const ARRAY_SEEDS: u64 = 1_000;
+const ARRAY_SEEDS: u64 = 1_000;
 /// Maximum number of seeds that aim at one missing alternative or pair.
 const SEEDS_PER_TARGET: u32 = 3;
 /// Maximum number of jobs in one try to force a pair. It ends when both alternatives were offered.
 const DRAWS_PER_TRY: u32 = 3;
 
+const ARRAY_FILE: &str = "scenarios/generators/src/jobs/array.txt";
 const HEADER: &str =
-    "# Written by `stormglass update-pairs`: each seed with the marks of its steered choices.\n";
+    "# Written by `cargo xtask refresh pairs`: each seed with the marks of its steered choices.\n";
+/// The page with the table of pairs, and the beginning of that table.
+const GUIDE_FILE: &str = "reports/guide/find-a-bug.md";
+const TABLE_START: &str = "| pairs | all | can meet |";
 
-pub struct CoveringArray {
-    /// The contents of `array.txt`.
-    pub text: String,
-    pub groups: Vec<GoalGroup>,
-    /// The errors of draws that gave no job. Each is a defect.
-    pub failures: Vec<Diagnostic>,
-}
+/// Draws some thousand jobs, and runs none. Writes the array, and its table in the guide.
+pub fn refresh() -> Fallible<()> {
+    let mut search = Search::default();
+    // A rehearsal shows the alternatives, and most of the pairs that can meet.
+    for seed in 0..FIRST_SEEDS {
+        search.steer(seed, &[]);
+        search.coverage.record_job(Some(seed));
+    }
+    search.force_pairs(|pair| GROUPS[pair.group].is_required);
+    search.coverage.forget_seeds();
+    let mut text = HEADER.to_string();
+    for seed in 0..ARRAY_SEEDS {
+        text += &format!("{seed}:{}\n", search.add_seed(seed));
+    }
+    fs::write(root().join(ARRAY_FILE), text)?;
 
-pub struct GoalGroup {
-    pub name: &'static str,
-    pub goals: Vec<CoverageGoal>,
-}
+    search.force_pairs(|pair| !pair.was_forced);
+    print_missing(&search.coverage);
+    let page = fs::read_to_string(root().join(GUIDE_FILE))?;
+    let old_table = page.split("\n\n").find(|part| part.starts_with(TABLE_START));
+    let old_table = old_table.ok_or(format!("{GUIDE_FILE} lacks the table `{TABLE_START}`"))?;
+    fs::write(root().join(GUIDE_FILE), page.replace(old_table, &table(&search.coverage)))?;
 
-/// An alternative or a pair.
-pub struct CoverageGoal {
-    pub name: String,
-    /// Whether any accepted job had it.
-    pub is_possible: bool,
-    pub first_seed: Option<u64>,
-}
-
-impl CoveringArray {
-    /// Draws some thousand jobs, and runs none. It gives a pair up after `tries` to force it.
-    /// `on_stage` receives the name of each stage that begins.
-    pub fn search(tries: u32, on_stage: &dyn Fn(&str)) -> CoveringArray {
-        let mut search = Search::default();
-        on_stage("finding the alternatives");
-        // A rehearsal shows the alternatives, and most of the pairs that can meet.
-        for seed in 0..FIRST_SEEDS {
-            search.steer(seed, &[]);
-            search.coverage.record_job(Some(seed));
-        }
-        on_stage("forcing the required pairs");
-        search.force_pairs(tries, |pair| GROUPS[pair.group].is_required);
-        search.coverage.forget_seeds();
-        let mut text = HEADER.to_string();
-        for seed in 0..ARRAY_SEEDS {
-            if seed % 100 == 0 {
-                on_stage(&format!("steering seed {seed} of {ARRAY_SEEDS}"));
-            }
-            text += &format!("{seed}:{}\n", search.add_seed(seed));
-        }
-        on_stage("forcing the pairs that no seed has");
-        search.force_pairs(tries, |pair| !pair.was_forced);
-        CoveringArray { text, groups: goal_groups(&search.coverage), failures: search.failures }
+    for problem in &search.failures {
+        println!("{problem}");
+    }
+    match search.failures.len() {
+        0 => Ok(()),
+        count => Err(format!("{count} draws gave no valid job; each is a defect").into()),
     }
 }
 
@@ -133,11 +126,11 @@ impl Search {
         (*seeds <= SEEDS_PER_TARGET).then_some(targets)
     }
 
-    /// Forces the wanted pairs that have not met. Each round knows more companions than the last.
-    fn force_pairs(&mut self, tries: u32, is_wanted: fn(&Pair) -> bool) {
+    /// Forces the wanted pairs that have not met.
+    fn force_pairs(&mut self, is_wanted: fn(&Pair) -> bool) {
         let pairs = &self.coverage.pairs;
         let wanted = Vec::from_iter((0..pairs.len()).filter(|at| is_wanted(&pairs[*at])));
-        for &at in (0..tries).flat_map(|_| &wanted) {
+        for at in wanted {
             let Pair { earlier, later, has_met, .. } = self.coverage.pairs[at];
             if !has_met {
                 self.coverage.pairs[at].was_forced = true;
@@ -164,23 +157,42 @@ impl Search {
     }
 }
 
-fn goal_groups(coverage: &Coverage) -> Vec<GoalGroup> {
-    let Coverage { alternatives, pairs, .. } = coverage;
+/// Prints the alternatives that the first seeds lack, and the required pairs that all seeds lack.
+fn print_missing(Coverage { alternatives, pairs, .. }: &Coverage) {
     let label = |at: usize| format!("{}: {}", alternatives[at].dimension, alternatives[at].name);
-    let empty = |name: &'static str| GoalGroup { name, goals: Vec::new() };
-    let mut groups = Vec::from_iter(GROUPS.iter().map(|group| empty(group.name)));
-    for &Pair { earlier, later, group, has_met, first_seed, .. } in pairs {
-        let name = format!("{} with {}", label(earlier), label(later));
-        groups[group].goals.push(CoverageGoal { name, is_possible: has_met, first_seed });
-    }
-    let (mut named, mut parts) = (empty("single alternatives"), empty("single parts of texts"));
     for (at, known) in alternatives.iter().enumerate() {
-        let group = if known.is_part { &mut parts } else { &mut named };
-        let (is_possible, first_seed) = (!known.jobs.is_empty(), known.usage.first_seed);
-        group.goals.push(CoverageGoal { name: label(at), is_possible, first_seed });
+        if known.usage.first_seed.is_none_or(|seed| seed >= FIRST_SEEDS) {
+            println!("the first {FIRST_SEEDS} seeds lack {}", label(at));
+        }
     }
-    groups.extend([named, parts]);
-    groups
+    for pair in pairs {
+        if pair.is_open() && GROUPS[pair.group].is_required {
+            println!("no seed has {} with {}", label(pair.earlier), label(pair.later));
+        }
+    }
+}
+
+fn table(Coverage { alternatives, pairs, .. }: &Coverage) -> String {
+    let mut text = format!(
+        "{TABLE_START} in {FIRST_SEEDS} seeds | in {ARRAY_SEEDS} seeds |\n\
+         | --- | --- | --- | --- | --- |"
+    );
+    let mut add_row = |name: &str, possible: usize, first_seeds: Vec<Option<u64>>| {
+        let below = |end: u64| first_seeds.iter().flatten().filter(|seed| **seed < end).count();
+        let (all, early, covered) = (first_seeds.len(), below(FIRST_SEEDS), below(ARRAY_SEEDS));
+        text += &format!("\n| {name} | {all} | {possible} | {early} | {covered} |");
+    };
+    for (at, group) in GROUPS.iter().enumerate() {
+        let own = pairs.iter().filter(|pair| pair.group == at);
+        let possible = own.clone().filter(|pair| pair.has_met).count();
+        add_row(group.name, possible, own.map(|pair| pair.first_seed).collect());
+    }
+    for (name, is_part) in [("single alternatives", false), ("single parts of texts", true)] {
+        let own = alternatives.iter().filter(|known| known.is_part == is_part);
+        let possible = own.clone().filter(|known| !known.jobs.is_empty()).count();
+        add_row(name, possible, own.map(|known| known.usage.first_seed).collect());
+    }
+    text
 }
 
 #[cfg(test)]

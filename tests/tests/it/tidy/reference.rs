@@ -1,56 +1,52 @@
-//! `update-reference`: fills the reference pages of the guide from the declarations in the code.
+//! The reference pages of the guide follow from the declarations in the code.
 //!
 //! A page marks each generated part with `<!-- generated: NAME -->` and `<!-- end -->`. The text
 //! around these parts is written by hand.
 
 mod commands;
 mod markdown;
-pub mod pairs;
 mod scenario_keys;
 mod sql;
 
-use std::path::PathBuf;
-
-use clap::Args;
+use stormglass::cli::{self, ExitStatus};
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
-use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
+use stormglass_tests::sources::{root, tree};
 use stormglass_topologies::Registry;
 
 use self::markdown::{code, escaped, table};
-use crate::command::result::{CommandResult, Error, ExitStatus};
-use crate::{cli, files};
+use crate::stored;
 
 const START: &str = "<!-- generated: ";
 const END: &str = "<!-- end -->";
 
-#[derive(Clone, Debug, Args)]
-pub struct UpdateReferenceArgs {
-    /// Pages in Markdown, which are changed in place
-    #[arg(required = true, value_name = "PAGE")]
-    pub pages: Vec<PathBuf>,
+#[test]
+fn the_reference_is_that_of_the_code() {
+    let mut differences = String::new();
+    for page in tree().iter().filter(|source| source.path.ends_with(".md")) {
+        let now = updated(&page.text).unwrap_or_else(|problem| panic!("{}: {problem}", page.path));
+        differences.extend(stored::check("reference", &root().join(&page.path), &now).err());
+    }
+    assert!(differences.is_empty(), "{differences}");
 }
 
-pub fn update(args: &UpdateReferenceArgs) -> Result<CommandResult, Error> {
-    let mut report = String::new();
-    for path in &args.pages {
-        let (name, old) = (path.display().to_string(), files::read(path)?);
-        let new = updated(&old).map_err(|message| Diagnostic::new(&name, message))?;
-        if new != old {
-            files::write(path, new.as_bytes()).map_err(Error::unwritable)?;
-            report += &format!("updated {name}\n");
-        }
-    }
-    if report.is_empty() {
-        report += "all pages are up to date\n";
-    }
-    Ok(CommandResult::new(report, ExitStatus::Holds))
+#[test]
+fn a_wrong_reference_is_noticed() {
+    let update = |part: &str, cell: &str| {
+        updated(&format!("<!-- generated: {part} -->\n| `{cell}` | |\n<!-- end -->"))
+    };
+    let hazards = update("hazards", "removed").unwrap();
+    assert!(hazards.contains("| `ttl` |") && !hazards.contains("`removed`"), "{hazards}");
+    assert!(update("sql-accepted", "DELETE FROM db").is_err());
+    assert!(update("sql-refused", "SELECT n FROM t").is_err());
+    assert!(update("misspelt", "").is_err());
+    assert!(updated("<!-- generated: hazards -->").is_err());
 }
 
 /// Returns the page with the current text of each generated part.
-pub fn updated(page: &str) -> Result<String, String> {
+fn updated(page: &str) -> Result<String, String> {
     let mut pieces = page.split(START);
     let mut out = pieces.next().unwrap_or_default().to_string();
     for piece in pieces {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_generators::jobs::choice::{ArrayRow, Mark, Offer, OfferKind, hash};
 use stormglass_sim::hash::fingerprint;
 
-use crate::jobs::choice::{ArrayRow, Mark, Offer, OfferKind, hash};
-use crate::jobs::pairs::{GROUPS, paired_dimensions};
+use super::pairs::{GROUPS, paired_dimensions};
 
 /// Alternatives, pairs and jobs refer to each other by their indices in these lists.
 #[derive(Default)]

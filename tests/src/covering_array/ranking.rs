@@ -1,8 +1,9 @@
 //! Ranks the alternatives of a choice by what they add to the array.
 
+use stormglass_generators::jobs::choice::{Offer, hash};
+
 use super::coverage::{Coverage, Usage};
-use crate::jobs::choice::{Offer, hash};
-use crate::jobs::pairs::GROUPS;
+use super::pairs::GROUPS;
 
 /// Number of seeds that have each single alternative, and most pairs.
 pub const FIRST_SEEDS: u64 = 300;

@@ -1,6 +1,6 @@
 //! Tables and paragraphs in Markdown.
 
-use crate::page::{WIDTH, wrap};
+use stormglass::page::{WIDTH, wrap};
 
 pub(super) fn code(text: &str) -> String {
     if text.contains('`') { format!("`` {text} ``") } else { format!("`{text}`") }
