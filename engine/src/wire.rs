@@ -9,7 +9,6 @@
 //! after any lost connection.
 
 pub mod frame;
-pub mod message;
+mod message;
 #[cfg(test)]
 mod tests;
-pub mod thrift;

@@ -184,19 +184,6 @@ impl OpenBatch {
         }
         value.size()
     }
-    /// Appends a tuple: `read` appends its values and returns its header, whose arity is ignored.
-    /// Returns `None` if `read` fails; the batch must then be discarded.
-    #[inline]
-    pub fn push_with(&mut self, read: impl FnOnce(&mut Vec<Value>) -> Option<Head>) -> Option<()> {
-        let old_len = self.values.len();
-        let head = read(&mut self.values)?;
-        let arity = u16::try_from(self.values.len() - old_len).ok()?;
-        for value in &self.values[old_len..] {
-            self.values_size += size_of_value(value, &mut self.has_heap_values);
-        }
-        self.heads.push((Head { arity, ..head }, 0));
-        Some(())
-    }
     #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
@@ -301,14 +288,6 @@ impl Batch {
     }
 }
 
-#[inline(always)]
-fn size_of_value(value: &Value, has_heap_values: &mut bool) -> u64 {
-    value.inline_size().unwrap_or_else(|| {
-        *has_heap_values = true;
-        value.size()
-    })
-}
-
 /// Splits the values of one tuple off the front of `rest`.
 #[inline(always)]
 fn take_values<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
@@ -343,19 +322,16 @@ mod tests {
             let [short, long] = [23, 24].map(|len| Value::from("x".repeat(len)));
             let shared = Value::List(Arc::clone(&list));
             let kinds = [Value::Null, true.into(), Value::Int(-1), 0.5.into(), short, long, shared];
-            let (mut copied, mut moved) = (OpenBatch::default(), OpenBatch::default());
+            let (mut copied, mut expected) = (OpenBatch::default(), Vec::new());
             for row in rows {
-                let mut row = Vec::from_iter(row.iter().map(|kind| kinds[*kind].clone()));
+                let row = Vec::from_iter(row.iter().map(|kind| kinds[*kind].clone()));
                 let (root, child, arity) = (Root(0), Child::ROOT, row.len() as u16);
                 let (stream, tree) = (StreamId(0), Tree::NONE);
                 let head = Head { root, child, hash: 0, stream, arity, tree };
                 assert_eq!(copied.push(head, &row), row.iter().map(Value::size).sum::<u64>());
-                moved.push_with(|values| {
-                    values.append(&mut row);
-                    Some(head)
-                });
+                expected.push(row);
             }
-            assert_eq!(copied.close(false), moved.close(false));
+            assert!(copied.close(false).iter().map(|(_, values)| values.to_vec()).eq(expected));
             assert_eq!(Arc::strong_count(&list), 2);
         }
     }

@@ -17,15 +17,13 @@
 use alloc::vec::Vec;
 
 use chacha20poly1305::{AeadInOut, KeyInit, Tag, XChaCha20Poly1305, XNonce};
-use stormglass_cluster::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
+use stormglass_cluster::cluster::wire::{Compression, WireFault, WireSettings};
 use stormglass_cluster::message::Message;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::message;
-use crate::wire::thrift::binary::BinaryProtocol;
-use crate::wire::thrift::compact::CompactProtocol;
 
 const VERSION: u8 = 1;
 const LENGTH_BYTES: usize = 4;
@@ -43,8 +41,8 @@ pub struct FrameId {
     pub count: u64,
 }
 
-/// CPU cost of a step: nanoseconds per message, and picoseconds per byte. Measured by `cargo bench
-/// -p stormglass-engine --bench wire`.
+/// CPU cost of a step: nanoseconds per message, and picoseconds per byte. Thrift's are those
+/// of a tuned codec. `cargo bench -p stormglass-engine --bench wire` measures the others.
 #[derive(Clone, Copy)]
 struct Cost(u64, u64);
 
@@ -87,10 +85,7 @@ pub fn write(
 ) -> (Vec<u8>, Span) {
     let mut frame = Vec::with_capacity(HEADER_BYTES + message::size_hint(message) + TAG_BYTES);
     frame.resize(HEADER_BYTES, 0);
-    match settings.thrift {
-        Some(WireProtocol::Binary) => message::write::<BinaryProtocol>(message, sent, &mut frame),
-        _ => message::write::<CompactProtocol>(message, sent, &mut frame),
-    }
+    message::write(message, sent, settings.thrift, &mut frame);
     let len = frame.len() - HEADER_BYTES;
     let mut cpu = WRITE.for_bytes(len);
     let mut compression = Compression::None;
@@ -205,9 +200,5 @@ fn decode_body(head: &[u8], body: &[u8], settings: &WireSettings) -> Option<(Mes
         }
     };
     cpu += READ.for_bytes(body.len());
-    let message = match settings.thrift {
-        Some(WireProtocol::Binary) => message::read::<BinaryProtocol>(body),
-        _ => message::read::<CompactProtocol>(body),
-    };
-    Some((message?, cpu))
+    Some((message::read(body, settings.thrift)?, cpu))
 }

@@ -27,27 +27,31 @@
 //!
 //! Fields that are 0 are omitted. The timestamp is the sender's wall clock in microseconds, and is
 //! informational only. `binary` fields use the engine's own encoding. A reader skips unknown
-//! fields. The fields of a tuple must be in id order.
+//! fields.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use smol_str::SmolStr;
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
-use stormglass_cluster::message::acking::Acks;
+use stormglass_cluster::cluster::wire::WireProtocol;
 use stormglass_cluster::message::{Credit, Data, Message};
-use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
+use thrift::protocol::TType::{self, Bool, Double, I16, I32, I64, List, String as Binary, Struct};
+use thrift::protocol::{
+    TBinaryInputProtocol, TBinaryOutputProtocol, TCompactInputProtocol, TCompactOutputProtocol,
+    TFieldIdentifier, TInputProtocol, TListIdentifier, TMessageIdentifier, TMessageType,
+    TOutputProtocol, TStructIdentifier,
+};
 
-use crate::wire::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
-use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
+type Result<T = ()> = thrift::Result<T>;
 
-/// Maximum nesting depth of lists of values.
-const MAX_DEPTH: u32 = 64;
+/// The headers of the binary protocol carry a version.
+const IS_STRICT: bool = true;
 
 pub(super) fn size_hint(message: &Message) -> usize {
     match message {
@@ -56,113 +60,180 @@ pub(super) fn size_hint(message: &Message) -> usize {
     }
 }
 
-/// Appends a message.
-///
-/// # Panics
-/// If the message is not one that workers exchange.
-pub fn write<P: ThriftProtocol>(message: &Message, sent: Instant, to: &mut Vec<u8>) {
-    let write_header = |name, to: &mut Vec<u8>| {
-        P::write_message(
-            &ThriftMessage { kind: ThriftMessageKind::Oneway, name, sequence_id: 0 },
-            to,
-        );
-    };
-    let mut last = 0;
-    match message {
-        Message::Data(data) => {
-            write_header("data", to);
-            write_data::<P>(data, sent, to);
-        }
-        Message::Credit(credits) => {
-            write_header("credit", to);
-            P::write_field(&mut last, 1, List, to);
-            write_credits::<P>(credits, to);
-        }
-        Message::Step(step) => {
-            write_header("step", to);
-            P::write_field(&mut last, 1, Binary, to);
-            P::write_bytes(&step.encode(), to);
-        }
-        Message::Acks(acks) => {
-            write_header("acks", to);
-            P::write_field(&mut last, 1, Binary, to);
-            P::write_bytes(&acks.encode(), to);
-        }
-        other => unreachable!("workers do not send {other:?} to each other"),
-    }
-    write_stop(to);
+/// Appends a message that workers exchange.
+pub(super) fn write(
+    message: &Message,
+    sent: Instant,
+    protocol: Option<WireProtocol>,
+    to: &mut Vec<u8>,
+) {
+    let mut writer = MessageWriter(match protocol {
+        Some(WireProtocol::Binary) => Box::new(TBinaryOutputProtocol::new(to, IS_STRICT)),
+        _ => Box::new(TCompactOutputProtocol::new(to)),
+    });
+    writer.message(message, sent).expect("values are nested no deeper than Thrift allows");
 }
 
 /// Decodes a message. Returns `None` if it is malformed or followed by other bytes.
-pub fn read<P: ThriftProtocol>(mut bytes: &[u8]) -> Option<Message> {
-    let from = &mut bytes;
-    let message = match P::read_message(from)?.name {
-        "data" => Message::Data(Arc::new(read_data::<P>(from)?)),
-        "credit" => {
-            let (mut last, mut credits) = (0, Vec::new());
-            while let Some(field) = P::read_field(&mut last, from)? {
-                match (field.id, field.field_type) {
-                    (1, List) => credits = read_credits::<P>(from)?,
-                    _ => skip::<P>(&field, from)?,
-                }
-            }
-            Message::Credit(credits.into())
+pub(super) fn read(mut bytes: &[u8], protocol: Option<WireProtocol>) -> Option<Message> {
+    let message = match protocol {
+        Some(WireProtocol::Binary) => {
+            read_message(&mut TBinaryInputProtocol::new(&mut bytes, IS_STRICT))
         }
-        "step" => Message::Step(read_binary::<P, _>(from)?),
-        "acks" => Message::Acks(Arc::new(read_binary::<P, Acks>(from)?)),
-        _ => return None,
+        _ => read_message(&mut TCompactInputProtocol::new(&mut bytes)),
     };
-    from.is_empty().then_some(message)
+    message.ok().filter(|_| bytes.is_empty())
 }
 
-/// Reads a struct and decodes its binary field 1. Skips other fields.
-fn read_binary<P: ThriftProtocol, T: Decode>(from: &mut &[u8]) -> Option<T> {
-    let (mut last, mut value) = (0, None);
-    while let Some(field) = P::read_field(&mut last, from)? {
-        match (field.id, field.field_type) {
-            (1, Binary) => value = Some(T::decode(P::read_bytes(from)?)?),
-            _ => skip::<P>(&field, from)?,
+/// Neither protocol marks the end of a field, a list or a message.
+struct MessageWriter<'a>(Box<dyn TOutputProtocol + 'a>);
+
+impl MessageWriter<'_> {
+    /// Begins a field. Its value has to follow.
+    fn field(&mut self, id: i16, field_type: TType) -> Result<&mut dyn TOutputProtocol> {
+        self.0.write_field_begin(&TFieldIdentifier { name: None, field_type, id: Some(id) })?;
+        Ok(&mut *self.0)
+    }
+
+    /// Writes the signed number with the same bits, unless it is 0.
+    fn number(&mut self, id: i16, ty: TType, number: impl Into<u64>) -> Result {
+        match (number.into(), ty) {
+            (0, _) => Ok(()),
+            (number, I16) => self.field(id, ty)?.write_i16(number as i16),
+            (number, I32) => self.field(id, ty)?.write_i32(number as i32),
+            (number, _) => self.field(id, ty)?.write_i64(number as i64),
         }
     }
-    value
+
+    fn begin_list(&mut self, id: i16, len: usize) -> Result {
+        self.field(id, List)?.write_list_begin(&TListIdentifier::new(Struct, len as i32))
+    }
+
+    fn structure(&mut self, write_fields: impl FnOnce(&mut Self) -> Result) -> Result {
+        self.0.write_struct_begin(&TStructIdentifier::new(""))?;
+        write_fields(self)?;
+        self.0.write_field_stop()?;
+        self.0.write_struct_end()
+    }
+
+    fn call(&mut self, name: &str, write_arguments: impl FnOnce(&mut Self) -> Result) -> Result {
+        self.0.write_message_begin(&TMessageIdentifier::new(name, TMessageType::OneWay, 0))?;
+        self.structure(write_arguments)
+    }
+
+    fn message(&mut self, message: &Message, sent: Instant) -> Result {
+        match message {
+            Message::Data(data) => self.call("data", |to| to.data(data, sent)),
+            Message::Credit(credits) => self.call("credit", |to| to.credits(1, credits)),
+            Message::Step(step) => {
+                self.call("step", |to| to.field(1, Binary)?.write_bytes(&step.encode()))
+            }
+            Message::Acks(acks) => {
+                self.call("acks", |to| to.field(1, Binary)?.write_bytes(&acks.encode()))
+            }
+            other => unreachable!("workers do not send {other:?} to each other"),
+        }
+    }
+
+    fn data(&mut self, data: &Data, sent: Instant) -> Result {
+        self.number(1, I32, data.generation.0)?;
+        self.number(2, I16, data.from.0)?;
+        self.number(3, I16, data.to.0)?;
+        self.number(4, I64, sent.nanos() / 1_000)?;
+        self.number(5, I16, data.lane.0)?;
+        if !data.batch.is_to_bolt() {
+            self.field(6, Bool)?.write_bool(true)?;
+        }
+        self.begin_list(7, data.batch.len())?;
+        for (head, values) in data.batch.iter() {
+            self.structure(|to| {
+                to.number(1, I64, head.root.0)?;
+                to.number(2, I32, head.child.0)?;
+                to.number(3, I16, head.stream.0)?;
+                to.values(4, values)?;
+                to.number(5, I32, head.hash as u32)?;
+                to.number(6, I32, head.tree.0)
+            })?;
+        }
+        if let Some(barrier) = &data.barrier {
+            self.field(8, Binary)?.write_bytes(&barrier.encode())?;
+        }
+        if !data.credits.is_empty() {
+            self.credits(9, &data.credits)?;
+        }
+        Ok(())
+    }
+
+    fn values(&mut self, id: i16, values: &[Value]) -> Result {
+        self.begin_list(id, values.len())?;
+        for value in values {
+            self.structure(|to| match value {
+                Value::Null => Ok(()),
+                Value::Bool(flag) => to.field(1, Bool)?.write_bool(*flag),
+                Value::Int(number) => to.field(2, I64)?.write_i64(*number),
+                Value::Float(real) => to.field(3, Double)?.write_double(*real),
+                Value::Str(text) => to.field(4, Binary)?.write_string(text),
+                Value::Bytes(bytes) => to.field(5, Binary)?.write_bytes(bytes),
+                Value::List(items) => to.values(6, items),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn credits(&mut self, id: i16, credits: &[Credit]) -> Result {
+        self.begin_list(id, credits.len())?;
+        for credit in credits {
+            self.structure(|to| {
+                to.number(1, I32, credit.generation.0)?;
+                to.number(2, I16, credit.from.0)?;
+                to.number(3, I16, credit.to.0)?;
+                to.number(4, I32, credit.tuples)
+            })?;
+        }
+        Ok(())
+    }
 }
 
-// Unsigned numbers are written as the signed numbers with the same bits.
-
-const fn as_i16(number: u16) -> i64 {
-    number as i16 as i64
-}
-const fn as_i32(number: u32) -> i64 {
-    number as i32 as i64
-}
-
-fn write_data<P: ThriftProtocol>(data: &Data, sent: Instant, to: &mut Vec<u8>) {
-    let last = &mut 0;
-    P::write_int_field::<4>(last, 1, as_i32(data.generation.0), to);
-    P::write_int_field::<2>(last, 2, as_i16(data.from.0), to);
-    P::write_int_field::<2>(last, 3, as_i16(data.to.0), to);
-    P::write_int_field::<8>(last, 4, (sent.nanos() / 1_000) as i64, to);
-    P::write_int_field::<2>(last, 5, as_i16(data.lane.0), to);
-    if !data.batch.is_to_bolt() {
-        P::write_bool_field(last, 6, true, to);
+/// Returns the id and type of a struct's next field, or else ends the struct.
+fn next_field(from: &mut dyn TInputProtocol) -> Result<Option<(i16, TType)>> {
+    let field = from.read_field_begin()?;
+    if field.field_type == TType::Stop {
+        from.read_struct_end()?;
+        return Ok(None);
     }
-    P::write_field(last, 7, List, to);
-    P::write_list(Struct, data.batch.len(), to);
-    for (head, values) in data.batch.iter() {
-        write_tuple::<P>(head, values, to);
-    }
-    if let Some(barrier) = &data.barrier {
-        P::write_field(last, 8, Binary, to);
-        P::write_bytes(&barrier.encode(), to);
-    }
-    if !data.credits.is_empty() {
-        P::write_field(last, 9, List, to);
-        write_credits::<P>(&data.credits, to);
-    }
+    Ok(field.id.map(|id| (id, field.field_type)))
 }
 
-fn read_data<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Data> {
-    let (mut last, mut to_bolt) = (0, true);
+/// Begins a list of structs, and returns its length.
+fn read_length(from: &mut dyn TInputProtocol) -> Result<i32> {
+    let list = from.read_list_begin()?;
+    if list.element_type == Struct { Ok(list.size) } else { Err("no list of structs".into()) }
+}
+
+fn read_binary<T: Decode>(from: &mut dyn TInputProtocol) -> Result<T> {
+    Ok(T::decode(&from.read_bytes()?).ok_or("a malformed binary field")?)
+}
+
+fn read_message(from: &mut dyn TInputProtocol) -> Result<Message> {
+    let name = from.read_message_begin()?.name;
+    from.read_struct_begin()?;
+    if name == "data" {
+        return Ok(Message::Data(Arc::new(read_data(from)?)));
+    }
+    let mut message = None;
+    while let Some(field) = next_field(from)? {
+        match (name.as_str(), field) {
+            ("credit", (1, List)) => message = Some(Message::Credit(read_credits(from)?.into())),
+            ("step", (1, Binary)) => message = Some(Message::Step(read_binary(from)?)),
+            ("acks", (1, Binary)) => message = Some(Message::Acks(Arc::new(read_binary(from)?))),
+            (_, (_, unknown)) => from.skip(unknown)?,
+        }
+    }
+    Ok(message.ok_or("an unknown message")?)
+}
+
+fn read_data(from: &mut dyn TInputProtocol) -> Result<Data> {
+    let mut to_bolt = true;
     let mut data = Data {
         generation: Generation(0),
         from: TaskId(0),
@@ -172,206 +243,84 @@ fn read_data<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Data> {
         credits: Vec::new(),
         lane: Lane(0),
     };
-    while let Some(field) = P::read_field(&mut last, from)? {
-        match (field.id, field.field_type) {
-            (1, I32) => data.generation = Generation(P::read_integer::<4>(from)? as u32),
-            (2, I16) => data.from = TaskId(P::read_integer::<2>(from)? as u16),
-            (3, I16) => data.to = TaskId(P::read_integer::<2>(from)? as u16),
-            (5, I16) => data.lane = Lane(P::read_integer::<2>(from)? as u16),
-            (6, Bool) => to_bolt = !P::read_bool_field(&field, from)?,
-            (7, List) => {
-                let (Struct, len) = P::read_list(from)? else { return None };
-                // Bound the capacity by the input: a tuple takes several bytes.
-                let mut batch = OpenBatch::with_capacity(len.min(from.len() / 4), 1);
-                let mut rest = *from;
-                for _ in 0..len {
-                    batch.push_with(|values| read_tuple::<P>(&mut rest, values))?;
-                }
-                data.batch = batch.close(to_bolt);
-                *from = rest;
+    while let Some(field) = next_field(from)? {
+        match field {
+            (1, I32) => data.generation.0 = from.read_i32()? as u32,
+            (2, I16) => data.from.0 = from.read_i16()? as u16,
+            (3, I16) => data.to.0 = from.read_i16()? as u16,
+            (5, I16) => data.lane.0 = from.read_i16()? as u16,
+            (6, Bool) => to_bolt = !from.read_bool()?,
+            (7, List) => data.batch = read_tuples(from)?.close(to_bolt),
+            (8, Binary) => data.barrier = Some(read_binary(from)?),
+            (9, List) => data.credits = read_credits(from)?,
+            (_, unknown) => from.skip(unknown)?,
+        }
+    }
+    Ok(data)
+}
+
+fn read_tuples(from: &mut dyn TInputProtocol) -> Result<OpenBatch> {
+    let mut batch = OpenBatch::default();
+    for _ in 0..read_length(from)? {
+        let (root, child, stream) = (Root(0), Child(0), StreamId(0));
+        let mut head = Head { root, child, hash: 0, stream, arity: 0, tree: Tree::NONE };
+        let mut values = Vec::new();
+        from.read_struct_begin()?;
+        while let Some(field) = next_field(from)? {
+            match field {
+                (1, I64) => head.root.0 = from.read_i64()? as u64,
+                (2, I32) => head.child.0 = from.read_i32()? as u32,
+                (3, I16) => head.stream.0 = from.read_i16()? as u16,
+                (4, List) => values = read_values(from)?,
+                (5, I32) => head.hash = from.read_i32()?,
+                (6, I32) => head.tree.0 = from.read_i32()? as u32,
+                (_, unknown) => from.skip(unknown)?,
             }
-            (8, Binary) => data.barrier = Some(Barrier::decode(P::read_bytes(from)?)?),
-            (9, List) => data.credits = read_credits::<P>(from)?,
-            _ => skip::<P>(&field, from)?,
         }
+        head.arity = values.len().try_into().map_err(|_| "too many values")?;
+        batch.push(head, &values);
     }
-    Some(data)
+    Ok(batch)
 }
 
-#[inline]
-fn write_tuple<P: ThriftProtocol>(head: &Head, values: &[Value], to: &mut Vec<u8>) {
-    let last = &mut 0;
-    P::write_int_field::<8>(last, 1, head.root.0 as i64, to);
-    P::write_int_field::<4>(last, 2, as_i32(head.child.0), to);
-    P::write_int_field::<2>(last, 3, as_i16(head.stream.0), to);
-    P::write_field(last, 4, List, to);
-    P::write_list(Struct, values.len(), to);
-    for value in values {
-        write_value::<P>(value, to);
-    }
-    P::write_int_field::<4>(last, 5, head.hash.into(), to);
-    P::write_int_field::<4>(last, 6, as_i32(head.tree.0), to);
-    write_stop(to);
-}
-
-/// Reads a tuple: appends its values to `values`, and returns its head.
-#[inline]
-fn read_tuple<P: ThriftProtocol>(from: &mut &[u8], values: &mut Vec<Value>) -> Option<Head> {
-    let (root, child, stream) = (Root(0), Child(0), StreamId(0));
-    let mut head = Head { root, child, hash: 0, stream, arity: 0, tree: Tree::NONE };
-    let last = &mut 0;
-    if P::take_field(last, 1, I64, from) {
-        head.root = Root(P::read_integer::<8>(from)? as u64);
-    }
-    if P::take_field(last, 2, I32, from) {
-        head.child = Child(P::read_integer::<4>(from)? as u32);
-    }
-    if P::take_field(last, 3, I16, from) {
-        head.stream = StreamId(P::read_integer::<2>(from)? as u16);
-    }
-    if P::take_field(last, 4, List, from) {
-        read_values::<P>(from, values, MAX_DEPTH)?;
-    }
-    if P::take_field(last, 5, I32, from) {
-        head.hash = P::read_integer::<4>(from)? as i32;
-    }
-    if P::take_field(last, 6, I32, from) {
-        head.tree = Tree(P::read_integer::<4>(from)? as u32);
-    }
-    finish_struct::<P>(*last, 6, from)?;
-    Some(head)
-}
-
-#[inline]
-fn write_value<P: ThriftProtocol>(value: &Value, to: &mut Vec<u8>) {
-    let last = &mut 0;
-    match value {
-        Value::Null => {}
-        Value::Bool(flag) => P::write_bool_field(last, 1, *flag, to),
-        Value::Int(number) => {
-            P::write_field(last, 2, I64, to);
-            P::write_integer::<8>(*number, to);
+fn read_values(from: &mut dyn TInputProtocol) -> Result<Vec<Value>> {
+    let mut values = Vec::new();
+    for _ in 0..read_length(from)? {
+        let mut value = Value::Null;
+        from.read_struct_begin()?;
+        while let Some(field) = next_field(from)? {
+            value = match field {
+                _ if !matches!(value, Value::Null) => return Err("two fields in a union".into()),
+                (1, Bool) => Value::Bool(from.read_bool()?),
+                (2, I64) => Value::Int(from.read_i64()?),
+                (3, Double) => Value::Float(from.read_double()?),
+                (4, Binary) => Value::Str(from.read_string()?.into()),
+                (5, Binary) => Value::Bytes(from.read_bytes()?.into()),
+                (6, List) => Value::List(Arc::new(read_values(from)?)),
+                _ => return Err("an unknown type of value".into()),
+            };
         }
-        Value::Float(real) => {
-            P::write_field(last, 3, Double, to);
-            P::write_double(*real, to);
-        }
-        Value::Str(text) => {
-            P::write_field(last, 4, Binary, to);
-            P::write_bytes(text.as_bytes(), to);
-        }
-        Value::Bytes(bytes) => {
-            P::write_field(last, 5, Binary, to);
-            P::write_bytes(bytes, to);
-        }
-        Value::List(values) => {
-            P::write_field(last, 6, List, to);
-            P::write_list(Struct, values.len(), to);
-            values.iter().for_each(|value| write_value::<P>(value, to));
-        }
+        values.push(value);
     }
-    write_stop(to);
+    Ok(values)
 }
 
-#[inline]
-fn read_values<P: ThriftProtocol>(from: &mut &[u8], to: &mut Vec<Value>, depth: u32) -> Option<()> {
-    let (Struct, len) = P::read_list(from)? else { return None };
-    for _ in 0..len {
-        let last = &mut 0;
-        to.push(if P::take_field(last, 4, Binary, from) {
-            Value::Str(SmolStr::new(core::str::from_utf8(P::read_bytes(from)?).ok()?))
-        } else if P::take_field(last, 2, I64, from) {
-            Value::Int(P::read_integer::<8>(from)?)
-        } else {
-            let (value, rest) = read_other_value::<P>(last, from, depth)?;
-            *from = rest;
-            value
-        });
-        finish_struct::<P>(*last, i16::MAX, from)?;
-    }
-    Some(())
-}
-
-/// Reads to the end of a struct, skipping unknown fields. Fails on a field id up to `known`.
-#[inline]
-fn finish_struct<P: ThriftProtocol>(last: i16, known: i16, from: &mut &[u8]) -> Option<()> {
-    if from.first() != Some(&0) {
-        *from = skip_unknown_fields::<P>(last, known, from)?;
-        return Some(());
-    }
-    *from = &from[1..];
-    Some(())
-}
-
-#[cold]
-fn skip_unknown_fields<P: ThriftProtocol>(
-    mut last: i16,
-    known: i16,
-    mut from: &[u8],
-) -> Option<&[u8]> {
-    while let Some(field) = P::read_field(&mut last, &mut from)? {
-        if field.id <= known {
-            return None;
-        }
-        skip::<P>(&field, &mut from)?;
-    }
-    Some(from)
-}
-
-/// Reads a value that is neither a string nor an integer.
-#[cold]
-fn read_other_value<'a, P: ThriftProtocol>(
-    last: &mut i16,
-    mut from: &'a [u8],
-    depth: u32,
-) -> Option<(Value, &'a [u8])> {
-    if from.first() == Some(&0) {
-        return Some((Value::Null, from));
-    }
-    let field = P::read_field(last, &mut from)??;
-    let value = match (field.id, field.field_type) {
-        (1, Bool) => Value::Bool(P::read_bool_field(&field, &mut from)?),
-        (3, Double) => Value::Float(P::read_double(&mut from)?),
-        (5, Binary) => Value::Bytes(P::read_bytes(&mut from)?.into()),
-        (6, List) => {
-            let mut values = Vec::new();
-            read_values::<P>(&mut from, &mut values, depth.checked_sub(1)?)?;
-            Value::List(Arc::new(values))
-        }
-        // A value type that this version does not know.
-        _ => return None,
-    };
-    Some((value, from))
-}
-
-fn write_credits<P: ThriftProtocol>(credits: &[Credit], to: &mut Vec<u8>) {
-    P::write_list(Struct, credits.len(), to);
-    for credit in credits {
-        let last = &mut 0;
-        P::write_int_field::<4>(last, 1, as_i32(credit.generation.0), to);
-        P::write_int_field::<2>(last, 2, as_i16(credit.from.0), to);
-        P::write_int_field::<2>(last, 3, as_i16(credit.to.0), to);
-        P::write_int_field::<4>(last, 4, as_i32(credit.tuples), to);
-        write_stop(to);
-    }
-}
-
-fn read_credits<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Vec<Credit>> {
-    let (Struct, len) = P::read_list(from)? else { return None };
+fn read_credits(from: &mut dyn TInputProtocol) -> Result<Vec<Credit>> {
     let mut credits = Vec::new();
-    for _ in 0..len {
-        let (generation, task) = (Generation(0), TaskId(0));
-        let (mut last, mut credit) = (0, Credit { generation, from: task, to: task, tuples: 0 });
-        while let Some(field) = P::read_field(&mut last, from)? {
-            match (field.id, field.field_type) {
-                (1, I32) => credit.generation = Generation(P::read_integer::<4>(from)? as u32),
-                (2, I16) => credit.from = TaskId(P::read_integer::<2>(from)? as u16),
-                (3, I16) => credit.to = TaskId(P::read_integer::<2>(from)? as u16),
-                (4, I32) => credit.tuples = P::read_integer::<4>(from)? as u32,
-                _ => skip::<P>(&field, from)?,
+    for _ in 0..read_length(from)? {
+        let mut credit =
+            Credit { generation: Generation(0), from: TaskId(0), to: TaskId(0), tuples: 0 };
+        from.read_struct_begin()?;
+        while let Some(field) = next_field(from)? {
+            match field {
+                (1, I32) => credit.generation.0 = from.read_i32()? as u32,
+                (2, I16) => credit.from.0 = from.read_i16()? as u16,
+                (3, I16) => credit.to.0 = from.read_i16()? as u16,
+                (4, I32) => credit.tuples = from.read_i32()? as u32,
+                (_, unknown) => from.skip(unknown)?,
             }
         }
         credits.push(credit);
     }
-    Some(credits)
+    Ok(credits)
 }

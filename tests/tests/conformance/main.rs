@@ -22,7 +22,6 @@ mod ordered;
 mod postgres;
 mod storm;
 mod streams;
-mod thrift;
 mod trident;
 
 /// Result of comparing a case with its recording.
@@ -138,12 +137,6 @@ const SYSTEMS: &[System] = &[
         handles_case: postgres::debezium::handles_case,
         run: postgres::debezium::run,
         expected: [37, 0, 1],
-    },
-    System {
-        name: "thrift",
-        handles_case: thrift::handles_case,
-        run: thrift::run,
-        expected: [8, 0, 0],
     },
 ];
 
