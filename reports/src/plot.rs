@@ -1,23 +1,28 @@
-//! Plots, and their rendering as SVG and PNG without system fonts.
+//! Plots, and their rendering as SVG and PNG by plotters.
 //!
 //! A [`Plot`] has a title that states its conclusion, and panels with axes. Each panel has layers
 //! of lines, bands, marks and bars. [`svg`] and [`png()`] draw the same picture, and their output
 //! is byte-identical on every machine.
 //!
-//! In reading order: the types here; `scale` (ticks, and numbers with their units); `draw` (layout,
-//! by plotters); `canvas` (the list of shapes that plotters draws on); `font` (two
-//! weights of DejaVu Sans, as outlines); `vector` and `raster` (shapes as SVG and as PNG).
+//! In reading order: the types here; `scale` (ticks, and numbers with their units); `draw`
+//! (layout); `font` (two weights of DejaVu Sans).
 
-mod canvas;
+use plotters::backend::{BitMapBackend, SVGBackend};
+
+use crate::page::escaped;
+
 mod draw;
 mod font;
-mod raster;
 mod scale;
 #[cfg(test)]
 mod tests;
-mod vector;
 
 pub use scale::{Axis, quantity};
+
+/// Units of an SVG per pixel of a plot. The coordinates of plotters are integers.
+const SVG_SCALE: f64 = 8.0;
+/// Pixels of a PNG per pixel of a plot.
+const PNG_SCALE: f64 = 3.0;
 
 /// A figure with a title, one or more panels, and footnotes.
 #[derive(Clone, Debug, PartialEq)]
@@ -193,12 +198,32 @@ impl Layer {
     }
 }
 
-/// Renders a plot as SVG. Text is drawn as outlines, so it looks the same everywhere.
 pub fn svg(plot: &Plot) -> String {
-    vector::svg(&draw::draw(plot), &plot.title)
+    let mut text = String::new();
+    let (width, height) =
+        draw::draw(plot, SVG_SCALE, |size| SVGBackend::with_string(&mut text, size));
+    // The first line of plotters has no title for screen readers, and counts units as pixels.
+    let (_, shapes) = text.split_once('\n').expect("each tag has a line");
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{}\" height=\"{}\" \
+         viewBox=\"0 0 {width} {height}\" role=\"img\">\n<title>{}</title>\n{shapes}",
+        f64::from(width) / SVG_SCALE,
+        f64::from(height) / SVG_SCALE,
+        escaped(&plot.title)
+    )
 }
 
-/// Renders a plot as PNG, at twice the resolution of the SVG.
 pub fn png(plot: &Plot) -> Vec<u8> {
-    raster::png(&draw::draw(plot))
+    let (mut pixels, mut file) = (Vec::new(), Vec::new());
+    let (width, height) = draw::draw(plot, PNG_SCALE, |(width, height)| {
+        pixels = vec![0; png::ColorType::Rgb.samples() * (width * height) as usize];
+        BitMapBackend::with_buffer(&mut pixels, (width, height))
+    });
+    let mut encoder = png::Encoder::new(&mut file, width, height);
+    encoder.set_color(png::ColorType::Rgb);
+    // Plots have flat colours: every filter makes the file larger.
+    encoder.set_filter(png::Filter::NoFilter);
+    let written = encoder.write_header().and_then(|mut writer| writer.write_image_data(&pixels));
+    written.expect("the pixels fit the header");
+    file
 }

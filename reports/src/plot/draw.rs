@@ -1,17 +1,12 @@
 //! Layout of a plot.
 
-use std::convert::Infallible;
+use std::cell::RefCell;
 
-use plotters::coord::cartesian::Cartesian2d;
-use plotters::coord::types::RangedCoordf64;
-use plotters::coord::{CoordTranslate, Shift};
-use plotters::element::{Circle, PathElement, Polygon, Rectangle};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use stormglass_harness::html::document::PALETTE;
 
-use super::canvas::{Canvas, Picture, UNITS_PER_PIXEL, text_width};
-use super::font::Weight;
+use super::font::{Lettering, Weight, text_width};
 use super::scale::{position, ticks};
 use super::{Axis, Colour, Panel, Plot};
 
@@ -31,6 +26,8 @@ const NOTE_SIZE: f64 = 9.5;
 const LINE_HEIGHT: f64 = 15.0;
 const BAR_ROW_HEIGHT: f64 = 22.0;
 
+const IN_MEMORY: &str = "drawing in memory cannot fail";
+
 const GRID_COLOUR: RGBColor = RGBColor(230, 234, 239);
 const AXIS_COLOUR: RGBColor = RGBColor(123, 135, 148);
 const TOP_LEFT: (HPos, VPos) = (HPos::Left, VPos::Top);
@@ -47,12 +44,19 @@ struct Frame {
     bottom: f64,
 }
 
-/// Draws on a plotters area, in pixel coordinates.
-struct Pen<'a> {
-    area: DrawingArea<Canvas<'a>, Shift>,
+/// Draws on a back end of plotters, in pixel coordinates.
+struct Pen<B> {
+    backend: RefCell<B>,
+    /// Units of the back end per pixel.
+    scale: f64,
 }
 
-pub(super) fn draw(plot: &Plot) -> Picture {
+/// Draws a plot on a new back end, and returns the width and height of that.
+pub(super) fn draw<B: DrawingBackend>(
+    plot: &Plot,
+    scale: f64,
+    new_backend: impl FnOnce((u32, u32)) -> B,
+) -> (u32, u32) {
     let content_width = WIDTH - 2.0 * MARGIN;
     let title = wrap(&plot.title, TITLE_SIZE, Weight::Bold, content_width);
     let subtitle = wrap(&plot.subtitle, SUBTITLE_SIZE, Weight::Regular, content_width);
@@ -77,9 +81,9 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     let footer_height = notes.len() as f64 * note_line + 26.0;
     let height = header_height + rows as f64 * row_height + footer_height;
 
-    let mut picture = Picture { size: (WIDTH as u32, height as u32), shapes: Vec::new() };
-    let pen = Pen { area: Canvas(&mut picture).into_drawing_area() };
-    pen.expect_drawn(pen.area.fill(&WHITE));
+    let size = ((WIDTH * scale) as u32, (height * scale) as u32);
+    let pen = Pen { backend: RefCell::new(new_backend(size)), scale };
+    pen.rectangle(Frame { left: 0.0, top: 0.0, right: WIDTH, bottom: height }, WHITE.to_rgba());
     let paragraph = |lines: &[String], top: f64, line_height: f64, size, weight, colour: Colour| {
         for (row, line) in lines.iter().enumerate() {
             let at = (MARGIN, top + row as f64 * line_height);
@@ -102,8 +106,8 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     }
     let notes_top = height - footer_height + 6.0;
     paragraph(&notes, notes_top, note_line, NOTE_SIZE, Weight::Regular, Colour::Muted);
-    drop(pen);
-    picture
+    pen.backend.into_inner().present().expect(IN_MEMORY);
+    size
 }
 
 /// Wraps a text into lines of at most `max_width` pixels.
@@ -146,17 +150,13 @@ impl Colour {
     }
 }
 
-fn to_units(length: f64) -> i32 {
-    libm::round(length * UNITS_PER_PIXEL) as i32
-}
-fn to_backend_coord((x, y): PixelPos) -> (i32, i32) {
-    (to_units(x), to_units(y))
-}
+impl<B: DrawingBackend> Pen<B> {
+    fn length(&self, pixels: f64) -> i32 {
+        libm::round(pixels * self.scale) as i32
+    }
 
-impl Pen<'_> {
-    /// Unwraps a drawing result. Recording shapes cannot fail.
-    fn expect_drawn(&self, result: Result<(), DrawingAreaErrorKind<Infallible>>) {
-        result.expect("shapes are put on a list");
+    fn point(&self, &(x, y): &PixelPos) -> (i32, i32) {
+        (self.length(x), self.length(y))
     }
 
     fn text(
@@ -168,33 +168,35 @@ impl Pen<'_> {
         colour: RGBColor,
         (h, v): (HPos, VPos),
     ) {
-        let style = if weight == Weight::Bold { FontStyle::Bold } else { FontStyle::Normal };
-        let font = ("sans-serif", size * UNITS_PER_PIXEL).into_font().style(style);
-        let style = TextStyle::from(font).color(&colour).pos(Pos::new(h, v));
-        self.expect_drawn(self.area.draw_text(text, &style, to_backend_coord(at)));
+        let (size, colour) = (size * self.scale, colour.to_backend_color());
+        let style = Lettering { size, weight, colour, anchor: Pos::new(h, v) };
+        if !text.is_empty() {
+            self.backend.borrow_mut().draw_text(text, &style, self.point(&at)).expect(IN_MEMORY);
+        }
     }
 
     fn line(&self, points: &[PixelPos], width: f64, colour: RGBAColor) {
-        let style = colour.stroke_width(to_units(width) as u32);
-        let points: Vec<(i32, i32)> = points.iter().map(|at| to_backend_coord(*at)).collect();
+        let style = colour.stroke_width(self.length(width) as u32);
+        let mut points = Vec::from_iter(points.iter().map(|at| self.point(at)));
+        points.dedup();
         if points.len() > 1 {
-            self.expect_drawn(self.area.draw(&PathElement::new(points, style)));
+            self.backend.borrow_mut().draw_path(points, &style).expect(IN_MEMORY);
         }
     }
 
     fn polygon(&self, points: &[PixelPos], colour: RGBAColor) {
-        let points: Vec<(i32, i32)> = points.iter().map(|at| to_backend_coord(*at)).collect();
-        self.expect_drawn(self.area.draw(&Polygon::new(points, colour.filled())));
+        let points = points.iter().map(|at| self.point(at));
+        self.backend.borrow_mut().fill_polygon(points, &colour.filled()).expect(IN_MEMORY);
     }
 
     fn disc(&self, at: PixelPos, radius: f64, colour: RGBAColor) {
-        let circle = Circle::new(to_backend_coord(at), to_units(radius), colour.filled());
-        self.expect_drawn(self.area.draw(&circle));
+        let (at, radius) = (self.point(&at), self.length(radius) as u32);
+        self.backend.borrow_mut().draw_circle(at, radius, &colour.filled(), true).expect(IN_MEMORY);
     }
 
-    fn rectangle(&self, frame: Frame, colour: RGBAColor) {
-        let corners = [(frame.left, frame.top), (frame.right, frame.bottom)].map(to_backend_coord);
-        self.expect_drawn(self.area.draw(&Rectangle::new(corners, colour.filled())));
+    fn rectangle(&self, Frame { left, top, right, bottom }: Frame, colour: RGBAColor) {
+        let (from, to) = (self.point(&(left, top)), self.point(&(right, bottom)));
+        self.backend.borrow_mut().draw_rect(from, to, &colour.filled(), true).expect(IN_MEMORY);
     }
 
     fn panel(&self, panel: &Panel, frame: Frame) {
@@ -220,7 +222,7 @@ impl Pen<'_> {
         let vertical_labels = labels::layout_vertical_labels(panel, left, right);
         top += vertical_labels.rows as f64 * LINE_HEIGHT + 4.0;
         let inner = Frame { left, top, right, bottom: frame.bottom - 40.0 };
-        let projection = PanelProjection::new(panel, inner);
+        let projection = PanelProjection { x: &panel.x, y: &panel.y, inner };
         let x_ticks = match panel.x.label.is_empty() {
             true => Vec::new(),
             false => ticks(&panel.x, ((right - left) / 74.0) as usize),
@@ -251,32 +253,21 @@ impl Pen<'_> {
     }
 }
 
-/// Maps data values to pixels, through plotters' coordinate system.
+/// Maps data values to pixels.
 struct PanelProjection<'a> {
     x: &'a Axis,
     y: &'a Axis,
     inner: Frame,
-    plane: Cartesian2d<RangedCoordf64, RangedCoordf64>,
 }
 
-impl<'a> PanelProjection<'a> {
-    fn new(panel: &'a Panel, inner: Frame) -> PanelProjection<'a> {
-        let (x, y) = (&panel.x, &panel.y);
-        let range = |axis: &Axis| position(axis, axis.from)..position(axis, axis.to);
-        let x_range = to_units(inner.left)..to_units(inner.right);
-        let y_range = to_units(inner.bottom)..to_units(inner.top);
-        let plane = Cartesian2d::new(range(x), range(y), (x_range, y_range));
-        PanelProjection { x, y, inner, plane }
-    }
-
+impl PanelProjection<'_> {
     fn project(&self, (x, y): (f64, f64)) -> PixelPos {
-        let (x, y) = self.plane.translate(&(position(self.x, x), position(self.y, y)));
-        (f64::from(x) / UNITS_PER_PIXEL, f64::from(y) / UNITS_PER_PIXEL)
+        (self.x(x), self.y(y))
     }
     fn x(&self, x: f64) -> f64 {
-        self.project((x, self.y.from)).0
+        self.inner.left + position(self.x, x) * (self.inner.right - self.inner.left)
     }
     fn y(&self, y: f64) -> f64 {
-        self.project((self.x.from, y)).1
+        self.inner.bottom - position(self.y, y) * (self.inner.bottom - self.inner.top)
     }
 }

@@ -1,12 +1,20 @@
 //! Two weights of DejaVu Sans, cut down to Latin-1 and some signs; see `reports/fonts/LICENSE`.
+//!
+//! plotters' own use of `ab_glyph` ignores the left bearing of glyphs, which spaces them unevenly.
 
+use std::convert::Infallible;
 use std::sync::LazyLock;
 
-use ab_glyph::{Font, FontRef, GlyphId, OutlineCurve, Point};
-use tiny_skia::{Path, PathBuilder};
+use ab_glyph::{Font, FontRef, Glyph, ScaleFont};
+use plotters_backend::text_anchor::Pos;
+use plotters_backend::{BackendColor, BackendCoord, BackendTextStyle, FontFamily, FontStyle};
 
 /// Font units per em.
 pub(super) const EM: f32 = 2048.0;
+/// Height of a capital letter, in em.
+const CAP_HEIGHT: f64 = 0.73;
+/// Size of a font in plotters, in em.
+const PLOTTERS_SIZE: f64 = 1.24;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Weight {
@@ -25,43 +33,72 @@ impl Weight {
     }
 }
 
-/// A positioned glyph in a line of text.
-pub(super) struct Glyph {
-    pub(super) id: GlyphId,
-    /// Offset of the origin from the start of the line, in font units.
-    pub(super) x: f32,
-}
-
-/// Lays out a line of text, and returns its glyphs and its width in font units.
-pub(super) fn layout_line(text: &str, weight: Weight) -> (Vec<Glyph>, f32) {
-    let font = weight.font();
+/// Returns the glyphs of a line of text, and its width.
+fn layout_line(text: &str, size: f64, weight: Weight) -> (Vec<Glyph>, f32) {
+    let font = weight.font().as_scaled(size as f32 * weight.font().height_unscaled() / EM);
     let (mut glyphs, mut x) = (Vec::<Glyph>::new(), 0.0);
     for id in text.chars().map(|c| font.glyph_id(c)) {
-        x += glyphs.last().map_or(0.0, |previous| font.kern_unscaled(previous.id, id));
-        glyphs.push(Glyph { id, x });
-        x += font.h_advance_unscaled(id);
+        x += glyphs.last().map_or(0.0, |previous| font.kern(previous.id, id));
+        glyphs.push(id.with_scale_and_position(font.scale, (x, 0.0)));
+        x += font.h_advance(id);
     }
     (glyphs, x)
 }
 
-/// Returns the outline of a glyph in font units, with y pointing down; `None` for a space.
-pub(super) fn outline(id: GlyphId, weight: Weight) -> Option<Path> {
-    let down = |point: Point| 0.0 - point.y; // Unlike a negation, this never gives -0.
-    let (mut path, mut end) = (PathBuilder::new(), None);
-    for curve in weight.font().outline(id)?.curves {
-        let (from, control, to) = match curve {
-            OutlineCurve::Line(from, to) => (from, None, to),
-            OutlineCurve::Quad(from, control, to) => (from, Some(control), to),
-            OutlineCurve::Cubic(..) => unreachable!("TrueType has no cubic curves"),
-        };
-        // A curve that does not start at the end of the previous one begins a new contour.
-        if end.replace(to) != Some(from) {
-            path.move_to(from.x, down(from));
-        }
-        match control {
-            Some(control) => path.quad_to(control.x, down(control), to.x, down(to)),
-            None => path.line_to(to.x, down(to)),
-        }
+pub(super) fn text_width(text: &str, size: f64, weight: Weight) -> f64 {
+    layout_line(text, size, weight).1.into()
+}
+
+pub(super) struct Lettering {
+    pub(super) size: f64,
+    pub(super) weight: Weight,
+    pub(super) colour: BackendColor,
+    pub(super) anchor: Pos,
+}
+
+impl BackendTextStyle for Lettering {
+    type FontError = Infallible;
+
+    fn color(&self) -> BackendColor {
+        self.colour
     }
-    path.finish()
+    fn size(&self) -> f64 {
+        self.size * PLOTTERS_SIZE
+    }
+    fn style(&self) -> FontStyle {
+        if self.weight == Weight::Bold { FontStyle::Bold } else { FontStyle::Normal }
+    }
+    fn anchor(&self) -> Pos {
+        self.anchor
+    }
+    /// Verdana has nearly the same widths, and other fonts are narrower.
+    fn family(&self) -> FontFamily<'_> {
+        FontFamily::Name("DejaVu Sans, Verdana, sans-serif")
+    }
+
+    fn layout_box(&self, text: &str) -> Result<(BackendCoord, BackendCoord), Infallible> {
+        let width = text_width(text, self.size, self.weight);
+        Ok(((0, (-CAP_HEIGHT * self.size) as i32), (width as i32, 0)))
+    }
+
+    fn draw<E, F: FnMut(i32, i32, BackendColor) -> Result<(), E>>(
+        &self,
+        text: &str,
+        (left, baseline): BackendCoord,
+        mut draw_pixel: F,
+    ) -> Result<Result<(), E>, Infallible> {
+        let mut result = Ok(());
+        for glyph in layout_line(text, self.size, self.weight).0 {
+            let Some(outline) = self.weight.font().outline_glyph(glyph) else { continue };
+            let corner = outline.px_bounds().min;
+            let (left, top) = (left + corner.x as i32, baseline + corner.y as i32);
+            outline.draw(|x, y, coverage| {
+                if result.is_ok() {
+                    let colour = BackendColor { alpha: coverage.into(), ..self.colour };
+                    result = draw_pixel(left + x as i32, top + y as i32, colour);
+                }
+            });
+        }
+        Ok(result)
+    }
 }

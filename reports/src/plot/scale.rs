@@ -66,10 +66,11 @@ pub(super) struct Tick {
     pub(super) label: String,
 }
 
-/// Maps a value to the axis's linear coordinate: the clamped value, or its logarithm.
+/// Returns the place of a value on an axis, from 0 to 1.
 pub(super) fn position(axis: &Axis, value: f64) -> f64 {
-    let value = value.clamp(axis.from, axis.to);
-    if axis.log { libm::log10(value) } else { value }
+    let linear = |value| if axis.log { libm::log10(value) } else { value };
+    let length = (linear(axis.to) - linear(axis.from)).max(f64::MIN_POSITIVE);
+    (linear(value.clamp(axis.from, axis.to)) - linear(axis.from)) / length
 }
 
 /// Returns the ticks of an axis, with about `max_labels` labels at most.

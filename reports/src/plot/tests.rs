@@ -53,14 +53,13 @@ fn the_same_plot_gives_the_same_bytes() {
 }
 
 #[test]
-fn svg_has_no_font_and_tells_its_title() {
+fn svg_tells_its_title() {
     let svg = svg(&plot());
     assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"));
     assert!(svg.contains("<title>A title that is long enough"));
-    assert!(!svg.contains("<text") && !svg.contains("font-family"));
-    assert!(svg.contains("aria-label=\"series 0 &amp; &lt;co&gt;\""));
+    assert!(svg.contains("series 0 &amp; &lt;co&gt;"));
     // All tags are closed.
-    for tag in ["svg", "g", "defs", "title"] {
+    for tag in ["svg", "text", "title"] {
         let (open, close) = (format!("<{tag}"), format!("</{tag}>"));
         assert_eq!(
             svg.matches(&format!("{open} ")).count() + svg.matches(&format!("{open}>")).count(),
@@ -75,17 +74,21 @@ fn png_is_opaque_and_shows_the_shapes() {
     let mut reader = ::png::Decoder::new(std::io::Cursor::new(png(&plot()))).read_info().unwrap();
     let mut pixels = vec![0; reader.output_buffer_size().unwrap()];
     let frame = reader.next_frame(&mut pixels).unwrap();
-    let picture = draw::draw(&plot());
-    assert_eq!((frame.width, frame.height), (2_000, 2 * picture.size.1));
-    assert!(pixels.chunks(4).all(|pixel| pixel[3] == 255));
-    assert_eq!(pixels[..4], [255; 4]);
-    let last_disc = picture.shapes.iter().rev().find_map(|shape| match shape {
-        canvas::Shape::Disc { at, paint, .. } => Some((*at, paint.rgb)),
-        _ => None,
-    });
-    let ((x, y), (red, green, blue)) = last_disc.unwrap();
-    let at = ((2.0 * y) as usize * 2_000 + (2.0 * x) as usize) * 4;
-    assert_eq!(pixels[at..at + 3], [red, green, blue]);
+    assert_eq!((frame.width, frame.color_type), (3_000, ::png::ColorType::Rgb));
+    assert_eq!(pixels[..3], [255; 3]);
+    let svg = svg(&plot());
+    let (_, last_disc) = svg.rsplit_once("<circle").unwrap();
+    let [x, y] = ["cx", "cy"].map(|name| (pixels_of(last_disc, name) * PNG_SCALE) as usize);
+    let [red, green, blue] = pixels.as_chunks().0[y * 3_000 + x];
+    assert_eq!(format!("#{red:02X}{green:02X}{blue:02X}"), attribute(last_disc, "fill"));
+}
+
+fn attribute<'a>(tag: &'a str, name: &str) -> &'a str {
+    tag.split_once(&format!(" {name}=\"")).unwrap().1.split('"').next().unwrap()
+}
+
+fn pixels_of(tag: &str, name: &str) -> f64 {
+    attribute(tag, name).parse::<f64>().unwrap() / SVG_SCALE
 }
 
 #[test]
@@ -94,7 +97,7 @@ fn the_fonts_have_every_character_that_figures_use() {
         assert_eq!(weight.font().units_per_em(), Some(font::EM));
         for c in ('!'..='~').chain("\u{2212}\u{2013}\u{b7}\u{b1}\u{d7}\u{b5}\u{2264}".chars()) {
             let id = weight.font().glyph_id(c);
-            assert!(id.0 != 0 && font::outline(id, weight).is_some(), "{c:?} in {weight:?}");
+            assert!(id.0 != 0 && weight.font().outline(id).is_some(), "{c:?} in {weight:?}");
         }
     }
 }
@@ -102,21 +105,23 @@ fn the_fonts_have_every_character_that_figures_use() {
 /// No two labels overlap, and all are inside the picture.
 #[test]
 fn labels_stand_apart() {
-    let picture = draw::draw(&plot());
-    let boxes: Vec<(String, f32, f32, f32, f32)> = picture
-        .shapes
-        .iter()
-        .filter_map(|shape| match shape {
-            canvas::Shape::Text { text, at, size, weight, .. } => {
-                let width = canvas::text_width(text, f64::from(*size), *weight) as f32;
-                let (left, base) = *at;
-                Some((text.clone(), left, base - size * 0.75, left + width, base + size * 0.2))
-            }
-            _ => None,
-        })
-        .collect();
+    let (svg, mut boxes) = (svg(&plot()), Vec::new());
+    for element in svg.split("<text").skip(1) {
+        let (tag, rest) = element.split_once('\n').unwrap();
+        let text = rest.lines().next().unwrap().replace("&amp; &lt;co&gt;", "& <co>");
+        let [x, y, size] = ["x", "y", "font-size"].map(|name| pixels_of(tag, name));
+        let weight = if tag.contains("bold") { font::Weight::Bold } else { font::Weight::Regular };
+        let width = font::text_width(&text, size, weight);
+        let left = match attribute(tag, "text-anchor") {
+            "start" => x,
+            "middle" => x - width / 2.0,
+            _ => x - width,
+        };
+        let top = if attribute(tag, "dy") == "0.5ex" { y - size / 2.0 } else { y };
+        boxes.push((text, left, top, left + width, top + size * 0.95));
+    }
     assert!(boxes.len() > 20);
-    let (width, height) = (picture.size.0 as f32, picture.size.1 as f32);
+    let [width, height] = ["width", "height"].map(|name| pixels_of(&svg, name) * SVG_SCALE);
     for (at, (text, left, top, right, bottom)) in boxes.iter().enumerate() {
         assert!(*left >= 0.0 && *right <= width && *top >= 0.0 && *bottom <= height, "{text}");
         for (other, l, t, r, b) in &boxes[at + 1..] {

@@ -1,5 +1,6 @@
 //! Places legends and labels so that they do not overlap.
 
+use plotters::backend::DrawingBackend;
 use plotters::style::Color;
 use plotters::style::text_anchor::{HPos, VPos};
 
@@ -73,11 +74,7 @@ pub(super) struct VerticalLabels {
 /// Assigns a row to each vertical line's label. Needs only the axis ends, so it can run before the
 /// panel is laid out.
 pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> VerticalLabels {
-    let pixel_x = |x: f64| {
-        let at = |value| super::position(&panel.x, value);
-        let fraction = (at(x) - at(panel.x.from)) / (at(panel.x.to) - at(panel.x.from));
-        left + fraction * (right - left)
-    };
+    let pixel_x = |x: f64| left + super::position(&panel.x, x) * (right - left);
     let mut lines: Vec<(f64, &str, SeriesStyle)> = panel
         .layers
         .iter()
@@ -104,7 +101,7 @@ pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> Ve
     VerticalLabels { rows: row_limits.len(), labels }
 }
 
-impl Pen<'_> {
+impl<B: DrawingBackend> Pen<B> {
     pub(super) fn legend_entry(&self, (x, y): PixelPos, style: SeriesStyle, label: &str) {
         self.dashed(&[(x, y), (x + SAMPLE_LENGTH, y)], 2.2, style);
         self.mark((x + SAMPLE_LENGTH / 2.0, y), style);

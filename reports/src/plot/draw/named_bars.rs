@@ -1,17 +1,17 @@
 //! Panels of horizontal bars that carry their names and values.
 
+use plotters::backend::DrawingBackend;
 use plotters::style::Color;
 use plotters::style::text_anchor::{HPos, VPos};
 
 use super::{AXIS_COLOUR, BAR_ROW_HEIGHT, Frame, LABEL_SIZE, Pen};
-use crate::plot::canvas::text_width;
-use crate::plot::font::Weight;
+use crate::plot::font::{Weight, text_width};
 use crate::plot::{Colour, Layer, Panel, quantity};
 
 /// Room for the value behind the longest bar.
 const VALUE_WIDTH: f64 = 64.0;
 
-impl Pen<'_> {
+impl<B: DrawingBackend> Pen<B> {
     pub(super) fn named_bars(&self, panel: &Panel, frame: Frame) {
         let widths = panel.bar_names().map(|name| text_width(name, LABEL_SIZE, Weight::Regular));
         let (left, ink) = (frame.left + widths.fold(0.0, f64::max) + 8.0, Colour::Ink.dark());
