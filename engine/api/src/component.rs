@@ -32,8 +32,6 @@ pub mod hosted;
 pub mod hosted_bolt;
 pub mod record;
 mod record_text;
-#[doc(hidden)]
-pub mod text_words;
 
 pub use record::Record;
 pub use record_text::RecordText;

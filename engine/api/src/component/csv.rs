@@ -81,7 +81,6 @@ impl<'a> Iterator for CsvFields<'a> {
 }
 
 /// Searches eight bytes at once. Most fields are too short for `memchr`.
-/// `text_words` is not used, because the SQL reference checks the scanners by this path.
 #[inline(always)]
 fn find(bytes: &[u8], delimiter: u8) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; 8]);

@@ -3,21 +3,18 @@
 use std::borrow::Cow;
 use std::iter::repeat_n;
 
+use stormglass_api::component::Outcome;
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
-use stormglass_api::component::{Outcome, Record};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_new, push_text};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime};
 
 use crate::text::TimestampStyle;
-use crate::{DecodedRows, FormatColumn, RowFormat, error, scanner, text, utf8};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
 const MAX_UNQUOTED: usize = 24;
-
-/// The text of a record, and the start of its next field.
-type FieldCursor<'a> = (&'a str, usize);
 
 /// One row per record, with one field per column. The default is Flink's `csv` format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,8 +80,7 @@ impl CsvFormat {
         }
     }
 
-    /// A shortcut for `parse_field` that builds the most common values in their place. It does not
-    /// use the scanner, which the SQL reference checks by this path.
+    /// A shortcut for `parse_field` that builds the most common values in their place.
     #[inline(always)]
     pub(crate) fn push_plain(
         &self,
@@ -99,7 +95,7 @@ impl CsvFormat {
         }
         let number = match ty {
             _ if ty.is_integer() => field.parse().ok().filter(|number| ty.wrap(*number) == *number),
-            _ if ty.is_timestamp() && self.is_export => datetime::parse_timestamp(field),
+            SqlType::Timestamp(_) => datetime::parse_padded_timestamp(field.as_bytes()),
             _ => None,
         };
         number.map(|number| push_new(row, || Value::Int(number)))
@@ -120,102 +116,6 @@ impl CsvFormat {
             items.resize(row.fields.len(), Value::Null);
         }
         Some(cast::list(items))
-    }
-
-    #[inline(always)]
-    fn ends_field(&self, text: &[u8], at: usize) -> bool {
-        at >= text.len() || text[at] == self.delimiter
-    }
-
-    /// Finds the last byte of a field between quotes, without further ones or control characters.
-    fn closing_quote(&self, text: &[u8], start: usize) -> Option<usize> {
-        let end = scanner::plain_end(text, start + 1, b'"');
-        let is_quoted = [text.get(start), text.get(end)] == [Some(&b'"'); 2];
-        (is_quoted && self.ends_field(text, end + 1)).then_some(end)
-    }
-
-    fn can_scan(&self) -> bool {
-        // A null literal with a digit could be scanned as a number or a timestamp.
-        let has_digit = |literal: &String| literal.bytes().any(|byte| byte.is_ascii_digit());
-        let has_options = !self.is_standard()
-            || self.allows_comments
-            || self.null_literal.as_ref().is_some_and(has_digit);
-        !has_options && matches!(self.delimiter, b',' | b';' | b'|' | b'\t')
-    }
-
-    /// Returns the position after a field, and whether it is between quotes.
-    #[inline(always)]
-    fn field_end(&self, text: &[u8], start: usize) -> Option<(usize, bool)> {
-        match scanner::plain_end(text, start, self.delimiter) {
-            end if self.ends_field(text, end) => Some((end, false)),
-            _ => Some((self.closing_quote(text, start)? + 1, true)),
-        }
-    }
-
-    /// Reads a field into `value`, which is null. Returns the start of the next field.
-    #[inline(never)]
-    fn scan_field(
-        &self,
-        &FormatColumn { ty, is_read, .. }: &FormatColumn,
-        text: &str,
-        start: usize,
-        value: &mut Value,
-    ) -> Option<usize> {
-        let bytes = text.as_bytes();
-        let scanned = match ty {
-            _ if !is_read || ty.is_text() => None,
-            SqlType::Timestamp(_) => scanner::timestamp(bytes, start, b' '),
-            _ => scanner::number(bytes, start, ty),
-        };
-        if let Some((number, end)) = scanned
-            && self.ends_field(bytes, end)
-        {
-            value.set(Value::Int(number));
-            return Some(end + 1);
-        }
-        let (end, is_quoted) = self.field_end(bytes, start)?;
-        let quotes = usize::from(is_quoted);
-        match (start < end).then(|| &text[start + quotes..end - quotes]) {
-            _ if !is_read => {}
-            Some(field) if ty.is_text() && self.null_literal.as_deref() != Some(field) => {
-                value.set_text(field)
-            }
-            field => value.set(self.parse_field(field, ty)?),
-        }
-        Some(end + 1)
-    }
-
-    /// Reads the next field of each record into every `width`-th value. `scan_usual` is a shortcut
-    /// that returns a number and its end.
-    #[inline(never)]
-    fn scan_column(
-        &self,
-        column: &FormatColumn,
-        cursors: &mut [FieldCursor<'_>],
-        values: &mut [Value],
-        width: usize,
-        mut scan_usual: impl FnMut(&[u8], usize) -> Option<(i64, usize)>,
-    ) -> Option<()> {
-        let mut at = 0;
-        for (text, start) in cursors {
-            *start = match scan_usual(text.as_bytes(), *start) {
-                Some((number, end)) if self.ends_field(text.as_bytes(), end) => {
-                    values[at].set(Value::Int(number));
-                    end + 1
-                }
-                _ => self.scan_field(column, text, *start, &mut values[at])?,
-            };
-            at += width;
-        }
-        Some(())
-    }
-
-    #[inline(never)]
-    fn skip_column(&self, cursors: &mut [FieldCursor<'_>]) -> Option<()> {
-        for (text, start) in cursors {
-            *start = self.field_end(text.as_bytes(), *start)?.0 + 1;
-        }
-        Some(())
     }
 
     fn is_comment(&self, line: &[u8]) -> bool {
@@ -258,12 +158,13 @@ impl CsvFormat {
         Ok(fields.into_iter().chain([field]).map(|field| field.map(Cow::from)).collect())
     }
 
-    fn parse_row(&self, columns: &[FormatColumn], line: &str) -> Outcome<Vec<Value>> {
+    /// Appends a value for each column.
+    fn parse_row(&self, columns: &[FormatColumn], line: &str, row: &mut Vec<Value>) -> Outcome {
         if !self.is_standard() {
-            return self.parse_fields(columns, self.split(line)?.into_iter());
+            return self.parse_fields(columns, self.split(line)?.into_iter(), row);
         }
         let line = if self.is_export { line } else { first_line(line)? };
-        self.parse_fields(columns, CsvFields::with_delimiter(line, self.delimiter))
+        self.parse_fields(columns, CsvFields::with_delimiter(line, self.delimiter), row)
     }
 
     #[inline]
@@ -271,15 +172,19 @@ impl CsvFormat {
         &self,
         columns: &[FormatColumn],
         mut fields: impl Iterator<Item = Option<Cow<'a, str>>> + Clone,
-    ) -> Outcome<Vec<Value>> {
-        let mut row = Vec::with_capacity(columns.len());
+        row: &mut Vec<Value>,
+    ) -> Outcome {
+        let start = row.len();
         for (column, field) in columns.iter().zip(fields.by_ref()) {
             let field = field.as_deref();
-            if column.is_read && self.push_plain(field, column.ty, &mut row).is_some() {
+            if !column.is_read {
+                push_new(row, || Value::Null);
                 continue;
             }
-            let value = column.is_read.then(|| self.parse_field(field, column.ty));
-            row.push(match value.unwrap_or(Some(Value::Null)) {
+            if self.push_plain(field, column.ty, row).is_some() {
+                continue;
+            }
+            row.push(match self.parse_field(field, column.ty) {
                 Some(value) => value,
                 None if self.ignore_parse_errors => Value::Null,
                 None if field.is_none() => {
@@ -290,14 +195,14 @@ impl CsvFormat {
         }
         // Flink allows a delimiter after the last field.
         let ends_with_delimiter = !self.is_export && fields.clone().eq([None]);
-        let found = row.len() + fields.count() - usize::from(ends_with_delimiter);
+        let found = row.len() - start + fields.count() - usize::from(ends_with_delimiter);
         if found < columns.len() && self.ignore_parse_errors {
-            row.resize(columns.len(), Value::Null);
+            row.resize(start + columns.len(), Value::Null);
         } else if found != columns.len() {
             let columns = columns.len();
             return error(format!("it has {found} values, but {columns} columns"));
         }
-        Ok(row)
+        Ok(())
     }
 
     /// Formats a value, without quotes.
@@ -358,8 +263,9 @@ impl RowFormat for CsvFormat {
         if self.is_comment(text.as_bytes()) {
             return Ok(());
         }
-        match self.parse_row(columns, text) {
-            Ok(row) => rows.push((RowKind::Insert, row)),
+        let mut row = Vec::with_capacity(columns.len());
+        match self.parse_row(columns, text, &mut row) {
+            Ok(()) => rows.push((RowKind::Insert, row)),
             Err(_) if self.ignore_parse_errors => {}
             Err(error) => return Err(error),
         }
@@ -371,52 +277,10 @@ impl RowFormat for CsvFormat {
     }
 
     fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {
-        let mut start = self.can_scan().then_some(0)?;
-        for column in columns {
-            push_new(values, || Value::Null);
-            start = self.scan_field(column, text, start, values.last_mut()?)?;
+        if self.is_comment(text.as_bytes()) {
+            return None;
         }
-        // The last field must end the text.
-        (start == text.len() + 1).then_some(())
-    }
-
-    /// Reads column by column: a type is examined once, and no field waits for the one before it.
-    fn scan_all(
-        &self,
-        columns: &[FormatColumn],
-        records: &[Record],
-        width: usize,
-        tuples: &mut Vec<Value>,
-    ) -> Option<()> {
-        let first = self.can_scan().then_some(tuples.len())?;
-        let cursors = &mut Vec::from_iter(records.iter().map(|record| (record.text.as_str(), 0)));
-        tuples.resize_with(first + records.len() * width, || Value::Null);
-        for (at, column) in (first + 1..).zip(columns) {
-            let values = tuples.get_mut(at..)?;
-            match (column.ty, scanner::max_integer(column.ty)) {
-                _ if !column.is_read => self.skip_column(cursors),
-                (_, Some(max)) => {
-                    self.scan_column(column, cursors, values, width, |text, start| {
-                        scanner::digits(text, start).filter(|(number, _)| *number <= max)
-                    })
-                }
-                (SqlType::Timestamp(_), _) => {
-                    let mut times = scanner::TimestampScanner::default();
-                    let scan = |text: &[u8], start| times.scan(text, start);
-                    self.scan_column(column, cursors, values, width, scan)
-                }
-                (ty @ SqlType::Decimal(..), _) => {
-                    let scan = |text: &[u8], start| scanner::number(text, start, ty);
-                    self.scan_column(column, cursors, values, width, scan)
-                }
-                _ => self.scan_column(column, cursors, values, width, |_, _| None),
-            }?;
-        }
-        // A tombstone and a binary value have no text.
-        cursors
-            .iter()
-            .all(|(text, start)| !text.is_empty() && *start == text.len() + 1)
-            .then_some(())
+        self.parse_row(columns, text, values).ok()
     }
 
     fn record_layout(&self, names: Vec<String>) -> Option<RecordLayout> {

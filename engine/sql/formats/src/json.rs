@@ -12,7 +12,7 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::text::TimestampStyle;
-use crate::{DecodedRows, FormatColumn, RowFormat, error, scanner, text, utf8};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
 /// exactly its name; other fields are left out. Numbers and strings are converted to the column's
@@ -166,71 +166,7 @@ fn compact(json: &str) -> String {
     json.chars().filter(is_kept).collect()
 }
 
-#[inline(always)]
-fn skip_spaces(text: &[u8], mut at: usize) -> usize {
-    while text.get(at) == Some(&b' ') {
-        at += 1;
-    }
-    at
-}
-
-/// Returns the start of the token after `symbol`, if that is the next one.
-#[inline(always)]
-fn skip_symbol(text: &[u8], start: usize, symbol: u8) -> Option<usize> {
-    let at = skip_spaces(text, start);
-    (*text.get(at)? == symbol).then(|| skip_spaces(text, at + 1))
-}
-
-/// Returns the position of the closing quote of a string without escapes.
-#[inline(always)]
-fn closing_quote(text: &[u8], start: usize) -> Option<usize> {
-    text.get(start).filter(|first| **first == b'"')?;
-    let end = scanner::plain_end(text, start + 1, b'\\');
-    (*text.get(end)? == b'"').then_some(end)
-}
-
 impl JsonFormat {
-    /// Reads the value at `start`, and returns its end. It is converted only if it has a `target`.
-    #[inline(always)]
-    fn scan_value(
-        &self,
-        text: &str,
-        start: usize,
-        target: Option<(&mut Value, SqlType)>,
-    ) -> Option<usize> {
-        let bytes = text.as_bytes();
-        let ty = target.as_ref().map_or(SqlType::BigInt, |(_, ty)| *ty);
-        let scanned = match (bytes.get(start..)?, ty) {
-            ([b'"', ..], SqlType::Timestamp(_)) => {
-                scanner::timestamp(bytes, start + 1, self.timestamps.separator() as u8)
-                    .and_then(|(time, end)| (*bytes.get(end)? == b'"').then_some((time, end + 1)))
-            }
-            // JSON has no leading zeros.
-            ([b'"', ..] | [b'0', b'0'..=b'9', ..] | [b'-', b'0', b'0'..=b'9', ..], _) => None,
-            _ => scanner::number(bytes, start, ty)
-                .filter(|(_, end)| !matches!(bytes.get(*end), Some(b'.' | b'e' | b'E'))),
-        };
-        let quote = if scanned.is_none() { closing_quote(bytes, start) } else { None };
-        let end = match scanned {
-            Some((_, end)) => end,
-            None if let Some(quote) = quote => quote + 1,
-            None => {
-                let rest = text.get(start..).filter(|_| bytes.get(start) > Some(&b' '))?;
-                let raw = <&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(rest));
-                start + raw.ok()?.get().len()
-            }
-        };
-        match (target, scanned) {
-            (Some((value, _)), Some((number, _))) => *value = Value::Int(number),
-            (Some((value, _)), None) if quote.is_some() && ty.is_text() => {
-                *value = text[start + 1..end - 1].into();
-            }
-            (Some((value, _)), None) => *value = self.parse_field(&text[start..end], ty)?,
-            (None, _) => {}
-        }
-        Some(end)
-    }
-
     /// Converts one value. Returns `None` if it does not fit the type.
     pub(crate) fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
         let parse = |text: &str| text::parse(text, ty, self.timestamps);
@@ -403,33 +339,6 @@ impl RowFormat for JsonFormat {
         let parsed =
             utf8(value.unwrap_or_default()).and_then(|json| self.parse_rows(columns, json, rows));
         if self.ignore_parse_errors { Ok(()) } else { parsed }
-    }
-
-    fn scan(&self, columns: &[FormatColumn], text: &str, values: &mut Vec<Value>) -> Option<()> {
-        let (bytes, first) = (text.as_bytes(), values.len());
-        values.resize_with(first + columns.len(), || Value::Null);
-        let (mut start, mut seen, mut expected) = (skip_symbol(bytes, 0, b'{')?, 0_u128, 0);
-        loop {
-            let quote = closing_quote(bytes, start)?;
-            let is_named = |at: &usize| *columns[*at].name.as_bytes() == bytes[start + 1..quote];
-            let found = (expected..columns.len()).chain(0..expected).find(is_named);
-            if let Some(at) = found {
-                seen |= 1_u128.checked_shl(at as u32).filter(|bit| seen & bit == 0)?;
-                expected = at + 1;
-            }
-            let read = found.filter(|at| columns[*at].is_read);
-            let target = read.map(|at| (&mut values[first + at], columns[at].ty));
-            let end = self.scan_value(text, skip_symbol(bytes, quote + 1, b':')?, target)?;
-            match skip_symbol(bytes, end, b',') {
-                Some(next) => start = next,
-                None if self.fail_on_missing_field
-                    && seen.count_ones() as usize != columns.len() =>
-                {
-                    return None;
-                }
-                None => return skip_symbol(bytes, end, b'}').map(drop),
-            }
-        }
     }
 
     fn encode(

@@ -1,7 +1,7 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats; they share the conversions in `text` and `scanner`. [`options`] chooses one by name. A
+//! formats; they share the conversions in `text`. [`options`] chooses one by name. A
 //! [`table`] spreads its columns over key, value and metadata of a record, or writes lines with
 //! `print`. [`function_calls`] encodes calls of functions as JSON. A spout can also use a format:
 //!
@@ -21,7 +21,7 @@
 use std::fmt::Debug;
 
 use stormglass_api::component::csv::RecordLayout;
-use stormglass_api::component::{ComponentError, Outcome, Record};
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
@@ -35,7 +35,6 @@ pub mod json;
 pub mod options;
 mod print;
 pub mod raw;
-mod scanner;
 pub mod table;
 #[cfg(test)]
 mod tests;
@@ -86,21 +85,9 @@ pub trait RowFormat: Debug + Send + Sync {
         self.decode(columns, Some(text.as_bytes()), rows)
     }
 
-    /// A shortcut for records in the usual form: appends the values of the one insert that
+    /// A shortcut that allocates no row: appends the values of the one insert that
     /// [`RowFormat::decode`] would return. With `None`, the caller drops them and calls `decode`.
     fn scan(&self, _columns: &[FormatColumn], _text: &str, _values: &mut Vec<Value>) -> Option<()> {
-        None
-    }
-
-    /// As [`RowFormat::scan`], for several records. Appends a tuple of `width` values for each: a
-    /// null, the values of the columns, and further nulls.
-    fn scan_all(
-        &self,
-        _columns: &[FormatColumn],
-        _records: &[Record],
-        _width: usize,
-        _tuples: &mut Vec<Value>,
-    ) -> Option<()> {
         None
     }
 

@@ -1,10 +1,8 @@
 //! The expected values were recorded from Flink 2.3.0.
 
 use proptest::proptest;
-use stormglass_api::component::Record;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sim::time::Instant;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::binlog::BinlogJsonFormat;
@@ -181,130 +179,7 @@ fn each_format_reads_what_it_writes() {
     }
 }
 
-#[test]
-fn a_scanned_row_is_the_decoded_row() {
-    let fields = [
-        "",
-        " ",
-        "7",
-        "007",
-        "-7",
-        " 7",
-        "7.0",
-        "128",
-        "2147483648",
-        "9223372036854775807",
-        "ä",
-        "a\tb",
-        "a\nb",
-        "\"a,b\"",
-        "a long text\" with a quote",
-        "2024-02-29 23:59:59",
-        "2026-02-29 00:00:00",
-        "2026-01-01 24:00:00",
-        "0000-01-01 00:00:00.001",
-        "2026-01-01 00:00:00.1",
-        "2026-01-01 00:00:00.1239",
-        "2026-01-01T00:00:00",
-        "2026-01-01 00:60:00",
-        "7,",
-        "-0.05",
-        "1.005",
-        "1234.5",
-        "1e2",
-        "-123456789012345678",
-        "null",
-        "\t7",
-        "\"\"",
-        "\"7\"",
-        r#""a\"b""#,
-        r#"[1, {"a": 2}]"#,
-        r#"1,"a":2"#,
-    ];
-    let mut scanned = [0; 2];
-    for (at, (a, b)) in fields.iter().flat_map(|a| fields.map(|b| (a, b))).enumerate() {
-        let [csv, json] = compare_scans(a, b, at as u8 ^ (at / fields.len()) as u8);
-        scanned = [scanned[0] + csv, scanned[1] + json];
-    }
-    assert!(scanned.iter().all(|count| *count > 1_000), "{scanned:?}");
-}
-
-/// Scans and decodes records with two fields. Returns how many were scanned as CSV and as JSON.
-fn compare_scans(a: &str, b: &str, flags: u8) -> [usize; 2] {
-    let [is_export, ignore_parse_errors, is_read] = [1, 2, 4].map(|bit| flags & bit > 0);
-    let null_literal =
-        [None, None, Some(""), Some(a), Some(b)][usize::from(flags % 5)].map(String::from);
-    let csv = CsvFormat { is_export, ignore_parse_errors, null_literal, ..CsvFormat::default() };
-    let timestamps =
-        [TimestampStyle::Sql, TimestampStyle::Iso, TimestampStyle::Any][usize::from(flags % 3)];
-    let fail_on_missing_field = is_export;
-    let json =
-        JsonFormat { fail_on_missing_field, ignore_parse_errors, timestamps, ..Default::default() };
-    let lines = [format!("{a},{b}"), format!(r#""{a}",{b}"#), a.into()];
-    let objects = [
-        format!(r#"{{"a":{a},"b":{b}}}"#),
-        format!(r#" {{ "b" : "{b}" , "a": "{a}" }}"#),
-        format!(r#"{{"c":{b},"a":{a}}}"#),
-    ];
-    let types = [
-        SqlType::TinyInt,
-        SqlType::BigInt,
-        SqlType::Decimal(5, 2),
-        SqlType::Decimal(38, 4),
-        SqlType::Double,
-        SqlType::STRING,
-        SqlType::Timestamp(0),
-        SqlType::TimestampLtz(3),
-    ];
-    let formats: [(&dyn RowFormat, _); 2] = [(&csv, lines), (&json, objects)];
-    formats.map(|(format, texts)| {
-        let mut scanned = 0;
-        for (text, ty) in texts.iter().flat_map(|text| types.map(|ty| (text, ty))) {
-            let columns = [
-                FormatColumn::new("a", ty),
-                FormatColumn { is_read, ..FormatColumn::new("b", ty) },
-            ];
-            let (mut values, mut rows) = (Vec::new(), Vec::new());
-            if format.scan(&columns, text, &mut values).is_some() {
-                let decoded = format.decode(&columns, Some(text.as_bytes()), &mut rows);
-                assert_eq!(rows, [(RowKind::Insert, values)], "{text:?} as {ty}: {decoded:?}");
-                scanned += 1;
-            }
-        }
-        scanned
-    })
-}
-
 proptest! {
-    #[test]
-    fn columns_are_scanned_like_single_records(
-        first in r"7,a,(1969|2026)-01-31 23:59:58(\.123)?",
-        start in r#"(-?[0-9]{0,3}|"5"),(ä{0,13}|"a,b"|a")"#,
-        end in r"(:[0-6][0-9:](\.[0-9]{3}|\.[0-9x]{2,4})?)",
-        is_export: bool,
-        is_read: bool,
-        is_decimal: bool,
-    ) {
-        let format = CsvFormat { is_export, ..CsvFormat::default() };
-        let number = if is_decimal { SqlType::Decimal(4, 2) } else { SqlType::TinyInt };
-        let columns = [
-            FormatColumn::new("a", number),
-            FormatColumn { is_read, ..FormatColumn::new("b", SqlType::STRING) },
-            FormatColumn::new("c", SqlType::Timestamp(3)),
-        ];
-        for rest in [format!("{}{end}", &first[3..20]), format!("{},", &first[3..]), "".into()] {
-            let texts = [first.clone(), format!("{start}{rest}")];
-            let records = texts.map(|text| Record::new(Instant::ZERO, text));
-            let (mut found, mut expected) = (Vec::new(), Vec::new());
-            let single = records.iter().try_for_each(|record| {
-                expected.push(Value::Null);
-                format.scan(&columns, &record.text, &mut expected)
-            });
-            let all = format.scan_all(&columns, &records, 4, &mut found);
-            assert_eq!(all.map(|()| found), single.map(|()| expected));
-        }
-    }
-
     #[test]
     fn plain_fields_have_their_general_values(
         field in r" ?([-+]?[0-9]{0,20}|2026-0[0-2]-[0-3]0 [0-2]4:00:00(\.[0-9]{2,4})?)[ .]?",
@@ -317,21 +192,6 @@ proptest! {
                 assert_eq!(row.pop(), format.parse_field(Some(&field), ty));
             }
             assert!(row.is_empty());
-        }
-    }
-
-    #[test]
-    fn random_fields_are_scanned_as_they_are_decoded(
-        number in r"-?[0-9]{1,20}(\.[0-9]{0,5})?",
-        date in "[0-9]{4}-[01][0-9]-[0-3][0-9][ T]",
-        time in r"[0-2][0-9]:[0-6][0-9]:[0-6][0-9:](\.[0-9]{2,4})?",
-        noise in r#"[-0-2.e", \\}ä\n]{0,5}"#,
-        flags in 0..120u8,
-    ) {
-        let timestamp = format!("{date}{time}");
-        for field in [&number, &timestamp, &noise] {
-            compare_scans(field, field, flags);
-            compare_scans(field, &noise, flags);
         }
     }
 }

@@ -52,8 +52,7 @@ fn parse_time(text: &str) -> Option<i64> {
 
 fn parse_timestamp(text: &str, style: TimestampStyle) -> Option<i64> {
     if style == TimestampStyle::Sql
-        && let Some((time, length)) = datetime::scan_timestamp(text.as_bytes(), b' ')
-        && length == text.len()
+        && let Some(time) = datetime::parse_padded_timestamp(text.as_bytes())
     {
         return Some(time);
     }

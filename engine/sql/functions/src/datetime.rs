@@ -4,7 +4,6 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::Offset;
 use smol_str::SmolStr;
-use stormglass_api::component::text_words::repeated;
 use stormglass_api::value::Value;
 
 use crate::types::SqlType;
@@ -307,37 +306,38 @@ fn two_digits(number: u32, at: u32) -> u64 {
     u64::from((number / 10) | ((number % 10) << 8)) << (8 * at)
 }
 
-/// Reads `2026-01-31 10:00:00`, with three more digits if a point follows, from the start of a
-/// text. `separator` stands for the space. Returns the timestamp and its length.
-#[inline(always)]
-pub fn scan_timestamp(text: &[u8], separator: u8) -> Option<(i64, usize)> {
+/// Parses the usual forms of a timestamp: `2026-01-31 10:00:00`, with or without milliseconds.
+#[inline]
+pub fn parse_padded_timestamp(text: &[u8]) -> Option<i64> {
+    const HIGH_BITS: u64 = u64::from_le_bytes([0x80; 8]);
     /// Checks eight bytes against their lowest and highest characters. Returns for each the number
     /// of two digits that begins there.
     #[inline(always)]
     fn pairs(text: &[u8], lowest: &[u8; 8], highest: &[u8; 8]) -> Option<[u8; 8]> {
         let lowest = u64::from_le_bytes(*lowest);
         let digits = u64::from_le_bytes(*text.first_chunk()?) ^ lowest;
-        let room = repeated(0x7f) - (u64::from_le_bytes(*highest) ^ lowest);
-        let is_valid = (digits.wrapping_add(room) | digits) & repeated(0x80) == 0;
+        let room = !HIGH_BITS - (u64::from_le_bytes(*highest) ^ lowest);
+        let is_valid = (digits.wrapping_add(room) | digits) & HIGH_BITS == 0;
         is_valid.then_some(digits.wrapping_mul(10).wrapping_add(digits >> 8).to_le_bytes())
     }
     let (head, rest) = text.split_first_chunk::<19>()?;
     let [century, ..] = pairs(head, b"0000-00-", b"9999-19-")?;
     let [year, _, _, month, _, _, day, _] = pairs(&head[2..], b"00-00-00", b"99-19-39")?;
     let [hour, _, _, minute, _, _, second, _] = pairs(&head[11..], b"00:00:00", b"29:59:59")?;
-    if head[10] != separator || hour > 23 {
+    if head[10] != b' ' || hour > 23 {
         return None;
     }
-    let (millis, length) = match rest {
-        [b'.', _, _, last, ..] => {
+    let millis = match rest {
+        [b'.', _, _, last] => {
             let [.., hundredths, _, _] = pairs(&text[15..], b"0:00.000", b"9:59.999")?;
-            (i64::from(hundredths) * 10 + i64::from(last & 0xf), 23)
+            i64::from(hundredths) * 10 + i64::from(last & 0xf)
         }
-        _ => (0, 19),
+        [] => 0,
+        _ => return None,
     };
     let days = plain_days(u32::from(century) * 100 + u32::from(year), month, day)?;
     let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
-    Some((days * DAY + seconds * 1_000 + millis, length))
+    Some(days * DAY + seconds * 1_000 + millis)
 }
 
 /// As [`days_from_civil`] for a year of four digits, but mostly without a call.
@@ -399,26 +399,6 @@ pub fn fine_times(text: &str) -> impl Iterator<Item = (i64, &str)> {
         let time = parse_digits(second, 2)? * 1_000 + parse_digits(millis, 3)?;
         (!further.is_empty()).then_some((time, further))
     })
-}
-
-/// Parses a timestamp whose numbers have their usual places. It does not use [`scan_timestamp`],
-/// because the reference of a query checks that function with this one.
-fn parse_padded_timestamp(text: &[u8]) -> Option<i64> {
-    let number = |digits: &[u8]| {
-        let digit = |byte: &u8| byte.is_ascii_digit().then(|| i64::from(byte - b'0'));
-        digits.iter().try_fold(0, |number, byte| Some(number * 10 + digit(byte)?))
-    };
-    let (head, millis) = match text.split_first_chunk::<19>()? {
-        (head, []) => (head, 0),
-        (head, &[b'.', a, b, c]) => (head, number(&[a, b, c])?),
-        _ => return None,
-    };
-    let pair = |at: usize| number(&head[at..at + 2]);
-    let days = days_from_civil(number(&head[..4])?, pair(5)? as i8, pair(8)? as i8)?;
-    let (hour, minute, second) = (pair(11)?, pair(14)?, pair(17)?);
-    let has_separators = [4, 7, 10, 13, 16].map(|at| head[at]) == *b"-- ::";
-    (has_separators && hour < 24 && minute < 60 && second < 60)
-        .then_some(days * DAY + ((hour * 60 + minute) * 60 + second) * 1_000 + millis)
 }
 
 /// Parses a timestamp such as `2026-01-31 10:00:00.123`, or a date alone.

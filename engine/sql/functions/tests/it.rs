@@ -266,14 +266,16 @@ fn arithmetic_on_floats_needs_no_interpreter() {
 }
 
 #[test]
-fn scanned_dates_equal_parsed_ones() {
-    use stormglass_sql_functions::datetime::{parse_timestamp, scan_timestamp};
+fn padded_timestamps_equal_general_ones() {
+    use stormglass_sql_functions::datetime::{parse_padded_timestamp, parse_timestamp};
 
     for year in (1968..2102).chain([0, 9999]) {
         for (month, day) in (0..14).flat_map(|month| (0..33).map(move |day| (month, day))) {
-            let text = format!("{year:04}-{month:02}-{day:02} 23:59:58.123");
-            let expected = parse_timestamp(&text).map(|time| (time, text.len()));
-            assert_eq!(scan_timestamp(text.as_bytes(), b' '), expected, "{text}");
+            let time = ["23:59:58.123", "09:07:00", "10:00:59.009"][day % 3];
+            let text = format!("{year:04}-{month:02}-{day:02} {time}");
+            // Only the general parser accepts a space.
+            let expected = parse_timestamp(&format!(" {text}"));
+            assert_eq!(parse_padded_timestamp(text.as_bytes()), expected, "{text}");
         }
     }
 }

@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, PoisonError};
 
-use stormglass_api::component::{Outcome, Record};
+use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, prefetch_values, push_new};
+use stormglass_api::value::{Value, push_new};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
 use crate::bolt::encode_kind;
-use crate::stateless::chain::columns::{PASS_ROWS, TupleBlock};
+use crate::stateless::chain::columns::TupleBlock;
 
 /// Number of cached segments. An oracle that is further behind the tasks parses again.
 const CAPACITY: usize = 64;
@@ -39,39 +39,26 @@ impl ParsedSegment {
         let mut tuples = Vec::with_capacity(records.len() * width);
         let (mut regular, mut starts, mut rows) = (0, Vec::new(), Vec::new());
         let is_plain = table.has_plain_records();
-        let mut passes = records.chunks(PASS_ROWS).zip((first.0..).step_by(PASS_ROWS));
-        // The spout reports the error when it reaches that record.
-        let _: Outcome = passes.try_for_each(|(records, first)| {
+        for (record, root) in records.iter().zip((first.0..).map(Root)) {
             let start = tuples.len();
-            let next_pass = tuples.spare_capacity_mut().chunks(PASS_ROWS * width).nth(1);
-            next_pass.unwrap_or_default().chunks(64).for_each(prefetch_values);
-            if is_plain && starts.is_empty() && table.scan_rows(records, &mut tuples).is_some() {
-                for tuple in tuples[start..].chunks_exact_mut(width) {
-                    tuple[0].set(encode_kind(RowKind::Insert));
+            push_new(&mut tuples, || encode_kind(RowKind::Insert));
+            if !is_plain || table.scan_row(record, &mut tuples).is_none() {
+                tuples.truncate(start);
+                if table.decode(record, root, &FixedEnvironment, &mut rows).is_err() {
+                    // The spout reports the error when it reaches that record.
+                    break;
                 }
-                regular += records.len();
-                return Ok(());
-            }
-            tuples.truncate(start);
-            for (record, root) in records.iter().zip((first..).map(Root)) {
-                let start = tuples.len();
-                push_new(&mut tuples, || encode_kind(RowKind::Insert));
-                if !is_plain || table.scan_row(record, &mut tuples).is_none() {
-                    tuples.truncate(start);
-                    table.decode(record, root, &FixedEnvironment, &mut rows)?;
-                    for (kind, row) in &mut rows {
-                        tuples.push(encode_kind(*kind));
-                        tuples.append(row);
-                    }
-                }
-                match starts.is_empty() {
-                    true if tuples.len() == start + width => regular += 1,
-                    true => starts.extend([start, tuples.len()]),
-                    false => starts.push(tuples.len()),
+                for (kind, row) in &mut rows {
+                    tuples.push(encode_kind(*kind));
+                    tuples.append(row);
                 }
             }
-            Ok(())
-        });
+            match starts.is_empty() {
+                true if tuples.len() == start + width => regular += 1,
+                true => starts.extend([start, tuples.len()]),
+                false => starts.push(tuples.len()),
+            }
+        }
         let heap_columns = (1..width).filter(|at| {
             let ty = table.columns[at - 1].ty;
             !ty.is_integer() && !ty.is_timestamp()

@@ -76,39 +76,16 @@ impl Table {
     #[inline]
     pub fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
         let start = values.len();
-        self.scan_stored(record, values)?;
-        self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
-    }
-
-    /// As [`Table::scan_row`], for several records. Each row is preceded by a null.
-    pub fn scan_rows(&self, records: &[Record], tuples: &mut Vec<Value>) -> Option<()> {
-        let (start, width) = (tuples.len(), 1 + self.columns.len());
-        self.format.scan_all(&self.stored, records, width, tuples)?;
-        for (record, tuple) in records.iter().zip(tuples[start..].chunks_exact_mut(width)) {
-            let row = &mut tuple[1..];
-            self.parts.elsewhere.iter().for_each(|at| row[*at..].rotate_right(1));
-            self.complete(record, RowKind::Insert, row, &FixedEnvironment).ok()?;
-        }
-        Some(())
-    }
-
-    /// The same shortcut for `decode_stored`.
-    #[inline]
-    pub(super) fn scan_stored(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
         // A tombstone and a binary value have no text.
-        let (start, text) = (values.len(), Some(&*record.text).filter(|text| !text.is_empty())?);
+        let text = Some(&*record.text).filter(|text| !text.is_empty())?;
         self.format.scan(&self.stored, text, values)?;
         self.parts.elsewhere.iter().for_each(|at| values.insert(start + at, Value::Null));
-        Some(())
+        self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
     /// Returns the error of [`Table::decode`], if a record has one.
     pub fn check_record(&self, record: &Record) -> Outcome {
-        let mut row = Vec::with_capacity(self.columns.len());
-        match self.has_plain_records() && self.scan_row(record, &mut row).is_some() {
-            true => Ok(()),
-            false => self.decode(record, Root(0), &FixedEnvironment, &mut Vec::new()),
-        }
+        self.decode(record, Root(0), &FixedEnvironment, &mut Vec::new())
     }
 
     /// Whether the table has `ignore-parse-errors`.

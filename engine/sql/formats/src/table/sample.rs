@@ -41,11 +41,9 @@ pub fn is_plausible_time(millis: i64) -> bool {
 impl Table {
     /// Returns the row that a record adds. A column that cannot be computed from it alone is null.
     pub fn added_row(&self, record: &Record) -> Option<Vec<Value>> {
-        let (mut row, mut rows) = (Vec::with_capacity(self.columns.len()), Vec::new());
-        if !self.has_plain_records() || self.scan_stored(record, &mut row).is_none() {
-            self.decode_stored(record, &mut rows).ok()?;
-            (_, row) = rows.pop().filter(|(kind, _)| kind.adds())?;
-        }
+        let mut rows = Vec::new();
+        self.decode_stored(record, &mut rows).ok()?;
+        let (_, mut row) = rows.pop().filter(|(kind, _)| kind.adds())?;
         for column in &self.parts.metadata {
             let value = column.read(&record.arriving_at(Instant::ZERO), Root(0));
             row[column.at] = value.unwrap_or(Value::Null);
