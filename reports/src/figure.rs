@@ -6,8 +6,8 @@
 //!
 //! In reading order: the types here; `lines` (medians against a number, one line per series);
 //! `shape` (classifies the shape of a line); `phases` (recovery time in its six phases); `work`
-//! (useful work, compared with the formulas); `titles` (titles of line figures); `table` (rows and
-//! points as CSV); `page` (HTML).
+//! (useful work, compared with the formulas); `titles` (titles of line figures); `bars` (variants
+//! side by side); `table` (the numbers, for people and as CSV).
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
@@ -20,9 +20,9 @@ use stormglass_studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use crate::plot::Plot;
 use crate::text::words::plural;
 
+pub mod bars;
 mod input;
 pub mod lines;
-pub mod page;
 pub mod phases;
 pub mod series;
 pub mod shape;
@@ -90,6 +90,8 @@ pub enum Drawing {
     Work,
     /// Recovery time, split into its phases.
     Phases,
+    /// A bar for each point of the only axis, in a panel for each usual measure.
+    Bars,
     /// Medians against the first axis, with one line per point of the second axis, and one panel
     /// per measure and point of the third axis.
     Lines {
@@ -188,10 +190,24 @@ impl Drawing {
         }
     }
 
+    /// Returns the measures that the figure's table shows.
+    pub fn measures(&self) -> Vec<Measure> {
+        match self {
+            Drawing::Work => vec![Measure::UsefulWork, Measure::CheckpointDuration],
+            Drawing::Phases => {
+                let phases = phases::PHASES.map(|(measure, ..)| measure);
+                [&[Measure::RecoveryTime][..], &phases].concat()
+            }
+            Drawing::Bars => bars::MEASURES.to_vec(),
+            Drawing::Lines { measures, .. } => measures.clone(),
+        }
+    }
+
     pub fn plot(&self, input: &FigureInput<'_>) -> Plot {
         match self {
             Drawing::Work => work::plot(input),
             Drawing::Phases => phases::plot(input),
+            Drawing::Bars => bars::plot(input),
             Drawing::Lines { measures, says } => lines::plot(input, measures, *says),
         }
     }

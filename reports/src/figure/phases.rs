@@ -13,7 +13,7 @@ use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesSty
 mod tests;
 
 /// Measure and bar style of each phase, in chronological order.
-const PHASES: [(Measure, Colour, Hatch); 6] = [
+pub(super) const PHASES: [(Measure, Colour, Hatch); 6] = [
     (Measure::Detection, Colour::Vermillion, Hatch::Plain),
     (Measure::Decision, Colour::Purple, Hatch::Crossed),
     (Measure::Restore, Colour::Orange, Hatch::Rising),
@@ -49,7 +49,7 @@ impl RecoveryBreakdown {
 pub fn plot(input: &FigureInput<'_>) -> Plot {
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let breakdowns =
-        input.swept.along_axis(0, &[]).into_iter().map(|(x, point)| RecoveryBreakdown {
+        input.swept.along_first_axis().into_iter().map(|(x, point)| RecoveryBreakdown {
             x,
             phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
             total: point.summary(Measure::RecoveryTime),

@@ -1,152 +1,170 @@
-//! CSV output of a sweep. Existing columns are stable; new ones are appended.
+//! The numbers of a sweep: a table for people, and two CSV files.
 //!
 //! `runs.csv` has one line per run. Each axis contributes its label and, if it is numeric, its
-//! value in the unit that the column name ends with. `seed` and the [`COLUMNS`] follow.
+//! value in the unit that the column name ends with. The verdict and all measures follow.
 //!
-//! `points.csv` has a line for each cell and measure: the axes as above, then `measure`, `unit`,
-//! `runs`, `samples`, `mean`, `error` (the standard error of the mean), `min`, `p5`, `p50`, `p95`
-//! and `max`. A measure without a sample has no line.
+//! `points.csv` has a line for each cell and measure that has a sample. `error` is the standard
+//! error of the mean. `difference` is the median of those from the first cell, seed by seed.
 
-use stormglass_studies::sweep::facts::{Measure, SweepFacts};
-use stormglass_studies::sweep::grid::{Grid, Unit};
+use stormglass_studies::sweep::facts::{Measure, SweepFacts, SweepVerdict};
+use stormglass_studies::sweep::grid::Grid;
 use stormglass_studies::sweep::statistics::Summary;
 use stormglass_studies::sweep::{CellResults, SweepResults};
 
-/// A column of `runs.csv`: its name, and the function that computes its value.
-pub type Column = (&'static str, fn(&SweepFacts) -> String);
+use super::bars::short_name;
+use crate::page::Table;
+use crate::plot::quantity;
+use crate::text::words::count;
 
-/// The columns of `runs.csv` after those of the axes and `seed`. Times are in nanoseconds of
-/// virtual time; a cell is empty where nothing was measured.
-pub const COLUMNS: &[Column] = &[
-    ("verdict", |f| f.verdict.to_string()),
-    ("digest", |f| f.digest.clone()),
-    ("ended_ns", |f| f.ended_ns.to_string()),
-    ("faults", |f| f.faults.to_string()),
-    ("useful_ppm", |f| f.useful_ppm.to_string()),
-    ("model_ppm", |f| f.model_ppm.map_or(String::new(), |ppm| ppm.to_string())),
-    ("restarts", |f| f.restarts.to_string()),
-    ("recovery_time_ns", |f| phase_sum(f, 0..6)),
-    ("recovery_time_unknown", |f| f.recovery_unknown.map_or("", |why| why.name()).to_string()),
-    ("detection_ns", |f| phase_sum(f, 0..1)),
-    ("decision_ns", |f| phase_sum(f, 1..2)),
-    ("restore_ns", |f| phase_sum(f, 2..3)),
-    ("replay_ns", |f| phase_sum(f, 3..4)),
-    ("catch_up_ns", |f| phase_sum(f, 4..5)),
-    ("commit_wait_ns", |f| phase_sum(f, 5..6)),
-    ("suspicions", |f| f.suspicions.to_string()),
-    ("wrong_suspicions", |f| f.wrong_suspicions.to_string()),
-    // Element 0 of `noticed`, `latency` and `checkpoint` is the number of samples.
-    ("noticed_p50_ns", |f| if_sampled(f.noticed[0], f.noticed[1])),
-    ("noticed_max_ns", |f| if_sampled(f.noticed[0], f.noticed[3])),
-    ("latency_p50_ns", |f| if_sampled(f.latency[0], f.latency[1])),
-    ("latency_p95_ns", |f| if_sampled(f.latency[0], f.latency[2])),
-    ("latency_p99_ns", |f| if_sampled(f.latency[0], f.latency[3])),
-    ("latency_max_ns", |f| if_sampled(f.latency[0], f.latency[4])),
-    ("triggered", |f| f.triggered.to_string()),
-    ("completed", |f| f.completed.to_string()),
-    ("expired", |f| f.expired.to_string()),
-    ("aborted", |f| f.aborted.to_string()),
-    ("checkpoint_p50_ns", |f| if_sampled(f.checkpoint[0], f.checkpoint[1])),
-    ("checkpoint_max_ns", |f| if_sampled(f.checkpoint[0], f.checkpoint[3])),
-    ("state_bytes", |f| f.state_bytes.to_string()),
-    ("interval_ns", |f| f.interval_ns.map_or(String::new(), |ns| ns.to_string())),
-    ("read", |f| f.read.to_string()),
-    ("replayed", |f| f.replayed.to_string()),
-    ("rate_milli", |f| f.rate_milli.to_string()),
-    ("max_lag", |f| f.max_lag.to_string()),
-    ("duplicates", |f| f.duplicates.to_string()),
-    ("in_flight_bytes", |f| f.in_flight_bytes.to_string()),
-    ("late", |f| f.late.to_string()),
-    ("network_bytes", |f| f.network_bytes.to_string()),
-    ("disk_bytes", |f| f.disk_bytes.to_string()),
-    ("cpu_ns", |f| f.cpu_ns.to_string()),
-    ("memory_bytes", |f| f.memory_bytes.to_string()),
-];
+const RUN_COLUMNS: &str = "seed,verdict,digest,faults,restarts,recovery_time_unknown";
+const POINT_COLUMNS: &str = "measure,unit,runs,samples,mean,error,min,p5,p50,p95,max,\
+                             difference,difference_low,difference_high";
 
-fn if_sampled(samples: u64, value: u64) -> String {
-    if samples > 0 { value.to_string() } else { String::new() }
-}
-
-/// Returns the total duration of a range of phases of the run's longest recovery, in nanoseconds.
-fn phase_sum(facts: &SweepFacts, range: std::ops::Range<usize>) -> String {
-    facts.recovery.map_or(String::new(), |phases| phases[range].iter().sum::<u64>().to_string())
-}
-
-pub fn runs_csv(swept: &SweepResults) -> String {
-    let names = COLUMNS.iter().map(|(name, _)| (*name).to_string());
-    let header = axis_headers(&swept.grid).into_iter().chain(["seed".to_string()]).chain(names);
-    let mut out = csv_line(header);
-    for run in swept.points.iter().flat_map(|point| &point.runs) {
-        let facts = COLUMNS.iter().map(|(_, column)| column(&run.facts));
-        let coordinates = axis_values(&swept.grid, run.cell).into_iter();
-        out += &csv_line(coordinates.chain([run.seed.to_string()]).chain(facts));
-    }
-    out
-}
-
-pub fn points_csv(swept: &SweepResults) -> String {
-    let fixed =
-        ["measure", "unit", "runs", "samples", "mean", "error", "min", "p5", "p50", "p95", "max"];
-    let header = axis_headers(&swept.grid).into_iter().chain(fixed.map(str::to_string));
-    let mut out = csv_line(header);
+/// Returns a row for each cell, with the median of each measure and optionally its spread.
+pub fn by_cell(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> Table {
+    let axes = swept.grid.axes.iter().map(|axis| axis.name.as_str());
+    let header = axes.chain(["holds"]).chain(measures.iter().map(|measure| measure.name()));
+    let mut table = Table::default().numbers(&Vec::from_iter(header));
     for (cell, point) in swept.points.iter().enumerate() {
-        for measure in Measure::ALL {
-            let Summary { samples, mean, error, min, p5, p50, p95, max } = point.summary(*measure);
+        let mut row = swept.grid.labels(cell);
+        row.push(runs_with(SweepVerdict::Holds, point));
+        row.extend(measures.iter().map(|measure| median(*measure, point, has_spread)));
+        table.row(row);
+    }
+    table
+}
+
+/// Returns the same with a column for each cell. Two cells get a third for their difference, whose
+/// spread is a confidence interval.
+pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> Table {
+    let mut table = Table::default().texts(&[&swept.grid.axes[0].name]);
+    for cell in 0..swept.points.len() {
+        table = table.numbers(&[&short_name(swept, cell)]);
+    }
+    let is_pair = swept.points.len() == 2;
+    if is_pair {
+        table =
+            table.numbers(&[if has_spread { "difference (95 % interval)" } else { "difference" }]);
+    }
+    let mut row = |label: &str, value: &dyn Fn(&CellResults) -> String, difference: &str| {
+        let mut cells = vec![label.to_string()];
+        cells.extend(swept.points.iter().map(value));
+        cells.extend(is_pair.then(|| difference.to_string()));
+        table.row(cells);
+    };
+    row("guarantee", &|point| point.guarantee().to_string(), "");
+    row("holds", &|point| runs_with(SweepVerdict::Holds, point), "");
+    if swept.points.iter().any(|point| point.count(SweepVerdict::CouldNotJudge) > 0) {
+        row("not judged", &|point| runs_with(SweepVerdict::CouldNotJudge, point), "");
+    }
+    row("faults with effect", &effective_faults, "");
+    for &measure in measures {
+        let signed = |value: f64| match value {
+            0.0 => quantity(value, measure.unit()),
+            ..0.0 => format!("-{}", quantity(-value, measure.unit())),
+            _ => format!("+{}", quantity(value, measure.unit())),
+        };
+        let difference = swept.points[1].difference(&swept.points[0], measure);
+        let mut text = if difference.pairs > 0 { signed(difference.median) } else { "-".into() };
+        if has_spread && let Some((low, high)) = difference.interval {
+            text += &format!(" ({} to {})", signed(low), signed(high));
+        }
+        row(measure.label(), &|point| median(measure, point, has_spread), &text);
+    }
+    table
+}
+
+fn runs_with(verdict: SweepVerdict, point: &CellResults) -> String {
+    format!("{} of {}", count(point.count(verdict)), count(point.runs.len() as u64))
+}
+
+fn effective_faults(point: &CellResults) -> String {
+    let effective = point.runs.iter().map(|run| run.facts.faults).sum();
+    let planned = point.runs.iter().map(|run| run.facts.planned_faults).sum();
+    format!("{} of {}", count(effective), count(planned))
+}
+
+fn median(measure: Measure, point: &CellResults, has_spread: bool) -> String {
+    let Summary { samples, p5, p50, p95, .. } = point.summary(measure);
+    let [p5, p50, p95] = [p5, p50, p95].map(|value| quantity(value, measure.unit()));
+    match samples {
+        0 if point.unknown_recoveries().and(measure.phases()).is_some() => "unknown".to_string(),
+        0 => "-".to_string(),
+        2.. if has_spread => format!("{p50} ({p5} to {p95})"),
+        _ => p50,
+    }
+}
+
+fn or_empty(value: Option<impl ToString>) -> String {
+    value.map_or(String::new(), |value| value.to_string())
+}
+
+pub fn runs_csv(swept: &SweepResults) -> Vec<u8> {
+    let mut lines = vec![header(&swept.grid, RUN_COLUMNS)];
+    lines[0].extend(Measure::ALL.iter().map(|measure| format!("{measure}_{}", measure.unit())));
+    for run in swept.points.iter().flat_map(|point| &point.runs) {
+        let SweepFacts { verdict, digest, faults, restarts, recovery_unknown, .. } = &run.facts;
+        let mut line = axis_values(&swept.grid, run.cell);
+        line.extend([run.seed.to_string(), verdict.to_string(), digest.clone()]);
+        line.extend([faults, restarts].map(u64::to_string));
+        line.push(or_empty(recovery_unknown.map(|why| why.name())));
+        line.extend(Measure::ALL.iter().map(|measure| or_empty(measure.sample(&run.facts))));
+        lines.push(line);
+    }
+    to_csv(lines)
+}
+
+pub fn points_csv(swept: &SweepResults) -> Vec<u8> {
+    let mut lines = vec![header(&swept.grid, POINT_COLUMNS)];
+    for (cell, point) in swept.points.iter().enumerate() {
+        for &measure in Measure::ALL {
+            let Summary { samples, mean, error, min, p5, p50, p95, max } = point.summary(measure);
             if samples == 0 {
                 continue;
             }
-            let labels = [measure.name(), measure.unit().name()].map(str::to_string);
-            let counts = [point.runs.len() as u64, samples].map(|n| n.to_string());
-            let numbers = [mean, error, min, p5, p50, p95, max].map(|n| n.to_string());
-            let cells = axis_values(&swept.grid, cell)
-                .into_iter()
-                .chain(labels)
-                .chain(counts)
-                .chain(numbers);
-            out += &csv_line(cells);
+            let mut line = axis_values(&swept.grid, cell);
+            line.extend([measure.name(), measure.unit().name()].map(str::to_string));
+            line.extend([point.runs.len().to_string(), samples.to_string()]);
+            line.extend([mean, error, min, p5, p50, p95, max].iter().map(f64::to_string));
+            let difference = point.difference(&swept.points[0], measure);
+            let (low, high) = difference.interval.unzip();
+            line.extend(
+                [(difference.pairs > 0).then_some(difference.median), low, high].map(or_empty),
+            );
+            lines.push(line);
         }
     }
-    out
+    to_csv(lines)
 }
 
-fn axis_headers(grid: &Grid) -> Vec<String> {
+fn header(grid: &Grid, columns: &str) -> Vec<String> {
     let mut names = Vec::new();
     for axis in &grid.axes {
         names.push(axis.name.clone());
         if axis.is_numeric() {
-            names.push(match axis.unit {
-                Unit::Number => format!("{}_number", axis.name),
-                unit => format!("{}_{unit}", axis.name),
-            });
+            names.push(format!("{}_{}", axis.name, axis.unit));
         }
     }
+    names.extend(columns.split(',').map(String::from));
     names
 }
 
-/// Returns a cell's values for the columns of [`axis_headers`].
+/// Returns a cell's values for the columns of the axes.
 fn axis_values(grid: &Grid, cell: usize) -> Vec<String> {
     let mut values = Vec::new();
     for (axis, point) in grid.axes.iter().zip(grid.cell(cell)) {
         values.push(point.label.clone());
         if axis.is_numeric() {
-            values.push(point.number.map_or(String::new(), |number| number.to_string()));
+            values.push(or_empty(point.number));
         }
     }
     values
 }
 
-/// Formats the median of a `summary` of these runs for a table in the terminal.
-pub(crate) fn median_cell(measure: Measure, summary: &Summary, runs: &CellResults) -> String {
-    match summary.samples {
-        0 if runs.unknown_recoveries().and(measure.phases()).is_some() => "unknown".to_string(),
-        0 => "-".to_string(),
-        _ => crate::plot::quantity(summary.p50, measure.unit()),
-    }
-}
-
-/// Joins cells into a CSV line, quoting them where necessary.
-pub(crate) fn csv_line(cells: impl Iterator<Item = String>) -> String {
+fn to_csv(lines: Vec<Vec<String>>) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(cells).expect("a vector takes any record");
-    String::from_utf8_lossy(&writer.into_inner().expect("a vector takes any record")).into_owned()
+    for line in lines {
+        writer.write_record(line).expect("all lines have the same columns");
+    }
+    writer.into_inner().expect("a vector takes any record")
 }

@@ -1,7 +1,6 @@
 //! Figure of useful work against the checkpoint interval, compared with the formulas of Young and
 //! Daly and with the exact formula.
 
-use serde::Serialize;
 use stormglass_studies::sweep::CellResults;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
@@ -32,38 +31,11 @@ pub struct MeasuredWork {
     overhead: Vec<[f64; 3]>,
 }
 
-#[derive(Clone, Debug, Serialize)]
-pub struct UsefulWorkJson {
-    cost_s: f64,
-    mtbf_s: f64,
-    restart_s: f64,
-    young_s: f64,
-    daly_s: f64,
-    exact_s: f64,
-    fitted_s: Option<f64>,
-    adaptive: Option<f64>,
-    adaptive_interval_s: Option<f64>,
-    points: Vec<IntervalJson>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct IntervalJson {
-    interval_s: f64,
-    failures: u64,
-    measured: f64,
-    error: f64,
-    formula: f64,
-    model: f64,
-    errors_apart: f64,
-    under_way: f64,
-    outage: f64,
-}
-
 /// Computes useful work from a sweep over intervals, or returns `None` if the formulas do not apply
 /// to the scenario.
 pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
     let assumptions = FormulaParameters::of(input.scenario)?;
-    let mut points = input.swept.along_axis(0, &[]);
+    let mut points = input.swept.along_first_axis();
     points.retain(|(_, point)| !point.runs.is_empty());
     let compared = compare(assumptions, &points);
     let axis = &input.swept.grid.axes[0];
@@ -96,31 +68,16 @@ fn overhead(assumptions: FormulaParameters, point: &CellResults) -> [f64; 3] {
 }
 
 impl MeasuredWork {
-    pub fn to_json(&self) -> UsefulWorkJson {
-        let FormulaParameters { cost, mtbf, restart } = self.assumptions;
-        let point = |row: &UsefulWorkComparison| IntervalJson {
-            interval_s: row.interval,
-            failures: row.failures,
-            measured: row.measured,
-            error: row.error,
-            formula: row.formula,
-            model: row.model,
-            errors_apart: row.z_score(),
-            under_way: row.gap.during_checkpoint,
-            outage: row.gap.extra_downtime,
-        };
-        UsefulWorkJson {
-            cost_s: cost,
-            mtbf_s: mtbf,
-            restart_s: restart,
-            young_s: self.assumptions.young(),
-            daly_s: self.assumptions.daly(),
-            exact_s: self.assumptions.optimal_period(),
-            fitted_s: self.fitted.map(|(_, best)| best),
-            adaptive: self.adaptive.map(|(work, ..)| work),
-            adaptive_interval_s: self.adaptive.map(|(.., interval)| interval),
-            points: self.compared.iter().map(point).collect(),
-        }
+    /// Times are in seconds.
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({
+            "assumptions": self.assumptions,
+            "young": self.assumptions.young(),
+            "daly": self.assumptions.daly(),
+            "exact": self.assumptions.optimal_period(),
+            "fitted": self.fitted.map(|(_, best)| best),
+            "points": self.compared,
+        })
     }
 
     /// Renders the table of intervals, followed by the verdict.

@@ -2,8 +2,8 @@
 //!
 //! * A [`campaign`] tries seeds. A [`failure`] is saved, shrunk and explained.
 //! * [`lineage`]: where did a record go, and where did a row come from?
-//! * [`sweep`]: how do the metrics change over a grid of settings?
-//! * [`compare`]: how do variants differ under the same faults?
+//! * [`sweep`]: how do the metrics change over a grid of settings, or among variants with the same
+//!   faults?
 //! * [`failover`]: how long does a job need to recover from the loss of a worker?
 //! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
 //! * [`calibrate`]: do simulated failures match measured ones?
@@ -15,7 +15,6 @@
 pub mod advise;
 pub mod calibrate;
 pub mod campaign;
-pub mod compare;
 pub mod failover;
 pub mod failure;
 pub mod lineage;

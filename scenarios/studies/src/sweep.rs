@@ -13,8 +13,8 @@
 //! let axis = GridAxis::parse("checkpoint.interval=5s,20s").unwrap();
 //! let sweep = Sweep::new(&base, Grid { axes: vec![axis] }, 0..2).unwrap();
 //! let mut rows = Vec::new();
-//! sweep.run(&Registry::default(), &catalog::file, 1, &|_| true, |row| {
-//!     rows.push(row);
+//! sweep.run(&Registry::default(), &|_, file| catalog::file(file), 1, &|_| true, |run| {
+//!     rows.push(run.row);
 //!     Next::Continue
 //! }).unwrap();
 //! let swept = SweepResults::new(&sweep.grid, rows);
@@ -22,21 +22,26 @@
 //! assert_eq!(swept.points[1].samples(Measure::UsefulWork).len(), 2);
 //! ```
 //!
-//! In reading order: [`grid`] defines the varied settings; [`facts`] has the metrics stored per run
-//! and the measures that can be plotted; [`statistics`] summarizes samples and fits curves;
+//! In reading order: [`grid`] defines the varied settings, and [`variant`] the scenario of a cell;
+//! [`facts`] has the metrics stored per run and the measures that can be plotted; [`statistics`]
+//! summarizes samples and fits curves;
 //! [`useful_work`] compares measured useful work with the formulas.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use stormglass_api::planted::PlantedBug;
+use stormglass_api::topology::Topology;
+use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
-use stormglass_inputs::file::Loader;
+use stormglass_inputs::file::InputFile;
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-use crate::campaign::{self, Next, SharedLoader};
+use crate::campaign::{self, Next};
 
 pub mod facts;
 pub mod grid;
@@ -44,18 +49,28 @@ pub mod statistics;
 #[cfg(test)]
 mod tests;
 pub mod useful_work;
+pub mod variant;
 
 use facts::{Measure, SweepFacts, SweepVerdict};
-use grid::Grid;
-use statistics::Summary;
+use grid::{Grid, GridAxis, GridPoint, Unit};
+use statistics::{PairedDifference, Summary};
+use variant::Variant;
 
-/// A scenario run at every cell of a grid with a range of seeds. Runs are numbered from 0, by cell
-/// and then by seed.
+/// Thread-safe file loader. The first argument is the index of the cell.
+pub type CellLoader<'a> = dyn Fn(usize, &str) -> Result<InputFile, String> + Sync + 'a;
+
+/// A scenario run at every cell of a grid with a range of seeds.
+///
+/// Threads and shards take batches, which are numbered from 0. With a reference, a batch is all
+/// cells of a seed. Otherwise it is one run, by cell and then by seed.
 #[derive(Clone, Debug)]
 pub struct Sweep {
     pub grid: Grid,
-    /// Scenario of each cell.
-    pub cells: Vec<Arc<Scenario>>,
+    pub cells: Vec<Variant>,
+    /// Scenario that runs first, and resolves the times and processes of the faults for all cells.
+    /// Without it, a fault that waits for an event or aims at a task changes with the settings.
+    reference: Option<Arc<Scenario>>,
+    pub bugs: Vec<PlantedBug>,
     /// Seeds to run. All cells use the same seeds, so that they see the same random draws.
     pub seeds: Range<u64>,
     /// Whether the recovery time is measured, which doubles the work; true by default.
@@ -75,6 +90,15 @@ pub struct SweepRow {
     pub facts: SweepFacts,
 }
 
+/// A run with the details that its row does not store.
+pub struct SweepRun {
+    pub row: SweepRow,
+    /// Scenario with the settings that the seed drew.
+    pub scenario: Arc<Scenario>,
+    pub topology: Arc<Topology>,
+    pub outcome: RunOutcome,
+}
+
 impl Sweep {
     /// Creates a sweep by applying the settings of each cell to `base`.
     ///
@@ -90,13 +114,34 @@ impl Sweep {
             let message = "the sweep has more than 2^64 runs";
             return Err(Diagnostic::new("--seeds", message).help("write fewer seeds, e.g. 20"));
         }
-        let cell = |number: usize| base.set_all(&grid.settings(number)).map(Arc::new);
-        let cells = (0..grid.cells()).map(cell).collect::<Result<Vec<_>, _>>()?;
-        Ok(Sweep { grid, cells, seeds, recovery_time: true })
+        let mut cells = Vec::new();
+        for cell in 0..grid.cells() {
+            let scenario = base.set_all(&grid.settings(cell))?;
+            cells.push(Variant::new(&grid.labels(cell).join(", "), scenario, base));
+        }
+        Ok(Sweep { grid, cells, reference: None, bugs: Vec::new(), seeds, recovery_time: true })
+    }
+
+    /// Creates a sweep of one axis under the faults of `reference`, which may be one of the cells.
+    pub fn with_shared_faults(
+        reference: Scenario,
+        axis: &str,
+        cells: Vec<Variant>,
+        seeds: Range<u64>,
+    ) -> Sweep {
+        let point = |cell: &Variant| GridPoint {
+            label: cell.label.clone(),
+            number: None,
+            settings: Vec::new(),
+        };
+        let points = cells.iter().map(point).collect();
+        let grid = Grid { axes: vec![GridAxis { name: axis.into(), unit: Unit::Number, points }] };
+        let reference = Some(Arc::new(reference));
+        Sweep { grid, cells, reference, bugs: Vec::new(), seeds, recovery_time: true }
     }
 
     pub fn runs(&self) -> u64 {
-        self.cells.len() as u64 * self.runs_per_cell()
+        self.runs_per_cell().saturating_mul(self.cells.len() as u64)
     }
 
     fn runs_per_cell(&self) -> u64 {
@@ -107,42 +152,79 @@ impl Sweep {
         cell as u64 * self.runs_per_cell() + (seed - self.seeds.start)
     }
 
-    /// Executes the runs whose numbers `is_selected` accepts. Passes the rows to `on_row` in the
-    /// order of their numbers.
+    /// Executes the batches whose numbers `is_selected` accepts, and passes their runs to `on_run`
+    /// in order. A batch is never cut short.
     ///
     /// # Errors
     /// The first error in setting up a run.
     pub fn run(
         &self,
         registry: &Registry,
-        loader: &SharedLoader<'_>,
+        load: &CellLoader<'_>,
         jobs: usize,
         is_selected: &(dyn Fn(u64) -> bool + Sync),
-        on_row: impl FnMut(SweepRow) -> Next,
+        mut on_run: impl FnMut(SweepRun) -> Next,
     ) -> Result<(), Diagnostic> {
-        let run_one = |number: u64| self.run_one(registry, loader, number);
-        campaign::run(&run_one, jobs, 0..self.runs(), is_selected, on_row)
+        let batches = if self.reference.is_some() { self.runs_per_cell() } else { self.runs() };
+        let run_batch = |number: u64| self.run_batch(registry, load, number);
+        campaign::run(&run_batch, jobs, 0..batches, is_selected, |runs| {
+            let mut next = Next::Continue;
+            for run in runs {
+                next = on_run(run);
+            }
+            next
+        })
     }
 
     /// # Errors
-    /// If the run cannot be set up.
-    pub fn run_one(
+    /// If a run cannot be set up.
+    pub fn run_batch(
         &self,
         registry: &Registry,
-        load: &Loader<'_>,
+        load: &CellLoader<'_>,
         number: u64,
-    ) -> Result<SweepRow, Diagnostic> {
-        let cell = (number / self.runs_per_cell()) as usize;
+    ) -> Result<Vec<SweepRun>, Diagnostic> {
         let seed = self.seeds.start + number % self.runs_per_cell();
-        let scenario = &self.cells[cell];
-        let mut setup = Setup::new(scenario, registry, load, seed)?;
-        // The CPU time and traffic of a cell include those of its idle cluster.
-        if !setup.scenario.pace.is_long() {
-            Arc::make_mut(&mut setup.scenario).phases.skip_quiet = false;
+        let set_up =
+            |scenario, cell| Setup::new(scenario, registry, &|file| load(cell, file), seed);
+        let Some(reference) = &self.reference else {
+            let cell = (number / self.runs_per_cell()) as usize;
+            let mut setup = set_up(&self.cells[cell].scenario, cell)?;
+            // The CPU time and traffic of a cell include those of its idle cluster.
+            if !setup.scenario.pace.is_long() {
+                Arc::make_mut(&mut setup.scenario).phases.skip_quiet = false;
+            }
+            return Ok(vec![self.run_cell(setup, cell, self.recovery_time)]);
+        };
+        // The reference run also serves the cell that has the same scenario.
+        let own_cell = self.cells.iter().position(|cell| cell.scenario == *reference);
+        let first = self.run_cell(set_up(reference, 0)?, own_cell.unwrap_or(0), own_cell.is_some());
+        let mut runs = Vec::new();
+        for (cell, Variant { scenario, shares_faults, .. }) in self.cells.iter().enumerate() {
+            let setup = if own_cell == Some(cell) {
+                continue;
+            } else if *shares_faults {
+                let plan = Plan { scenario: scenario.name.clone(), ..first.outcome.plan.pinned() };
+                Setup::with_plan(scenario, registry, &|file| load(cell, file), plan)?
+            } else {
+                set_up(scenario, cell)?
+            };
+            runs.push(self.run_cell(setup, cell, self.recovery_time));
         }
-        let outcome = setup.recording(|record| record.recovery_time = self.recovery_time).run();
-        let facts = SweepFacts::of(&outcome, scenario);
-        Ok(SweepRow { cell, at: self.grid.labels(cell), seed, facts })
+        if let Some(cell) = own_cell {
+            runs.insert(cell, first);
+        }
+        Ok(runs)
+    }
+
+    fn run_cell(&self, mut setup: Setup, cell: usize, recovery_time: bool) -> SweepRun {
+        setup.record.recovery_time = recovery_time;
+        setup.bugs.extend(&self.bugs);
+        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+        let outcome = setup.run();
+        let facts = SweepFacts::of(&outcome, &scenario);
+        let row = SweepRow { cell, at: self.grid.labels(cell), seed: outcome.seed, facts };
+        SweepRun { row, scenario, topology, outcome }
     }
 }
 
@@ -159,6 +241,8 @@ pub struct SweepResults {
 pub struct CellResults {
     /// Sorted by seed.
     pub runs: Vec<SweepRow>,
+    /// Whether runs that were not judged give no samples.
+    pub skips_unjudged: bool,
 }
 
 impl SweepResults {
@@ -176,27 +260,39 @@ impl SweepResults {
         self.points.iter().map(|point| point.runs.len() as u64).sum()
     }
 
-    /// Returns the cells along `axis`, each with its numeric value on that axis. `others` gives the
-    /// point index for each of the other axes. Non-numeric points are skipped.
-    pub fn along_axis(&self, axis: usize, others: &[usize]) -> Vec<(f64, &CellResults)> {
-        let axes = &self.grid.axes;
-        let numbers = axes[axis].points.iter().enumerate();
-        let numbers = numbers.filter_map(|(at, point)| point.number.map(|number| (at, number)));
-        let cell = |at: usize| {
-            let mut others = others.iter();
-            axes.iter().enumerate().fold(0, |cell, (index, grid_axis)| {
-                let point = if index == axis { at } else { *others.next().unwrap_or(&0) };
-                cell * grid_axis.points.len() + point
-            })
-        };
-        numbers.map(|(at, number)| (number, &self.points[cell(at)])).collect()
+    /// Returns the cells at the numeric points of the first axis, and the first of all others.
+    pub fn along_first_axis(&self) -> Vec<(f64, &CellResults)> {
+        let points = &self.grid.axes[0].points;
+        let cells = self.points.iter().step_by(self.points.len() / points.len());
+        points.iter().zip(cells).filter_map(|(point, cell)| Some((point.number?, cell))).collect()
     }
 }
 
 impl CellResults {
     /// Returns the samples of `measure` from all runs, in seed order.
     pub fn samples(&self, measure: Measure) -> Vec<f64> {
-        self.runs.iter().flat_map(|run| measure.samples(&run.facts)).collect()
+        self.by_seed(measure).flatten().collect()
+    }
+
+    fn by_seed(&self, measure: Measure) -> impl Iterator<Item = Option<f64>> {
+        self.runs.iter().map(move |run| match run.facts.verdict {
+            SweepVerdict::CouldNotJudge if self.skips_unjudged => None,
+            _ => measure.sample(&run.facts),
+        })
+    }
+
+    /// Subtracts the samples of a cell with the same seeds, seed by seed.
+    pub fn difference(&self, base: &CellResults, measure: Measure) -> PairedDifference {
+        let pairs = self.by_seed(measure).zip(base.by_seed(measure));
+        PairedDifference::of(&Vec::from_iter(pairs.filter_map(|(own, base)| Some(own? - base?))))
+    }
+
+    pub fn count(&self, verdict: SweepVerdict) -> u64 {
+        self.runs.iter().filter(|run| run.facts.verdict == verdict).count() as u64
+    }
+
+    pub fn guarantee(&self) -> &str {
+        self.runs.first().map_or("", |run| &run.facts.guarantee)
     }
 
     pub fn summary(&self, measure: Measure) -> Summary {
@@ -211,7 +307,7 @@ impl CellResults {
     }
 
     /// Returns the number of runs whose verdict is not `holds`.
-    pub fn failed(&self) -> usize {
-        self.runs.iter().filter(|run| run.facts.verdict != SweepVerdict::Holds).count()
+    pub fn failed(&self) -> u64 {
+        self.runs.len() as u64 - self.count(SweepVerdict::Holds)
     }
 }

@@ -1,104 +1,149 @@
-//! `compare`: runs variants under the same faults and reports their differences.
-//!
-//! `variants` builds the variants from the arguments, and this file runs them. `results` aggregates
-//! the runs of each variant, `page` renders the table for the terminal, and `figure` plots it.
+//! `compare`: a sweep over `variants` that share their faults.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 use std::time::Instant;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::signals::Signals;
-use stormglass_studies::campaign::{self, Next};
+use stormglass_scenarios::outcome::Verdict;
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::sweep::facts::SweepVerdict;
+use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_topologies::Registry;
 
+use super::sweep::record_progress;
+use super::sweep::show::SweepReport;
 use crate::command::panics;
 use crate::command::progress::Progress;
-use crate::command::result::{CommandResult, Error};
-use crate::figure::table;
-use crate::page::Terminal;
-use crate::plot::{png, svg};
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::figure::{Drawing, bars};
+use crate::text::words::Names;
 use crate::{files, shell};
 
 mod args;
-mod figure;
-mod page;
-mod results;
 #[cfg(test)]
 mod tests;
 mod variants;
 
 pub use args::CompareArgs;
-use results::Results;
 use variants::Variants;
-
-const DEFAULT_SEEDS: u64 = 50;
 
 /// # Errors
 /// If the arguments or an input file are invalid, or the output folder cannot be written.
 pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let mut variants = variants::read(args, registry)?;
-    variants.comparison.bugs = crate::command::bugs(&args.bugs)?;
-    if let Some(folder) = &args.out {
+    let Variants { mut sweep, files, skipped } = variants::read(args, registry)?;
+    sweep.bugs = crate::command::bugs(&args.bugs)?;
+    let folder = args.out.as_deref();
+    if let Some(folder) = folder {
         crate::command::create_output_folder(folder)?;
     }
-    let signals = Signals::listen();
-    let results = run(args, registry, &variants, &signals)?;
-    let _ = panics::take_last();
-    let text = match args.json {
-        true => results.json(),
-        false => page::page(&results, Terminal::of_stdout()),
+    let mut report = SweepReport {
+        swept: SweepResults::new(&sweep.grid, []),
+        scenario: &sweep.cells[0].scenario,
+        drawing: &Drawing::Bars,
+        figure: None,
+        command: &shell::command(&repeat_arguments(args, &sweep.seeds)),
+        notes: skipped.into_iter().map(|why| ("left out", why)).collect(),
+        replays: Vec::new(),
     };
-    let mut output = CommandResult::new(text, results.exit_status(args.max_unjudged));
-    if let Some(folder) = &args.out {
-        output.record_write_error(write_outputs(folder, &results));
-        if !args.json {
-            let folder = folder.display();
-            output.text += &format!(
-                "\nindex.html, figure.svg, figure.png, comparison.csv and runs.csv are in \
-                 {folder}\n"
-            );
-        }
-    }
-    output.exit = signals.exit_status().unwrap_or(output.exit);
-    Ok(output)
-}
+    note_variants(&sweep, &mut report);
 
-/// Runs all seeds, unless the time limit or a signal stops the comparison.
-fn run(
-    args: &CompareArgs,
-    registry: &Registry,
-    variants: &Variants,
-    signals: &Signals,
-) -> Result<Results, Diagnostic> {
-    let seeds = args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS);
-    let deadline = args.time_limit.map(|limit| Instant::now() + limit);
-    let mut results =
-        Results::new(variants, seeds.clone(), shell::command(&repeat_arguments(args, &seeds)));
-    let comparison = &variants.comparison;
-    let runs = (seeds.end - seeds.start).saturating_mul(comparison.variants.len() as u64);
-    let mut progress = Progress::new(&results.name, runs);
-    let run_seed =
-        |seed| comparison.run(registry, &|variant, file| variants.files[variant].load(file), seed);
-    campaign::run(&run_seed, crate::command::job_count(args.jobs), seeds, &|_| true, |runs| {
-        for (number, run) in runs.iter().enumerate() {
-            let broken = results.add(number, run, args.out.as_deref());
-            let broken = broken.map(|guarantee| match run.outcome.verdict.is_hazard() {
-                true => format!("the result, by a hazard, with {}", results.label(number)),
-                false => format!("{guarantee} with {}", results.label(number)),
-            });
-            progress.record_run(run.outcome.seed, run.outcome.is_vacuous(), broken);
-        }
-        if deadline.is_some_and(|until| Instant::now() >= until) {
-            results.stop_reason = Some("stopped by the time limit");
-        }
-        if signals.exit_status().is_some() {
-            results.stop_reason = Some("interrupted");
-        }
-        if results.stop_reason.is_some() { Next::Stop } else { Next::Continue }
+    let (signals, start) = (Signals::listen(), Instant::now());
+    let mut progress = Progress::new(&report.scenario.name, sweep.runs());
+    let mut warned = BTreeSet::new();
+    let load = |cell: usize, file: &str| files[cell].load(file);
+    sweep.run(registry, &load, crate::command::job_count(args.jobs), &|_| true, |run| {
+        record_progress(&mut progress, &run);
+        add_run(run, &mut report, &mut warned, folder);
+        let is_late = args.time_limit.is_some_and(|limit| start.elapsed() >= limit);
+        if is_late || signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
     progress.finish();
-    Ok(results)
+    let _ = panics::take_last();
+    if report.swept.runs() < sweep.runs() {
+        let cause = if signals.exit_status().is_some() { "a signal" } else { "the time limit" };
+        report.notes.push(("stopped", format!("by {cause}")));
+    }
+
+    let mut is_unjudged = false;
+    for point in &mut report.swept.points {
+        point.skips_unjudged = true;
+        let allowed_ppm = point.runs.len() as u64 * u64::from(args.max_unjudged.0);
+        is_unjudged |= point.runs.is_empty()
+            || point.count(SweepVerdict::CouldNotJudge) * 1_000_000 > allowed_ppm;
+    }
+    if let Some(text) = bars::significant_differences(&report.swept) {
+        report.notes.insert(0, ("beyond chance", text));
+    }
+    let mut result = report.show(folder, args.json);
+    if is_unjudged && result.exit == ExitStatus::Holds {
+        result.exit = ExitStatus::CouldNotJudge;
+    }
+    result.exit = signals.exit_status().unwrap_or(result.exit);
+    Ok(result)
+}
+
+/// Notes the variants that the table shows by number, and those with faults of their own.
+fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
+    for (cell, variant) in sweep.cells.iter().enumerate() {
+        let (label, name) = (&variant.label, bars::short_name(&report.swept, cell));
+        if !label.ends_with(&name) {
+            report.notes.push(("name", format!("{name} is {label}")));
+        }
+        if !variant.shares_faults {
+            let text = format!(
+                "{label} has other input, faults or operations than {}, so its faults are its own",
+                sweep.cells[0].label
+            );
+            report.notes.push(("faults", text));
+        }
+    }
+}
+
+/// Adds a run to the report. The first of a variant with a warning or a verdict gets a note.
+fn add_run(
+    run: SweepRun,
+    report: &mut SweepReport<'_>,
+    warned: &mut BTreeSet<(usize, String)>,
+    folder: Option<&Path>,
+) {
+    let (row, names) = (&run.row, Names::new(&run.scenario, &run.topology));
+    let mut note = |label, text: String| {
+        report.notes.push((label, format!("{}, first with seed {}: {text}", row.at[0], row.seed)));
+    };
+    let point = &mut report.swept.points[row.cell];
+    let is_first = point.count(row.facts.verdict) == 0;
+    match &run.outcome.verdict {
+        Verdict::Broken { violations } if is_first => {
+            note("broken", names.finding(&violations[0].finding));
+            report.replays.push(save_case(&run, folder).unwrap_or_else(|why| why.to_string()));
+        }
+        Verdict::CouldNotJudge(unjudged) if is_first => {
+            note("not judged", names.unjudged_reason(&unjudged.why))
+        }
+        _ => {}
+    }
+    for (name, sentence) in names.warnings(&run.outcome) {
+        if warned.insert((row.cell, name)) {
+            note("warning", sentence);
+        }
+    }
+    point.runs.push(run.row);
+}
+
+/// Saves a broken run as a case, and returns the command that replays it.
+fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic> {
+    let path = files::case_path(&run.outcome);
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let label =
+        run.row.at[0].replace(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c), "-");
+    let name = name.replace(".case.json", &format!("-{label}.case.json"));
+    let path = folder.map_or_else(|| path.with_file_name(&name), |folder| folder.join(&name));
+    files::write_case(&Case::new(&run.scenario, &run.outcome)?, &path)?;
+    Ok(shell::replay(&path))
 }
 
 fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
@@ -111,17 +156,4 @@ fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
     words.extend(shell::options("bug", &args.bugs));
     words.extend(shell::options("seeds", [format!("{seeds:?}")]));
     words
-}
-
-fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
-    let plot = figure::plot(results);
-    let outputs = [
-        ("figure.svg", svg(&plot).into_bytes()),
-        ("figure.png", png(&plot)),
-        ("index.html", page::html(results, &plot).into_bytes()),
-        ("comparison.csv", results.csv().into_bytes()),
-        ("comparison.json", results.json().into_bytes()),
-        ("runs.csv", table::runs_csv(&results.runs).into_bytes()),
-    ];
-    outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes))
 }

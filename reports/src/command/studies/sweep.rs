@@ -13,10 +13,12 @@ use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
 use stormglass_harness::signals::Signals;
+use stormglass_runner::case_header::PROGRAM;
+use stormglass_sim::units::Text;
 use stormglass_studies::campaign::{Next, Shard};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
-use stormglass_studies::sweep::{Sweep, SweepRow};
+use stormglass_studies::sweep::{Sweep, SweepResults, SweepRow, SweepRun};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
@@ -26,16 +28,19 @@ use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::command::{panics, scenario_argument};
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
+use crate::page::Terminal;
 use crate::shell;
 use crate::stderr::note;
+use crate::text::words::count;
 
 mod manifest;
 pub mod merge;
-mod show;
+pub(super) mod show;
 #[cfg(test)]
 mod tests;
 
 use manifest::Manifest;
+use show::SweepReport;
 
 /// Default number of seeds per cell.
 const DEFAULT_SEEDS: u64 = 20;
@@ -92,20 +97,7 @@ pub struct SweepArgs {
 }
 
 fn parse_measure(text: &str) -> Result<Measure, String> {
-    Measure::named(text).map_err(|error| format!("{}; {}", error.message, error.help))
-}
-
-struct SweepRequest {
-    /// Name of the default run folder, also shown in progress lines.
-    name: String,
-    figure: Option<String>,
-    scenario: Scenario,
-    files: Files,
-    grid: Grid,
-    /// Requested axis values, as `KEYS=VALUES`.
-    vary: Vec<String>,
-    seeds: Range<u64>,
-    drawing: Drawing,
+    Measure::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
 /// Runs a sweep, writes its files, and returns a summary.
@@ -116,16 +108,17 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     if args.figures {
         return Ok(CommandResult::new(show::list_figures(), ExitStatus::Holds));
     }
-    let request = parse_request(args, registry)?;
-    request.drawing.check(&request.grid)?;
-    let mut sweep = Sweep::new(&request.scenario, request.grid.clone(), request.seeds.clone())?;
+    let (manifest, scenario, files) = parse_request(args, registry)?;
+    manifest.drawing.check(&manifest.grid)?;
+    let mut sweep = Sweep::new(&scenario, manifest.grid.clone(), manifest.seeds())?;
     // An unknown topology is reported before anything runs.
     for cell in &sweep.cells {
-        cell.topology(registry)?;
+        cell.scenario.topology(registry)?;
     }
-    let manifest = Manifest::new(&request, args.shard)?;
+    let name = args.figure.clone().unwrap_or(format!("sweep-{}", scenario.name));
+    let load = |_, file: &str| files.load(file);
     let path = args.out.clone().or_else(|| args.resume.clone());
-    let path = path.unwrap_or_else(|| Path::new(RUNS_FOLDER).join(&request.name));
+    let path = path.unwrap_or_else(|| Path::new(RUNS_FOLDER).join(&name));
     let mut rows = Vec::new();
     let mut folder = match &args.out {
         Some(out) => RunFolder::create(out, &manifest)?,
@@ -141,93 +134,138 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
         // Repeat the last stored run, to notice a change of the code since then.
         let number = sweep.run_number(last.cell, last.seed);
-        if sweep.run_one(registry, &|name| request.files.load(name), number)? != *last {
+        if sweep.run_batch(registry, &load, number)?[0].row != *last {
             return Err(folder::changed_result::<Manifest>(&StoredRow(last.clone())).into());
         }
     }
-    let signal_status = run_missing(args, registry, &sweep, &request, &mut rows, &mut folder)?;
+    let recorded = BTreeSet::from_iter(rows.iter().map(|row| sweep.run_number(row.cell, row.seed)));
+    let is_pending = |number: u64| args.shard.contains(number) && !recorded.contains(&number);
+    let pending = (0..sweep.runs()).filter(|number| is_pending(*number)).count() as u64;
+    let signals = Signals::listen();
+    if pending > 0 {
+        let (mut progress, mut written) = (Progress::new(&name, pending), Ok(()));
+        sweep.run(registry, &load, crate::command::job_count(args.jobs), &is_pending, |run| {
+            if written.is_ok() {
+                written = folder.append(&StoredRow(run.row.clone()));
+            }
+            record_progress(&mut progress, &run);
+            rows.push(run.row);
+            if written.is_err() || signals.exit_status().is_some() {
+                Next::Stop
+            } else {
+                Next::Continue
+            }
+        })?;
+        progress.finish();
+        written.map_err(CommandError::from)?;
+    }
     let _ = panics::take_last();
-    let mut result = show::write_results(&manifest, &request.scenario, rows, &path, args.json)?;
-    result.exit = signal_status.unwrap_or(result.exit);
+    let mut result = report(&manifest, &scenario, rows, &path, args.json);
+    result.exit = signals.exit_status().unwrap_or(result.exit);
     Ok(result)
 }
 
-fn parse_request(args: &SweepArgs, registry: &Registry) -> Result<SweepRequest, Diagnostic> {
-    for axis in args.vary.iter().flat_map(|text| GridAxis::parse(text)) {
+pub(super) fn record_progress(progress: &mut Progress, SweepRun { row, outcome, .. }: &SweepRun) {
+    let broken = format!("an invariant with {}", row.at.join(", "));
+    progress.record_run(
+        row.seed,
+        outcome.is_vacuous(),
+        row.facts.verdict.is_failure().then_some(broken),
+    );
+}
+
+fn parse_request(
+    args: &SweepArgs,
+    registry: &Registry,
+) -> Result<(Manifest, Scenario, Files), Diagnostic> {
+    let mut axes = Vec::new();
+    for text in &args.vary {
+        let axis = GridAxis::parse(text)?;
         let mut settings = axis.points.iter().flat_map(|point| &point.settings);
         if settings.any(|setting| setting.secrets != Secrets::default()) {
             let message = format!("`{}` has a secret, which labels would show", axis.name);
             return Err(Diagnostic::new("--vary", message).help("give it with --set"));
         }
+        axes.push(axis);
     }
-    let Some(name) = &args.figure else {
-        let name = args.scenario.as_deref().unwrap_or_default();
-        let (scenario, files) = files::load_job(name, &args.settings, registry)?;
-        let axes = args.vary.iter().map(|text| GridAxis::parse(text));
-        let axes = axes.collect::<Result<Vec<_>, _>>()?;
-        let drawing = match &args.measure[..] {
-            [] if axes.len() == 1 => Drawing::Phases,
-            [] => Drawing::Lines { measures: vec![Measure::RecoveryTime], says: None },
-            measures => Drawing::Lines { measures: measures.to_vec(), says: None },
-        };
-        return Ok(SweepRequest {
-            name: format!("sweep-{}", scenario.name),
-            figure: None,
-            scenario,
-            files,
-            vary: axes.iter().map(GridAxis::to_spec).collect(),
-            grid: Grid { axes },
-            seeds: args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS),
-            drawing,
-        });
+    let mut drawing = match &args.measure[..] {
+        [] if axes.len() == 1 => Drawing::Phases,
+        [] => Drawing::Lines { measures: vec![Measure::RecoveryTime], says: None },
+        measures => Drawing::Lines { measures: measures.to_vec(), says: None },
     };
-    let preset = figure::find(name)?;
-    let settings =
-        Vec::from_iter(preset.set.iter().map(Override::from).chain(args.settings.clone()));
-    let (scenario, files) = files::load_job(&preset.scenario, &settings, registry)?;
-    Ok(SweepRequest {
-        name: preset.name.clone(),
-        figure: Some(preset.name.clone()),
-        scenario,
-        files,
-        grid: preset.grid(&args.vary)?,
-        vary: args.vary.clone(),
-        seeds: args.seeds.clone().unwrap_or(0..preset.seeds),
-        drawing: preset.draw,
-    })
+    let (mut grid, mut seeds) = (Grid { axes }, DEFAULT_SEEDS);
+    let (mut job, mut preset_settings) = (args.scenario.clone().unwrap_or_default(), Vec::new());
+    if let Some(name) = &args.figure {
+        let preset = figure::find(name)?;
+        grid = preset.grid(&args.vary)?;
+        preset_settings.extend(preset.set.iter().map(Override::from));
+        (job, seeds, drawing) = (preset.scenario, preset.seeds, preset.draw);
+    }
+    let settings = [&preset_settings[..], &args.settings].concat();
+    let (scenario, files) = files::load_job(&job, &settings, registry)?;
+    let saved = files::saved_scenario(&scenario)?;
+    let seeds = format!("{:?}", args.seeds.clone().unwrap_or(0..seeds));
+
+    let mut words = shell::options("figure", &args.figure);
+    if args.figure.is_none() {
+        words.push(scenario_argument(&scenario, &files).to_string());
+    }
+    words.extend(shell::options("vary", &args.vary));
+    words.extend(shell::options("measure", &args.measure));
+    words.extend(shell::options("set", saved.settings.iter().skip(preset_settings.len())));
+    let words = Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ");
+    let manifest = Manifest {
+        version: folder::VERSION,
+        program: PROGRAM.to_string(),
+        figure: args.figure.clone(),
+        scenario: saved,
+        command: format!("stormglass sweep {words} --seeds {seeds}"),
+        shard: args.shard.to_string(),
+        grid,
+        seeds,
+        drawing,
+    };
+    Ok((manifest, scenario, files))
 }
 
-/// Executes the runs that have no row yet. Returns the exit status of a received signal, if any.
-fn run_missing(
-    args: &SweepArgs,
-    registry: &Registry,
-    sweep: &Sweep,
-    request: &SweepRequest,
-    rows: &mut Vec<SweepRow>,
-    folder: &mut RunFolder,
-) -> Result<Option<ExitStatus>, Error> {
-    let recorded: BTreeSet<u64> =
-        rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
-    let is_pending = |number: u64| args.shard.contains(number) && !recorded.contains(&number);
-    let total = (0..sweep.runs()).filter(|number| is_pending(*number)).count() as u64;
-    if total == 0 {
-        return Ok(None);
+/// Writes the figure's files and returns a summary. Writes nothing if runs are still missing.
+fn report(
+    manifest: &Manifest,
+    scenario: &Scenario,
+    mut rows: Vec<SweepRow>,
+    path: &Path,
+    is_json: bool,
+) -> CommandResult {
+    let Manifest { grid, drawing, command, .. } = manifest;
+    let mut seen = BTreeSet::new();
+    rows.retain(|row| seen.insert((row.cell, row.seed)));
+    let (swept, seeds) = (SweepResults::new(grid, rows), manifest.seeds());
+    let total = grid.cells() as u64 * (seeds.end - seeds.start);
+    if swept.runs() < total {
+        let text = format!(
+            "{} of {} runs are in {}; the figure needs all of them: continue with --resume, or \
+             `merge` the shards\n",
+            count(swept.runs()),
+            count(total),
+            path.display()
+        );
+        return CommandResult::new(text, show::exit_status(&swept));
     }
-    let signals = Signals::listen();
-    let mut progress = Progress::new(&request.name, total);
-    let (jobs, mut write_error) = (crate::command::job_count(args.jobs), None);
-    sweep.run(registry, &|name| request.files.load(name), jobs, &is_pending, |row| {
-        if write_error.is_some() {
-            return Next::Stop;
-        }
-        write_error = folder.append(&StoredRow(row.clone())).err();
-        let broken = format!("an invariant at {}", row.at.join(", "));
-        progress.record_run(row.seed, false, row.facts.verdict.is_failure().then_some(broken));
-        rows.push(row);
-        if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
-    })?;
-    progress.finish();
-    write_error.map_or(Ok(signals.exit_status()), |error| Err(CommandError::from(error).into()))
+    let figure = manifest.figure.as_deref();
+    let report = SweepReport {
+        swept,
+        scenario,
+        drawing,
+        figure,
+        command,
+        notes: Vec::new(),
+        replays: Vec::new(),
+    };
+    let mut result = report.show(Some(path), is_json);
+    if !is_json {
+        result.text += &Terminal::of_stdout().rerun("rerun", command);
+    }
+    result
 }
 
 /// A row in the run folder.
@@ -241,26 +279,5 @@ impl FolderRow for StoredRow {
 
     fn position(&self) -> usize {
         self.0.cell
-    }
-}
-
-impl SweepRequest {
-    /// Returns the command that repeats the sweep.
-    fn command(&self) -> String {
-        let mut words = vec!["stormglass".to_string(), "sweep".to_string()];
-        match &self.figure {
-            Some(figure) => words.extend(shell::options("figure", [figure])),
-            None => words.push(scenario_argument(&self.scenario, &self.files).to_string()),
-        }
-        words.extend(shell::options("vary", &self.vary));
-        if let (None, Drawing::Lines { measures, .. }) = (&self.figure, &self.drawing) {
-            words.extend(shell::options("measure", measures));
-        }
-        let preset = self.figure.as_ref().and_then(|name| figure::find(name).ok());
-        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
-        let own_settings = settings.iter().skip(preset.map_or(0, |preset| preset.set.len()));
-        words.extend(shell::options("set", own_settings));
-        words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
-        Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ")
     }
 }

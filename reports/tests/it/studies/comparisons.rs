@@ -27,13 +27,9 @@ fn a_comparison_of_recovery_mechanisms() {
     assert!(report.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
     insta::assert_snapshot!(output.out);
     let read = |name: &str| folder.read(&format!("there/{name}"));
-    assert!(
-        read("figure.svg").contains("<svg ") && read("comparison.json").contains("exactly-once")
-    );
-    assert_eq!(
-        (read("comparison.csv").lines().count(), read("runs.csv").lines().count()),
-        (19, 13)
-    );
+    assert!(read("figure.svg").contains("<svg ") && read("figure.json").contains("exactly-once"));
+    assert!(read("points.csv").contains("\nstateful-bolts,recovery-time,s,6,6,"));
+    assert_eq!(read("runs.csv").lines().count(), 13);
     // Existing results are not overwritten.
     let again = folder.run(&[&SMALL[..], &["--seeds=6", "--out=there"]].concat());
     assert_eq!(again.code, Some(64));

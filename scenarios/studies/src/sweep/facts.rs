@@ -9,7 +9,7 @@ use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Names, Text, UnitError};
+use stormglass_sim::units::Names;
 
 use super::grid::Unit;
 use super::useful_work;
@@ -37,9 +37,11 @@ impl SweepVerdict {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
     pub verdict: SweepVerdict,
+    pub guarantee: String,
     pub digest: String,
     /// Duration of the run.
     pub ended_ns: u64,
+    pub planned_faults: u64,
     /// Number of faults that took effect.
     pub faults: u64,
     /// Useful work in millionths of the available CPU time.
@@ -47,7 +49,6 @@ pub struct SweepFacts {
     /// Useful work, in millionths, that the formula's model predicts for the actual failure times
     /// of the run. The model takes a checkpoint at the end of each period and loses all work since
     /// the last one. `None` if the interval is not fixed or the formula does not apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model_ppm: Option<u64>,
     pub restarts: u64,
     /// The number of restarts after a failure, and the sum of their downtimes.
@@ -55,10 +56,8 @@ pub struct SweepFacts {
     /// Durations of the phases of the longest recovery: detection, decision, restore, replay,
     /// catch-up, commit wait. Their sum is the recovery time. `None` if there were no faults, or
     /// the recovery time is unknown or was not measured.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<[u64; 6]>,
     /// Reason why the recovery time is unknown, if it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_unknown: Option<UnknownRecovery>,
     /// Number of times a worker was suspected, rightly or wrongly.
     pub suspicions: u64,
@@ -81,10 +80,8 @@ pub struct SweepFacts {
     /// Logical size of the state in the last completed checkpoint, in bytes.
     pub state_bytes: u64,
     /// Total in-flight data stored by all checkpoints.
-    #[serde(default)]
     pub in_flight_bytes: u64,
     /// Final checkpoint interval, if the interval is adaptive.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_ns: Option<u64>,
     /// Number of records read, including replays.
     pub read: u64,
@@ -97,22 +94,16 @@ pub struct SweepFacts {
     /// Number of duplicate outputs.
     pub duplicates: u64,
     /// Number of tuples that arrived too late for their windows.
-    #[serde(default)]
     pub late: u64,
     /// Number of distinct records read. A record counts once even if several spouts read it.
-    #[serde(default)]
     pub records: u64,
     /// Bytes sent from one machine to another.
-    #[serde(default)]
     pub network_bytes: u64,
     /// Bytes read from and written to disks.
-    #[serde(default)]
     pub disk_bytes: u64,
     /// Total busy time of all cores.
-    #[serde(default)]
     pub cpu_ns: u64,
     /// Peak total memory of all processes.
-    #[serde(default)]
     pub memory_bytes: u64,
 }
 
@@ -231,8 +222,10 @@ impl SweepFacts {
                 Verdict::Broken { .. } => SweepVerdict::Broken,
                 Verdict::CouldNotJudge(_) => SweepVerdict::CouldNotJudge,
             },
+            guarantee: scenario.guarantee.to_string(),
             digest: outcome.digest.to_string(),
             ended_ns: outcome.ended.nanos(),
+            planned_faults: outcome.faults.len() as u64,
             faults: outcome.effective_faults() as u64,
             useful_ppm: outcome.useful_work.ppm,
             model_ppm: useful_work::model_ppm(outcome, scenario),
@@ -268,18 +261,6 @@ impl SweepFacts {
 }
 
 impl Measure {
-    /// Parses the name of a measure. `outage` and `late-outputs` are former names of
-    /// `recovery-time`.
-    ///
-    /// # Errors
-    /// If no measure has that name.
-    pub fn named(name: &str) -> Result<Measure, UnitError> {
-        match name {
-            "outage" | "late-outputs" => Ok(Measure::RecoveryTime),
-            _ => Measure::parse(name),
-        }
-    }
-
     /// Returns the indices of the recovery phases that this measure sums, if it is the recovery
     /// time or a part of it.
     pub const fn phases(self) -> Option<Range<usize>> {
@@ -320,17 +301,17 @@ impl Measure {
         }
     }
 
-    /// Returns the run's sample of this measure; empty if there was nothing to measure.
-    pub fn samples(self, facts: &SweepFacts) -> Vec<f64> {
+    /// Returns the run's sample of this measure; `None` if there was nothing to measure.
+    pub fn sample(self, facts: &SweepFacts) -> Option<f64> {
         let seconds = |ns: u64| ns as f64 / 1e9;
         let hours = seconds(facts.ended_ns) / 3_600.0;
-        let if_any = |count: u64, value: f64| if count > 0 { vec![value] } else { Vec::new() };
+        let if_any = |count: u64, value: f64| (count > 0).then_some(value);
         let share = |part: u64, whole: u64| if_any(whole, part as f64 / whole as f64);
         let [deaths, noticed_p50, ..] = facts.noticed;
         let [outputs, latency_p50, latency_p95, latency_p99, _] = facts.latency;
         match self {
-            Measure::UsefulWork => vec![facts.useful_ppm as f64 / 1e6],
-            Measure::Overhead => vec![1.0 - facts.useful_ppm as f64 / 1e6],
+            Measure::UsefulWork => Some(facts.useful_ppm as f64 / 1e6),
+            Measure::Overhead => Some(1.0 - facts.useful_ppm as f64 / 1e6),
             Measure::RecoveryTime
             | Measure::Detection
             | Measure::Decision
@@ -339,10 +320,7 @@ impl Measure {
             | Measure::CatchUp
             | Measure::CommitWait
             | Measure::Down
-            | Measure::Arrears => {
-                let both = facts.recovery.zip(self.phases());
-                Vec::from_iter(both.map(|(nanos, phases)| seconds(nanos[phases].iter().sum())))
-            }
+            | Measure::Arrears => Some(seconds(facts.recovery?[self.phases()?].iter().sum())),
             Measure::InFlight => {
                 if_any(facts.triggered, facts.in_flight_bytes as f64 / facts.triggered as f64)
             }
@@ -356,25 +334,23 @@ impl Measure {
             Measure::CheckpointDuration => {
                 let has_median = 2 * facts.expired < facts.triggered;
                 let [count, median, ..] = facts.checkpoint;
-                if has_median { if_any(count, seconds(median)) } else { Vec::new() }
+                if has_median { if_any(count, seconds(median)) } else { None }
             }
             Measure::Expired => share(facts.expired, facts.triggered),
             Measure::Completed => if_any(facts.ended_ns, facts.completed as f64 / hours),
             Measure::StateBytes => if_any(facts.completed, facts.state_bytes as f64),
-            Measure::Interval => facts.interval_ns.map(seconds).into_iter().collect(),
-            Measure::Throughput => vec![facts.rate_milli as f64 / 1e3],
+            Measure::Interval => facts.interval_ns.map(seconds),
+            Measure::Throughput => Some(facts.rate_milli as f64 / 1e3),
             Measure::Replayed => share(facts.replayed, facts.read),
-            Measure::MaxLag => vec![facts.max_lag as f64],
-            Measure::Completeness => {
-                Measure::Late.samples(facts).into_iter().map(|late| 1.0 - late).collect()
-            }
+            Measure::MaxLag => Some(facts.max_lag as f64),
+            Measure::Completeness => Some(1.0 - Measure::Late.sample(facts)?),
             Measure::Late => share(facts.late, facts.records),
-            Measure::Duplicates => vec![facts.duplicates as f64],
-            Measure::ReadAgain => vec![facts.replayed as f64],
-            Measure::Network => vec![facts.network_bytes as f64],
-            Measure::Disk => vec![facts.disk_bytes as f64],
-            Measure::Cpu => vec![seconds(facts.cpu_ns)],
-            Measure::Memory => vec![facts.memory_bytes as f64],
+            Measure::Duplicates => Some(facts.duplicates as f64),
+            Measure::ReadAgain => Some(facts.replayed as f64),
+            Measure::Network => Some(facts.network_bytes as f64),
+            Measure::Disk => Some(facts.disk_bytes as f64),
+            Measure::Cpu => Some(seconds(facts.cpu_ns)),
+            Measure::Memory => Some(facts.memory_bytes as f64),
         }
     }
 }

@@ -151,19 +151,6 @@ impl GridAxis {
         Ok(GridAxis { name: keys[0].to_string(), unit, points })
     }
 
-    /// Formats the axis as `KEYS=VALUES`. A renamed axis uses its name in place of the keys.
-    pub fn to_spec(&self) -> String {
-        let labels: Vec<&str> = self.points.iter().map(|point| point.label.as_str()).collect();
-        let keys = self.points.first().map_or(Vec::new(), |point| {
-            let keys = point.settings.iter().filter_map(|setting| setting.split_once('='));
-            keys.map(|(key, _)| key).collect()
-        });
-        match keys.first() == Some(&self.name.as_str()) {
-            true => format!("{}={}", keys.join("+"), labels.join(",")),
-            false => format!("{}={}", self.name, labels.join(",")),
-        }
-    }
-
     /// Whether at least two points are numeric, so that the axis can be plotted.
     pub fn is_numeric(&self) -> bool {
         self.points.iter().filter(|point| point.number.is_some()).count() > 1

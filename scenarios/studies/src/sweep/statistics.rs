@@ -92,9 +92,9 @@ impl PairedDifference {
         }
     }
 
-    /// Whether the confidence interval excludes zero.
-    pub fn is_significant(&self) -> bool {
-        self.interval.is_some_and(|(low, high)| low > 0.0 || high < 0.0)
+    /// Whether the confidence interval lies above zero.
+    pub fn is_positive(&self) -> bool {
+        self.interval.is_some_and(|(low, _)| low > 0.0)
     }
 }
 

@@ -12,11 +12,13 @@ fn sweep() -> Sweep {
 
 fn rows(sweep: &Sweep, jobs: usize, is_selected: &(dyn Fn(u64) -> bool + Sync)) -> Vec<SweepRow> {
     let mut rows = Vec::new();
-    let each = |row| {
-        rows.push(row);
+    let each = |run: SweepRun| {
+        rows.push(run.row);
         Next::Continue
     };
-    sweep.run(&Registry::default(), &catalog::file, jobs, is_selected, each).unwrap();
+    sweep
+        .run(&Registry::default(), &|_, file| catalog::file(file), jobs, is_selected, each)
+        .unwrap();
     rows
 }
 
@@ -24,7 +26,11 @@ fn rows(sweep: &Sweep, jobs: usize, is_selected: &(dyn Fn(u64) -> bool + Sync)) 
 fn runs_are_numbered_cell_by_cell() {
     let sweep = sweep();
     assert_eq!(sweep.runs(), 12);
-    let row = sweep.run_one(&Registry::default(), &catalog::file, 9).unwrap();
+    let row = sweep
+        .run_batch(&Registry::default(), &|_, file| catalog::file(file), 9)
+        .unwrap()
+        .remove(0)
+        .row;
     assert_eq!((row.cell, row.seed), (4, 4));
     assert_eq!(row.at, ["20s", "2s"]);
     assert_eq!(sweep.run_number(4, 4), 9);
@@ -47,7 +53,11 @@ fn threads_and_parts_change_nothing() {
 
 #[test]
 fn a_row_is_the_same_when_it_is_read_again() {
-    let row = sweep().run_one(&Registry::default(), &catalog::file, 0).unwrap();
+    let row = sweep()
+        .run_batch(&Registry::default(), &|_, file| catalog::file(file), 0)
+        .unwrap()
+        .remove(0)
+        .row;
     let line = serde_json::to_string(&row).unwrap();
     assert_eq!(serde_json::from_str::<SweepRow>(&line).unwrap(), row);
 }
@@ -55,16 +65,9 @@ fn a_row_is_the_same_when_it_is_read_again() {
 #[test]
 fn cells_are_found_along_an_axis() {
     let sweep = sweep();
-    let labelled = SweepResults {
-        grid: sweep.grid.clone(),
-        points: (0..6).map(|cell| CellResults { runs: vec![row(&sweep, cell)] }).collect(),
-    };
-    let cells = |axis: usize, others: &[usize]| -> Vec<(f64, usize)> {
-        let along = labelled.along_axis(axis, others);
-        along.into_iter().map(|(number, point)| (number, point.runs[0].cell)).collect()
-    };
-    assert_eq!(cells(0, &[2]), [(5.0, 2), (20.0, 5)]);
-    assert_eq!(cells(1, &[1]), [(1.0, 3), (2.0, 4), (3.0, 5)]);
+    let swept = SweepResults::new(&sweep.grid, (0..6).map(|cell| row(&sweep, cell)));
+    let cells = swept.along_first_axis().into_iter().map(|(x, point)| (x, point.runs[0].cell));
+    assert_eq!(Vec::from_iter(cells), [(5.0, 0), (20.0, 3)]);
 }
 
 fn row(sweep: &Sweep, cell: usize) -> SweepRow {
@@ -86,6 +89,6 @@ fn a_sweep_stops_when_it_is_told_to() {
         seen += 1;
         Next::Stop
     };
-    sweep.run(&Registry::default(), &catalog::file, 1, &|_| true, each).unwrap();
+    sweep.run(&Registry::default(), &|_, file| catalog::file(file), 1, &|_| true, each).unwrap();
     assert!(seen < 12, "{seen}");
 }

@@ -8,6 +8,7 @@
 //! a checkpoint is in progress is not covered by it, and downtime lasts longer than the restart
 //! delay.
 
+use serde::Serialize;
 use stormglass_engine::coordinator::interval::formulas;
 use stormglass_format::scenario::{Action, Role, Scenario};
 use stormglass_scenarios::outcome::RunOutcome;
@@ -21,7 +22,7 @@ use super::statistics::{Cubic, DataPoint, mean};
 mod tests;
 
 /// Parameters of the formulas for a scenario, in seconds.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct FormulaParameters {
     /// Longest time for which a checkpoint stops any component.
     pub cost: f64,
@@ -96,7 +97,7 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
 }
 
 /// Measured and predicted useful work at one checkpoint interval.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct UsefulWorkComparison {
     /// Time between checkpoint triggers, in seconds.
     pub interval: f64,
@@ -116,7 +117,7 @@ pub struct UsefulWorkComparison {
 
 /// Losses of useful work that the formula ignores. Each is a share of the total time, estimated
 /// from the measurements.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct FormulaGap {
     /// Work done while the last checkpoint before a failure was in progress. This work is lost
     /// although its interval had ended.

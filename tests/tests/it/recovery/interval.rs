@@ -17,7 +17,7 @@ use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
 use stormglass_studies::sweep::statistics::mean;
 use stormglass_studies::sweep::useful_work::{FormulaParameters, compare, fit_optimum};
-use stormglass_studies::sweep::{Sweep, SweepResults};
+use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
@@ -78,13 +78,13 @@ fn useful_work_follows_the_exact_formula() {
     let axes = vec![GridAxis::parse(&format!("{keys}=2.23s..20s:log5")).unwrap()];
     let sweep = Sweep::new(&base, Grid { axes }, 0..4).unwrap();
     let mut rows = Vec::new();
-    let each = |row| {
-        rows.push(row);
+    let each = |run: SweepRun| {
+        rows.push(run.row);
         Next::Continue
     };
-    sweep.run(&Registry::default(), &catalog::file, 2, &|_| true, each).unwrap();
+    sweep.run(&Registry::default(), &|_, file| catalog::file(file), 2, &|_| true, each).unwrap();
     let swept = SweepResults::new(&sweep.grid, rows);
-    let along = swept.along_axis(0, &[]);
+    let along = swept.along_first_axis();
     let compared = compare(ASSUMPTIONS, &along);
     for (result, (_, point)) in compared.iter().zip(&along) {
         assert_eq!(point.failed(), 0, "{result:?}");

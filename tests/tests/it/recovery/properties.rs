@@ -185,7 +185,7 @@ fn printed_recovery_times(
         summary["p50"].as_f64().filter(|_| summary["samples"] == 1)
     };
     let run = run["recovery_time_ns"].as_u64().map(|ns| ns as f64 / 1e9);
-    [run, median(&compare["variants"][0]), median(&sweep["points"][0])]
+    [run, median(&compare["points"][0]), median(&sweep["points"][0])]
 }
 
 /// Returns the properties that job `number` violates, and adds its coverage statistics to `counts`.

@@ -15,8 +15,8 @@ fn read(words: &[&str]) -> Result<Variants, String> {
 /// Returns the name of the varied dimension, followed by the variant labels.
 fn labels(words: &[&str]) -> Vec<String> {
     let read = read(words).unwrap_or_else(|problem| panic!("{problem}"));
-    let labels = read.comparison.variants.iter().map(|variant| variant.label.clone());
-    [read.dimension].into_iter().chain(labels).collect()
+    let labels = read.sweep.cells.iter().map(|variant| variant.label.clone());
+    [read.sweep.grid.axes[0].name.clone()].into_iter().chain(labels).collect()
 }
 
 #[test]
@@ -82,30 +82,24 @@ fn the_same_comparison_gives_the_same_bytes() {
     let small = ["word-count", "--recovery=checkpoints,stateful-bolts", "--seeds=3"];
     let small = [&small[..], &["--set=input.words.count=1000"]].concat();
     let results = |more: &str| {
-        let args = args(&[&small[..], &[more]].concat());
-        let variants = variants::read(&args, &Registry::default()).unwrap();
-        run(&args, &Registry::default(), &variants, &Signals::listen()).unwrap()
+        compare(&args(&[&small[..], &[more, "--json"]].concat()), &Registry::default())
+            .ok()
+            .unwrap()
+            .text
     };
-    let (one, three) = (results("--jobs=1"), results("--jobs=3"));
-    assert_eq!((one.json(), one.csv()), (three.json(), three.csv()));
-    assert_eq!(svg(&figure::plot(&one)), svg(&figure::plot(&three)));
-    assert_eq!(one.csv().lines().count(), 1 + 2 * 9);
+    let one = results("--jobs=1");
+    assert_eq!(one, results("--jobs=3"));
     let words = "word-count --recovery checkpoints,stateful-bolts --set input.words.count=1000";
-    assert!(one.command.ends_with(&format!("compare {words} --seeds 0..3")), "{}", one.command);
+    assert!(one.contains(&format!("compare {words} --seeds 0..3")), "{one}");
 }
 
-/// Long variant names are listed above the table, so that the table fits the page width.
+/// Long variant names are listed below the table, so that the table fits the page width.
 #[test]
 fn variants_with_long_names_have_numbers() {
     let others = ["--against=cluster.workers=3", "--against=checkpoint.interval=1s"];
     let small = ["word-count", "--seeds=1", "--set=input.words.count=500"];
     let args = args(&[&small[..], &others].concat());
-    let variants = variants::read(&args, &Registry::default()).unwrap();
-    let results = run(&args, &Registry::default(), &variants, &Signals::listen()).unwrap();
-    let page = page::page(&results, Terminal::NONE);
-    assert!(
-        page.contains("\nvariant 2      checkpoint.interval=1s + cluster.workers=3\n"),
-        "{page}"
-    );
+    let page = compare(&args, &Registry::default()).ok().unwrap().text;
+    assert!(page.contains("variant 2 is checkpoint.interval=1s + cluster.workers=3\n"), "{page}");
     assert!(page.lines().all(|line| line.chars().count() <= 100), "{page}");
 }

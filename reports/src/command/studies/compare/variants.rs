@@ -6,16 +6,18 @@ use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::Text;
-use stormglass_studies::compare::{ScenarioComparison, Variant};
+use stormglass_studies::sweep::Sweep;
+use stormglass_studies::sweep::variant::Variant;
 use stormglass_topologies::Registry;
 
 use crate::command::studies::compare::args::CompareArgs;
 use crate::files::{self, Files};
 
+const DEFAULT_SEEDS: u64 = 50;
+
 pub(super) struct Variants {
-    /// Dimension in which the variants differ: `recovery`, `scenario`, `settings`, or a key.
-    pub(super) dimension: String,
-    pub(super) comparison: ScenarioComparison,
+    /// Its axis is `recovery`, `scenario`, `settings`, or a key.
+    pub(super) sweep: Sweep,
     /// Location of each variant's input files.
     pub(super) files: Vec<Files>,
     /// Variants that could not be compared, each with the reason.
@@ -24,50 +26,46 @@ pub(super) struct Variants {
 
 /// Builds the variants from the arguments. All scenarios are validated before the first one runs.
 pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, Diagnostic> {
-    let loaded = args.scenarios.iter().map(|name| files::load_job(name, &args.settings, registry));
-    let mut scenarios = loaded.collect::<Result<Vec<_>, _>>()?;
-    for (scenario, _) in &scenarios {
+    let (mut scenarios, mut files, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+    for name in &args.scenarios {
+        let (scenario, its_files) = files::load_job(name, &args.settings, registry)?;
         scenario.topology(registry)?;
+        scenarios.push(scenario);
+        files.push(its_files);
     }
-    let option = match (&args.recovery[..], &args.against[..]) {
-        ([], []) if scenarios.len() > 1 => return Ok(scenario_variants(args, scenarios)),
-        ([], []) => {
+    let (axis, variants) = match (&scenarios[..], &args.recovery[..], &args.against[..]) {
+        ([_], [], []) => {
             let message = format!("nothing to compare `{}` with", args.scenarios[0]);
             let help = "add --recovery all, --against KEY=VALUE, or another scenario";
             return Err(Diagnostic::new("", message).help(help));
         }
-        ([], _) => "--against",
-        _ => "--recovery",
+        (_, [], []) => ("scenario".into(), scenario_variants(args, &scenarios)),
+        ([only], [], _) => setting_variants(args, only, registry)?,
+        ([only], names, _) => {
+            ("recovery".into(), recovery_variants(names, only, registry, &mut skipped)?)
+        }
+        _ => {
+            let option = if args.recovery.is_empty() { "--against" } else { "--recovery" };
+            let message =
+                format!("{option} compares variants of one scenario, not of {}", scenarios.len());
+            return Err(Diagnostic::new("", message).help("name one scenario"));
+        }
     };
-    if scenarios.len() > 1 {
-        let message =
-            format!("{option} compares variants of one scenario, not of {}", scenarios.len());
-        return Err(Diagnostic::new("", message).help("name one scenario"));
-    }
-    let (scenario, files) = scenarios.remove(0);
-    let mut skipped = Vec::new();
-    let (dimension, variants) = match &args.recovery[..] {
-        [] => setting_variants(args, &scenario, registry)?,
-        names => ("recovery".into(), recovery_variants(names, &scenario, registry, &mut skipped)?),
-    };
-    let files = vec![files; variants.len()];
-    let comparison = ScenarioComparison::new(scenario, variants);
-    Ok(Variants { dimension, comparison, files, skipped })
+    files.resize(variants.len(), files[0].clone());
+    let seeds = args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS);
+    let sweep = Sweep::with_shared_faults(scenarios.remove(0), &axis, variants, seeds);
+    Ok(Variants { sweep, files, skipped })
 }
 
 /// Builds one variant per scenario, labelled by scenario name, or by file if two names are equal.
-fn scenario_variants(args: &CompareArgs, loaded: Vec<(Scenario, Files)>) -> Variants {
-    let names: BTreeSet<&String> = loaded.iter().map(|(scenario, _)| &scenario.name).collect();
-    let has_unique_names = names.len() == loaded.len();
-    let first = loaded[0].0.clone();
-    let (mut variants, mut files) = (Vec::new(), Vec::new());
-    for ((scenario, input_files), argument) in loaded.into_iter().zip(&args.scenarios) {
-        let label = if has_unique_names { scenario.name.clone() } else { argument.clone() };
-        variants.push(Variant::new(&label, scenario, &first));
-        files.push(input_files);
+fn scenario_variants(args: &CompareArgs, scenarios: &[Scenario]) -> Vec<Variant> {
+    let names = BTreeSet::from_iter(scenarios.iter().map(|scenario| &scenario.name));
+    let mut variants = Vec::new();
+    for (scenario, argument) in scenarios.iter().zip(&args.scenarios) {
+        let label = if names.len() == scenarios.len() { &scenario.name } else { argument };
+        variants.push(Variant::new(label, scenario.clone(), &scenarios[0]));
     }
-    let comparison = ScenarioComparison::new(first, variants);
-    Variants { dimension: "scenario".to_string(), comparison, files, skipped: Vec::new() }
+    variants
 }
 
 /// Builds two variants: the scenario without and with the `--against` settings.

@@ -5,14 +5,12 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
-use stormglass_harness::campaign::folder::{self, VERSION};
+use stormglass_harness::campaign::folder;
 use stormglass_harness::campaign::manifest::SavedScenario;
-use stormglass_runner::case_header::PROGRAM;
-use stormglass_studies::campaign::Shard;
 use stormglass_studies::sweep::SweepRow;
 use stormglass_studies::sweep::grid::Grid;
 
-use super::{StoredRow, SweepRequest};
+use super::StoredRow;
 use crate::cli::values;
 use crate::figure::Drawing;
 
@@ -36,32 +34,12 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn new(request: &SweepRequest, shard: Shard) -> Result<Manifest, Diagnostic> {
-        Ok(Manifest {
-            version: VERSION,
-            program: PROGRAM.to_string(),
-            figure: request.figure.clone(),
-            scenario: crate::files::saved_scenario(&request.scenario)?,
-            grid: request.grid.clone(),
-            seeds: format!("{}..{}", request.seeds.start, request.seeds.end),
-            drawing: request.drawing.clone(),
-            command: request.command(),
-            shard: shard.to_string(),
-        })
-    }
-
     pub(super) fn needs_recovery_time(&self) -> bool {
-        super::show::measures(&self.drawing).iter().any(|measure| measure.phases().is_some())
+        self.drawing.measures().iter().any(|measure| measure.phases().is_some())
     }
 
     pub(super) fn seeds(&self) -> Range<u64> {
         values::seeds(&self.seeds).unwrap_or(0..0)
-    }
-
-    /// Returns the number of runs in all shards together.
-    pub(super) fn total_runs(&self) -> u64 {
-        let seeds = self.seeds();
-        self.grid.cells() as u64 * (seeds.end - seeds.start)
     }
 
     /// Checks that all rows belong to this grid and seed range.
@@ -84,28 +62,18 @@ impl Manifest {
         }
     }
 
-    /// Describes the first difference from `other`, if any. The caller handles differing shards.
+    /// Describes this sweep if `other` has other rows. Shards and plots may differ.
     pub(super) fn differs_from(&self, other: &Manifest) -> Option<String> {
-        let mismatch = |what: &str, ours: &str, theirs: &str| {
-            (ours != theirs).then(|| format!("{what} {ours}, not {theirs}"))
-        };
-        let axes = |manifest: &Manifest| {
-            Vec::from_iter(manifest.grid.axes.iter().map(|axis| axis.to_spec())).join(" and ")
-        };
-        let figure = |manifest: &Manifest| manifest.figure.clone().unwrap_or("none".to_string());
-        mismatch("its figure is", &figure(self), &figure(other))
-            .or_else(|| mismatch("its scenario is", &self.scenario.name, &other.scenario.name))
-            .or_else(|| mismatch("it varies", &axes(self), &axes(other)))
-            .or_else(|| mismatch("its seeds are", &self.seeds, &other.seeds))
-            .or_else(|| {
-                let settings = |manifest: &Manifest| match &manifest.scenario.settings[..] {
-                    [] => "nothing".to_string(),
-                    settings => settings.join(", "),
-                };
-                mismatch("it sets", &settings(self), &settings(other))
-            })
-            .or_else(|| mismatch("it is of", &self.program, &other.program))
-            .or_else(|| (self != other).then(|| "it is written differently".to_string()))
+        let Manifest { program, scenario, grid, seeds, command, .. } = self;
+        if *program != other.program {
+            Some(format!("it is of {program}, not {}", other.program))
+        } else if (scenario, grid, seeds) == (&other.scenario, &other.grid, &other.seeds) {
+            None
+        } else if *command == other.command {
+            Some("its scenario is written differently".to_string())
+        } else {
+            Some(format!("it is of `{command}`"))
+        }
     }
 }
 
@@ -124,12 +92,6 @@ impl folder::Manifest for Manifest {
         if other.needs_recovery_time() && !self.needs_recovery_time() {
             return Some("its runs have not measured the recovery time".to_string());
         }
-        // Other differences in the plot are harmless, because they do not affect the rows.
-        let normalized = Manifest {
-            drawing: self.drawing.clone(),
-            command: self.command.clone(),
-            ..other.clone()
-        };
-        self.differs_from(&normalized)
+        self.differs_from(other)
     }
 }

@@ -7,7 +7,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_harness::campaign::args::MergeArgs;
 use stormglass_harness::campaign::folder::{self, Manifest as _, RunFolder};
 
-use super::{Manifest, StoredRow, show};
+use super::{Manifest, StoredRow, report};
 use crate::command::result::{CommandResult, Error};
 
 pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
@@ -24,7 +24,7 @@ pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error
         |path: &Path| Manifest::read(path).map(|one| Manifest { shard: "1/1".into(), ..one });
     let manifest = read(&args.folders[0])?;
     for path in &args.folders {
-        if let Some(difference) = read(path)?.differs_from(&manifest) {
+        if let Some(difference) = read(path)?.resume_conflict(&manifest) {
             let message = format!("not of the same sweep as the first: {difference}");
             return Err(Diagnostic::new(&path.display().to_string(), message).into());
         }
@@ -38,5 +38,5 @@ pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error
     manifest.check_rows(&merged_rows, &args.out)?;
     let written = &manifest.scenario;
     let scenario = Scenario::parse_with(&written.text, &written.source, &written.settings)?;
-    show::write_results(&manifest, &scenario, merged_rows, &args.out, args.report.json)
+    Ok(report(&manifest, &scenario, merged_rows, &args.out, args.report.json))
 }

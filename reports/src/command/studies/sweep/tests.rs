@@ -1,5 +1,4 @@
 use stormglass_harness::campaign::folder::Manifest as _;
-use stormglass_studies::campaign::Shard;
 
 use super::*;
 use crate::cli;
@@ -13,8 +12,7 @@ fn args(words: &[&str]) -> SweepArgs {
     }
 }
 fn manifest(words: &[&str]) -> Manifest {
-    Manifest::new(&parse_request(&args(words), &Registry::default()).unwrap(), Shard::WHOLE)
-        .unwrap()
+    parse_request(&args(words), &Registry::default()).unwrap().0
 }
 
 const TINY: [&str; 7] = [
@@ -55,15 +53,10 @@ fn differences_between_manifests_are_described() {
         change(&mut words);
         ours.resume_conflict(&manifest(&words)).unwrap_or_default()
     };
-    assert_eq!(other(|words| words[6] = "3"), "its seeds are 0..2, not 0..3");
-    assert_eq!(
-        other(|words| words[2] = "checkpoint.interval=5s,9s"),
-        "it varies checkpoint.interval=5s,10s, not checkpoint.interval=5s,9s"
-    );
-    assert_eq!(
-        other(|words| words[4] = "input.words.count=500"),
-        "it sets input.words.count=400, not input.words.count=500"
-    );
+    let expected = format!("it is of `{}`", ours.command);
+    assert_eq!(other(|words| words[6] = "3"), expected);
+    assert_eq!(other(|words| words[2] = "checkpoint.interval=5s,9s"), expected);
+    assert_eq!(other(|words| words[4] = "input.words.count=500"), expected);
     // The choice of plot does not affect the rows.
     assert_eq!(other(|words| words.extend(["--measure", "useful-work"])), "");
     let unmeasured = manifest(&[&TINY[..], &["--measure", "useful-work"]].concat());
@@ -74,35 +67,25 @@ fn differences_between_manifests_are_described() {
 /// The output files do not depend on the number of threads, and the CSV columns are stable.
 #[test]
 fn the_same_sweep_gives_the_same_bytes() {
-    let args = args(&TINY);
-    let asked = parse_request(&args, &Registry::default()).unwrap();
-    let manifest = Manifest::new(&asked, Shard::WHOLE).unwrap();
-    let sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone()).unwrap();
-    let files = |jobs: usize| {
-        let mut rows = Vec::new();
-        let load = |name: &str| asked.files.load(name);
-        let on_row = |row| {
-            rows.push(row);
-            Next::Continue
-        };
-        sweep.run(&Registry::default(), &load, jobs, &|_| true, on_row).unwrap();
-        let swept = &stormglass_studies::sweep::SweepResults::new(&asked.grid, rows);
-        let notes = &show::footnotes(&manifest, &asked.scenario, swept);
-        let input = figure::FigureInput { swept, scenario: &asked.scenario, notes };
-        show::render_files(&manifest, swept, &manifest.drawing.plot(&input), None)
-    };
-    let single = files(1);
-    assert_eq!(single, files(3));
-    let text = |name: &str| {
-        let (_, bytes) = single.iter().find(|(file, _)| *file == name).unwrap();
-        String::from_utf8(bytes.clone()).unwrap()
-    };
+    let folders = ["--jobs=1", "--jobs=3"].map(|jobs| {
+        let folder = tempfile::tempdir().unwrap();
+        let more = [jobs, "--out", folder.path().to_str().unwrap()];
+        assert!(sweep(&args(&[&TINY[..], &more].concat()), &Registry::default()).is_ok());
+        folder
+    });
+    let read = |at: usize, name: &str| std::fs::read(folders[at].path().join(name)).unwrap();
+    for name in ["runs.csv", "points.csv", "figure.json", "figure.png", "index.html"] {
+        assert!(read(0, name) == read(1, name), "{name}");
+    }
+    let text = |name: &str| String::from_utf8(read(0, name)).unwrap();
     let header = |name: &str| text(name).lines().next().unwrap().replace(',', "\n");
     insta::assert_snapshot!("columns_of_runs", header("runs.csv"));
     insta::assert_snapshot!("columns_of_points", header("points.csv"));
     assert_eq!(text("runs.csv").lines().count(), 1 + 4);
     let page = text("index.html");
-    assert!(page.contains("<svg ") && page.replace("&#x2f;", "/").contains(&manifest.command));
+    assert!(
+        page.contains("<svg ") && page.replace("&#x2f;", "/").contains(&manifest(&TINY).command)
+    );
     // The page is self-contained: no script, style sheet or image.
     for outside in ["<script", "<link", "<img", "src=", "url("] {
         assert!(!page.contains(outside), "{outside}");

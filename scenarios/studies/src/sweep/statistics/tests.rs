@@ -75,12 +75,12 @@ fn the_interval_of_a_difference_is_that_of_the_sign_test() {
 fn a_difference_beyond_chance_has_an_interval_without_zero() {
     assert_eq!(PairedDifference::of(&[]), PairedDifference::default());
     let few = PairedDifference::of(&[1.0; 5]);
-    assert_eq!((few.median, few.interval, few.is_significant()), (1.0, None, false));
+    assert_eq!((few.median, few.interval, few.is_positive()), (1.0, None, false));
     let all: Vec<f64> = (0..10).map(f64::from).collect();
     let some = PairedDifference::of(&all);
     assert_eq!((some.pairs, some.median, some.interval), (10, 4.5, Some((1.0, 8.0))));
-    assert!(some.is_significant());
+    assert!(some.is_positive());
     let less: Vec<f64> = all.iter().map(|value| value - 1.0).collect();
-    assert!(!PairedDifference::of(&less).is_significant());
-    assert!(!PairedDifference::of(&[0.0; 50]).is_significant());
+    assert!(!PairedDifference::of(&less).is_positive());
+    assert!(!PairedDifference::of(&[0.0; 50]).is_positive());
 }

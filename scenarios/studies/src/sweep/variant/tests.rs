@@ -1,6 +1,8 @@
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::run::Setup;
 
 use super::*;
+use crate::sweep::{Sweep, SweepRun};
 
 fn variant(name: &str, settings: &[&str], mechanism: RecoveryMechanism) -> Result<Variant, String> {
     let scenario = catalog::load(name, settings).unwrap();
@@ -42,9 +44,9 @@ fn the_same_faults_strike_all_variants() {
     let all = RecoveryMechanism::ALL.iter();
     let variants =
         all.flat_map(|recovery| Variant::recovery(&scenario, *recovery, &registry)).collect();
-    let comparison = ScenarioComparison::new(scenario, variants);
-    let runs = comparison.run(&registry, &|_, file| catalog::file(file), 3).unwrap();
-    let injected_faults = |run: &ComparedRun| -> Vec<_> {
+    let comparison = Sweep::with_shared_faults(scenario, "recovery", variants, 3..4);
+    let runs = comparison.run_batch(&registry, &|_, file| catalog::file(file), 0).unwrap();
+    let injected_faults = |run: &SweepRun| -> Vec<_> {
         let faults = run.outcome.faults.iter().filter(|fault| fault.at.is_some());
         faults.map(|fault| (fault.at, fault.target.clone(), fault.planned.action.words())).collect()
     };

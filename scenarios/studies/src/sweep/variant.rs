@@ -1,0 +1,76 @@
+//! The scenario of one cell: other settings, another recovery mechanism, or another job.
+
+use std::sync::Arc;
+
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenario};
+use stormglass_sim::settings::SettingsTree;
+use stormglass_topologies::Registry;
+
+#[cfg(test)]
+mod tests;
+
+#[derive(Clone, Debug)]
+pub struct Variant {
+    pub label: String,
+    pub scenario: Arc<Scenario>,
+    /// Whether this variant replays the faults of the sweep's reference, if that has one.
+    pub shares_faults: bool,
+}
+
+impl Variant {
+    /// Creates a variant to compare with `first`. If its input, faults or operations differ from
+    /// those of `first`, they are the subject of the comparison, and the variant keeps its own
+    /// faults.
+    pub fn new(label: &str, scenario: Scenario, first: &Scenario) -> Variant {
+        let workload = |scenario: &Scenario| {
+            let Scenario { input, topics, faults, chaos, operations, phases, .. } =
+                scenario.clone();
+            (input, topics, faults, chaos, operations, phases.storm)
+        };
+        let shares_faults = workload(&scenario) == workload(first);
+        Variant { label: label.to_string(), scenario: Arc::new(scenario), shares_faults }
+    }
+
+    /// Creates a variant that uses `mechanism`, with the strongest guarantee that the mechanism
+    /// provides for the topology.
+    ///
+    /// Settings of other mechanisms are reset. The scenario's own faults are removed, because they
+    /// may be triggered by events of another mechanism.
+    ///
+    /// # Errors
+    /// If the scenario cannot run with this mechanism.
+    pub fn recovery(
+        scenario: &Scenario,
+        mechanism: RecoveryMechanism,
+        registry: &Registry,
+    ) -> Result<Variant, Diagnostic> {
+        let label = mechanism.name().to_string();
+        let strongest = mechanism.max_guarantee();
+        if (scenario.recovery, scenario.guarantee) == (mechanism, strongest) {
+            return Ok(Variant::new(&label, scenario.clone(), scenario));
+        }
+        let written = scenario.origin.document();
+        let defaults = Scenario::defaults();
+        let others = RecoveryMechanism::ALL.iter().flat_map(|other| other.keys());
+        let foreign = others.filter(|key| !mechanism.keys().contains(key));
+        let reset = foreign.filter(|key| written.is_some_and(|tree| tree.find(key).is_some()));
+        let reset = reset.filter_map(|key| Some(Override::new(key, defaults.find(key)?.clone())));
+        let mut settings = Vec::from_iter(reset);
+        settings.push(Override::new("recovery", label.as_str()));
+        settings.extend(
+            ["fault", "chaos"].map(|key| Override::new(key, SettingsTree::List(Vec::new()))),
+        );
+        let with_guarantee = |guarantee: &Guarantee| {
+            let guarantee = Override::new("guarantee", guarantee.name());
+            let scenario = scenario.set_all(&[&settings[..], &[guarantee]].concat())?;
+            scenario.topology(registry)?;
+            let (label, scenario) = (label.clone(), Arc::new(scenario));
+            Ok(Variant { label, scenario, shares_faults: true })
+        };
+        // Some sinks duplicate outputs under any mechanism, so fall back to weaker guarantees.
+        let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
+        with_guarantee(&strongest)
+            .or_else(|problem| weaker.map(with_guarantee).find_map(Result::ok).ok_or(problem))
+    }
+}
