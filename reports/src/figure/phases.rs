@@ -77,39 +77,46 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
 }
 
 fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
-    let mut layers = Vec::new();
-    for (phase, (measure, colour, hatch)) in PHASES.into_iter().enumerate() {
-        let points = breakdowns.iter().map(|recoveries| {
-            let below: f64 = recoveries.phases[..phase].iter().sum();
-            (recoveries.x, below, below + recoveries.phases[phase])
-        });
-        let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
-        let label = measure.label().to_string();
-        layers.push(Layer::Bars { points: points.collect(), look, label });
-    }
-    let totals = breakdowns.iter().map(|breakdown| {
-        (breakdown.x, breakdown.total.p50, breakdown.total.p5, breakdown.total.p95)
-    });
+    let parts = PHASES.map(|(measure, colour, hatch)| (measure.label(), colour, hatch));
+    let bars = Vec::from_iter(breakdowns.iter().map(|breakdown| (breakdown.x, breakdown.phases)));
+    let log = Axis::suits_log_scale(bars.iter().map(|(x, _)| *x));
+    let (x, mut layers) = stacked_bars(axis, parts, &bars, log);
+    let totals = breakdowns
+        .iter()
+        .map(|RecoveryBreakdown { x, total, .. }| (*x, total.p50, total.p5, total.p95));
     let look = SeriesStyle::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
     layers.push(Layer::Marks { points: totals.collect(), look, label: String::new() });
-    let numbers = || breakdowns.iter().map(|recoveries| recoveries.x);
-    let log = Axis::suits_log_scale(numbers());
+    let heights = layers.iter().flat_map(Layer::y_values);
+    let y = Axis::linear("recovery time", Measure::RecoveryTime.unit(), heights);
+    Panel { title: String::new(), x, y, layers }
+}
+
+/// Returns the horizontal axis and the layers of bars, each with its x and its parts' heights.
+pub(super) fn stacked_bars<const N: usize>(
+    axis: &GridAxis,
+    parts: [(&str, Colour, Hatch); N],
+    bars: &[(f64, [f64; N])],
+    log: bool,
+) -> (Axis, Vec<Layer>) {
+    let mut layers = Vec::new();
+    for (part, (label, colour, hatch)) in parts.into_iter().enumerate() {
+        let points = bars.iter().map(|(x, heights)| {
+            let below: f64 = heights[..part].iter().sum();
+            (*x, below, below + heights[part])
+        });
+        let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
+        layers.push(Layer::Bars { points: points.collect(), look, label: label.to_string() });
+    }
     // Leave room for half a bar at both ends.
-    let mut x = Axis::covering(&axis.name, axis.unit, log, numbers());
-    if let [first, .., last] = breakdowns {
-        let half_step = 0.45 / (breakdowns.len() - 1) as f64;
-        let (factor, margin) =
-            (libm::pow(last.x / first.x, half_step), (last.x - first.x) * half_step);
-        (x.from, x.to) = match log {
-            true => (first.x / factor, last.x * factor),
-            false => (first.x - margin, last.x + margin),
-        };
+    let mut x = Axis::covering(&axis.name, axis.unit, log, bars.iter().map(|(x, _)| *x));
+    if let [(first, _), .., (last, _)] = bars {
+        let half_step = 0.45 / (bars.len() - 1) as f64;
+        let (factor, margin) = (libm::pow(last / first, half_step), (last - first) * half_step);
+        (x.from, x.to) =
+            if log { (first / factor, last * factor) } else { (first - margin, last + margin) };
     }
     x.label += if log { " (logarithmic)" } else { "" };
-    let heights = layers.iter().flat_map(Layer::y_values);
-    let unit = Measure::RecoveryTime.unit();
-    let y = Axis::linear("recovery time", unit, heights);
-    Panel { title: String::new(), x, y, layers }
+    (x, layers)
 }
 
 /// Describes how the recovery time changes along the axis, and which phases dominate.

@@ -17,11 +17,7 @@ mod tests;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TitleSubject {
-    /// Time to restore large state. Lines come in pairs: full, then incremental checkpoints.
-    StateSize,
     Heartbeat,
-    /// Latency of each kind of sink. The last lines are idempotent, then transactional.
-    Latency,
     /// Checkpoints under load. The first lines are aligned, then unaligned.
     Alignment,
     /// Time to catch up, by spare capacity.
@@ -34,9 +30,7 @@ pub enum TitleSubject {
 
 pub fn title(subject: Option<TitleSubject>, axis: &GridAxis, panels: &[PanelData]) -> String {
     let specific = subject.and_then(|subject| match subject {
-        TitleSubject::StateSize => state_size_title(axis, panels),
         TitleSubject::Heartbeat => heartbeat_title(axis, panels),
-        TitleSubject::Latency => latency_title(axis, panels),
         TitleSubject::Alignment => alignment_title(axis, panels),
         TitleSubject::Headroom => headroom_title(axis, panels),
         TitleSubject::Lateness => lateness_title(axis, panels),
@@ -86,68 +80,6 @@ fn times(ratio: f64) -> String {
     format!("{} times", quantity(ratio, Unit::Number))
 }
 
-/// Restore times from full and from incremental checkpoints, with all else equal.
-struct RestorePair<'a> {
-    full: DataPoint,
-    incremental: DataPoint,
-    links: &'a str,
-    facet: &'a str,
-}
-
-impl RestorePair<'_> {
-    fn slow_and_fast(&self) -> (DataPoint, DataPoint) {
-        let RestorePair { full, incremental, .. } = *self;
-        if full.y < incremental.y { (incremental, full) } else { (full, incremental) }
-    }
-
-    fn ratio(&self) -> f64 {
-        let (slow, fast) = self.slow_and_fast();
-        slow.y / fast.y.max(1e-12)
-    }
-}
-
-fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
-    let measure = panels.first()?.measure;
-    let time = |seconds: f64| quantity(seconds, measure.unit());
-    // Pair full and incremental checkpoints with the same backend and link speed.
-    let mut pairs = Vec::new();
-    for panel in panels {
-        for [full, increments] in panel.series.as_chunks().0 {
-            let links = full.label.rsplit(", ").next().unwrap_or_default();
-            let (full, incremental) = widest_gap(full, increments, measure)?;
-            pairs.push(RestorePair { full, incremental, links, facet: &panel.facet });
-        }
-    }
-    // Among the pairs that differ significantly, pick the one with the largest ratio.
-    let differing = pairs.iter().filter(|pair| differ(&pair.full, &pair.incremental));
-    if let Some(pair) = differing.max_by(|a, b| a.ratio().total_cmp(&b.ratio())) {
-        let (slow, fast) = pair.slow_and_fast();
-        let comparison = match pair.full.y < pair.incremental.y {
-            true => "incremental checkpoints as from full",
-            false => "full checkpoints as from incremental",
-        };
-        return Some(format!(
-            "Restoring {} of state takes {} as long from {comparison} ones: {} instead of {} ({})",
-            quantity(slow.x, axis.unit),
-            times(pair.ratio()),
-            time(slow.y),
-            time(fast.y),
-            pair.facet,
-        ));
-    }
-    let slow = pairs.iter().max_by(|a, b| a.full.y.total_cmp(&b.full.y))?;
-    let fast = pairs.iter().min_by(|a, b| a.full.y.total_cmp(&b.full.y))?;
-    Some(format!(
-        "Restoring {} of state takes {} over {} and {} over {}, from full or incremental \
-         checkpoints",
-        quantity(slow.full.x, axis.unit),
-        time(fast.full.y),
-        fast.links,
-        time(slow.full.y),
-        slow.links
-    ))
-}
-
 fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (detection, suspicions) = (Measure::Noticed, Measure::FalseSuspicions);
     let lines = lines_of(panels, suspicions);
@@ -174,27 +106,6 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
          per hour, and detects a failure after {}",
         quantity(delay, detection.unit())
     ))
-}
-
-fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
-    let measure = Measure::LatencyMedian;
-    let lines @ [idempotent, transactional] = lines_of(panels, measure).last_chunk::<2>()?;
-    let (slow, fast) = widest_gap(transactional, idempotent, measure)?;
-    let time = |seconds: f64| quantity(seconds, measure.unit());
-    let interval = quantity(slow.x, axis.unit);
-    Some(match differ(&slow, &fast) {
-        true => format!(
-            "At a checkpoint interval of {interval} the median latency is {} with a transactional \
-             sink, {} with an idempotent one",
-            time(slow.y),
-            time(fast.y)
-        ),
-        false => format!(
-            "Up to a checkpoint interval of {interval} the median latency is at most {} with \
-             either sink",
-            time(max_value(measure, lines))
-        ),
-    })
 }
 
 fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
@@ -343,7 +254,8 @@ fn remote_state_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 /// changes along the first axis.
 fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
     let Some(first) = panels.first() else { return "No data".to_string() };
-    let (name, unit) = (first.measure.label(), first.measure.unit());
+    let name = &format!("{}{}", first.measure.label(), unless_empty(" (", &first.facet, ")"));
+    let unit = first.measure.unit();
     let lines = first.series.iter().filter(|series| !series.points.is_empty());
     let lines: Vec<(&str, Vec<DataPoint>)> =
         lines.map(|series| (series.label.as_str(), series_points(series, first.measure))).collect();

@@ -28,7 +28,7 @@ pub struct MeasuredWork {
     /// error, and the median final interval in seconds.
     pub adaptive: Option<(f64, f64, f64)>,
     /// Shares of time lost at each interval to checkpoints, downtime and replay.
-    overhead: Vec<[f64; 3]>,
+    overhead: Vec<(f64, [f64; 3])>,
 }
 
 /// Computes useful work from a sweep over intervals, or returns `None` if the formulas do not apply
@@ -47,7 +47,7 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
         let (work, error) = mean(&point.samples(Measure::UsefulWork));
         (work, error, point.summary(Measure::Interval).p50)
     });
-    let overhead = points.iter().map(|(_, point)| overhead(assumptions, point)).collect();
+    let overhead = points.iter().map(|(x, point)| (*x, overhead(assumptions, point))).collect();
     Some(MeasuredWork { fitted: fit_optimum(&compared), assumptions, compared, adaptive, overhead })
 }
 
@@ -172,13 +172,9 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
     }
 }
 
-fn interval_axis(axis: &GridAxis, analysis: &MeasuredWork) -> Axis {
-    let numbers = || analysis.compared.iter().map(|point| point.interval);
-    Axis::covering(&axis.name, axis.unit, true, numbers())
-}
-
 fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
-    let x = interval_axis(axis, analysis);
+    let intervals = analysis.compared.iter().map(|point| point.interval);
+    let x = Axis::covering(&axis.name, axis.unit, true, intervals);
     let mut layers = Vec::new();
     const STEPS: u32 = 120;
     let x_at = |step: u32| x.from * libm::pow(x.to / x.from, f64::from(step) / f64::from(STEPS));
@@ -221,12 +217,9 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
     let look = SeriesStyle::new(Colour::Blue, Dash::Solid, Mark::Circle, Hatch::Plain);
     let label = "measured".to_string();
     layers.push(Layer::Marks { points: measured.collect(), look, label });
-    let heights: Vec<f64> = layers.iter().flat_map(Layer::y_values).collect();
-    let low = heights.iter().copied().fold(1.0, f64::min);
-    let high = heights.iter().copied().fold(0.0, f64::max);
-    let padding = (high - low).max(0.02) * 0.08;
-    let label = "share of the task's CPU time".to_string();
-    let y = Axis { label, unit: Unit::Share, log: false, from: low - padding, to: high + padding };
+    let heights = || layers.iter().flat_map(Layer::y_values);
+    let mut y = Axis::linear("share of the task's CPU time", Unit::Share, heights());
+    y.zoom_to(heights());
     Panel { title: "Useful work".to_string(), x, y, layers }
 }
 
@@ -236,22 +229,7 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         ("downtime", Colour::Orange, Hatch::Crossed),
         ("replay", Colour::Sky, Hatch::Falling),
     ];
-    let mut layers = Vec::new();
-    for (index, (name, colour, hatch)) in parts.into_iter().enumerate() {
-        let points = analysis.compared.iter().zip(&analysis.overhead).map(|(point, overhead)| {
-            let below: f64 = overhead[..index].iter().sum();
-            (point.interval, below, below + overhead[index])
-        });
-        let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
-        layers.push(Layer::Bars { points: points.collect(), look, label: name.to_string() });
-    }
-    let mut x = interval_axis(axis, analysis);
-    // Leave room for half a bar at both ends.
-    if let [first, .., last] = &analysis.compared[..] {
-        let steps = (analysis.compared.len() - 1) as f64;
-        let half_step = libm::pow(last.interval / first.interval, 0.5 / steps);
-        (x.from, x.to) = (first.interval / half_step, last.interval * half_step);
-    }
+    let (x, layers) = super::phases::stacked_bars(axis, parts, &analysis.overhead, true);
     let heights = layers.iter().flat_map(Layer::y_values);
     let y = Axis::linear("share of the task's CPU time", Unit::Share, heights);
     Panel { title: "Overhead".to_string(), x, y, layers }

@@ -90,33 +90,6 @@ fn title_for(subject: TitleSubject, axis: &str, panels: &[PanelData]) -> String 
 }
 
 #[test]
-fn state_size_title_names_the_slowest_restore() {
-    let panel = |full: f64, increments: f64| {
-        let lines = [("full, 1 Gbit/s", full), ("increments, 1 Gbit/s", increments)];
-        let series = lines.map(|(label, y)| series(label, &[(1e8, 1.0), (3e9, y)])).to_vec();
-        PanelData { facet: "log".to_string(), ..panel_data(Measure::Down, series) }
-    };
-    let title_with = |full, increments| {
-        title_for(TitleSubject::StateSize, "s=100MB,3GB", &[panel(full, increments)])
-    };
-    assert_eq!(
-        title_with(20.0, 50.0),
-        "Restoring 3 GB of state takes 2.5 times as long from incremental checkpoints as from full \
-         ones: 50 s instead of 20 s (log)"
-    );
-    assert_eq!(
-        title_with(20.0, 10.0),
-        "Restoring 3 GB of state takes 2 times as long from full checkpoints as from incremental \
-         ones: 20 s instead of 10 s (log)"
-    );
-    assert_eq!(
-        title_with(20.0, 20.5),
-        "Restoring 3 GB of state takes 20 s over 1 Gbit/s and 20 s over 1 Gbit/s, from full or \
-         incremental checkpoints"
-    );
-}
-
-#[test]
 fn the_best_timeout_avoids_false_suspicions() {
     let title_with = |wrong: [f64; 3]| {
         let points = |y: [f64; 3]| [(2.0, y[0]), (5.0, y[1]), (20.0, y[2])];
@@ -136,28 +109,6 @@ fn the_best_timeout_avoids_false_suspicions() {
     assert_eq!(
         title_with([90.0, 30.0, 7.0]),
         "Even with a heartbeat timeout of 20 s there are 7 false suspicions per hour"
-    );
-}
-
-#[test]
-fn latency_title_uses_the_longest_interval() {
-    let title_with = |transactional: f64| {
-        let lines = [("idempotent", 0.1), ("transactional", transactional)];
-        let lines = lines.map(|(label, y)| series(label, &[(1.0, 0.1), (32.0, y)])).to_vec();
-        title_for(
-            TitleSubject::Latency,
-            "interval=1s,32s",
-            &[panel_data(Measure::LatencyMedian, lines)],
-        )
-    };
-    assert_eq!(
-        title_with(16.4),
-        "At a checkpoint interval of 32 s the median latency is 16.4 s with a transactional sink, \
-         100 ms with an idempotent one"
-    );
-    assert_eq!(
-        title_with(0.11),
-        "Up to a checkpoint interval of 32 s the median latency is at most 110 ms with either sink"
     );
 }
 
@@ -241,7 +192,7 @@ fn remote_state_title_names_the_break_even_latency() {
         "Keep state that is larger than memory in the stores while the network's latency is below \
          31.6 ms (with a slow disk); else, and with a fast disk, on the local disk"
     );
-    assert!(title_with([40.0, 30.0, 20.0]).starts_with("Throughput"));
+    assert!(title_with([40.0, 30.0, 20.0]).starts_with("Throughput in records/s (a fast disk)"));
 }
 
 /// Snapshots the titles of all shipped line figures for four data shapes: interior extreme, slope,

@@ -19,13 +19,12 @@ fn measured_work(from: f64, to: f64, error: f64, curve: impl Fn(f64) -> f64) -> 
         }
     };
     let compared: Vec<UsefulWorkComparison> = (0..=8).map(point).collect();
-    let overhead = vec![[0.1, 0.1, 0.1]; compared.len()];
     MeasuredWork {
         assumptions: PARAMETERS,
         fitted: fit_optimum(&compared),
         compared,
         adaptive: None,
-        overhead,
+        overhead: Vec::new(),
     }
 }
 
