@@ -3,19 +3,18 @@
 //! Failures are days apart, so only the time around one is simulated. The recovery time depends on
 //! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
 //! that are spread over both intervals. `model` estimates other moments and settings from simulated
-//! ones. Failures branch off a `shared_run`. Times are in seconds.
+//! ones. Failures branch off a `shared_run`. `steady` measures the job without faults. Times are
+//! in seconds.
 
 #![expect(clippy::disallowed_types, reason = "the cache is shared among runs, outside of them")]
 
-use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use serde::Serialize;
-use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::topology::Topology;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario, StateBackend};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::recording::{CheckpointEnd, TimeSeries};
 use stormglass_scenarios::outcome::{
     Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall, Verdict,
 };
@@ -30,6 +29,7 @@ use crate::campaign::{self, Next};
 mod model;
 mod scheduling;
 mod shared_run;
+mod steady;
 
 pub(crate) use model::standstill;
 pub(crate) use scheduling::idle;
@@ -42,8 +42,6 @@ pub const MOMENTS: usize = 7;
 pub const MAX_LOAD: f64 = 0.97;
 /// Number of times that a run is tried, each with a longer input.
 const ATTEMPTS: usize = 3;
-/// Fewest checkpoints from which the steady state is measured.
-const MIN_CHECKPOINTS: usize = 4;
 /// Longest input.
 const MAX_SECS: f64 = 12.0 * 3_600.0;
 
@@ -310,12 +308,6 @@ fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
     }
 }
 
-/// Returns the longest latency of the outputs that became visible from a time on.
-fn longest_latency(series: &TimeSeries, from: f64) -> f64 {
-    let later = series.buckets.iter().skip(libm::ceil(from / series.width.as_secs_f64()) as usize);
-    later.map(|bucket| bucket.latency.max.as_secs_f64()).fold(0.0, f64::max)
-}
-
 /// Returns the duration of an input that allows this time for the recovery from a failure.
 fn input_for(at: f64, allowed: f64) -> f64 {
     60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0)
@@ -422,8 +414,7 @@ impl<'a> FailoverStudy<'a> {
     /// # Errors
     /// If the scenario is invalid.
     pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
-        let mut shortfall = None;
-        let mut steady = self.steady_state(&scenario, &mut shortfall)?;
+        let (mut steady, shortfall) = self.steady_state(&scenario)?;
         let worst = match &mut steady {
             _ if shortfall.is_some() || peak_load(&scenario) > MAX_LOAD => {
                 Err(NoRecovery::Overloaded)
@@ -510,108 +501,6 @@ impl<'a> FailoverStudy<'a> {
             outages: outages.ok(),
             ..candidate
         })
-    }
-
-    /// Runs the job without faults, and sets `shortfall` to that of the run.
-    fn steady_state(
-        &self,
-        scenario: &Scenario,
-        shortfall: &mut Option<Shortfall>,
-    ) -> Result<Measurement<SteadyState>, Diagnostic> {
-        let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
-        let shortest = scenario.checkpoint.adaptive.map_or(interval, |rule| rule.min).as_secs_f64();
-        let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
-        let is_transactional = (self.topology(scenario)?.sinks())
-            .any(|sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()));
-        for attempt in 0..ATTEMPTS {
-            let (scenario, planned) = (with_fault(scenario, seconds, None)?, seconds);
-            // Full checkpoints are all alike, so fewer of them suffice.
-            if attempt == 0 && !scenario.state.incremental {
-                seconds = (4.2 * interval.as_secs_f64()).max(120.0);
-            }
-            (self.on_run)(&scenario);
-            let (shared, outcome) = match self.start_shared_run(&scenario, planned, seconds)? {
-                Some((shared, outcome)) => (Some(shared), outcome),
-                None => {
-                    let job = at_scale_of(&with_fault(&scenario, seconds, None)?, &scenario)?;
-                    (None, self.setup(&job)?.recording(|record| record.history = true).run())
-                }
-            };
-            let RunOutcome { recording, components, shortfall: found, .. } = outcome;
-            *shortfall = found;
-            if scenario.checkpoint.interval.is_zero() {
-                return Ok(Err(NoRecovery::CheckpointsOff));
-            }
-            let mut completed = Vec::new();
-            for checkpoint in recording.iter().flat_map(|recording| &recording.checkpoints) {
-                if let Some((end, CheckpointEnd::Completed { .. })) = checkpoint.end {
-                    completed.push(checkpoint.triggered.as_secs_f64()..end.as_secs_f64());
-                }
-            }
-            // A checkpoint at the very start precedes the state, so the next is the full one.
-            if matches!(&completed[..], [a, b, ..] if 2.0 * (a.end - a.start) < b.end - b.start) {
-                completed.remove(0);
-            }
-            let Some(first) = completed.first().cloned() else { break };
-            completed.retain(|checkpoint| checkpoint.start < seconds);
-            // Triggers that have queued up behind the first checkpoint are not the steady state.
-            let is_burst = |index: &usize| {
-                completed[*index].start - completed[index - 1].start < 0.9 * shortest
-            };
-            let end_of_burst =
-                |from| (from..completed.len()).take_while(is_burst).last().unwrap_or(from);
-            if let Some(regular) = (1..completed.len()).find(is_burst).map(end_of_burst) {
-                completed.drain(1..regular);
-            }
-            if completed.len() < MIN_CHECKPOINTS {
-                seconds = (2.0 * seconds).max(seconds + 5.0 * (first.end - first.start));
-                continue;
-            }
-            // The first checkpoint is a full one, and can delay the second.
-            let later = &completed[1..];
-            let pairs = || later.iter().zip(&later[1..]);
-            let period = median(pairs().map(|(last, next)| next.start - last.start));
-            let commit = pairs().map(|(last, next)| next.end - last.start).fold(0.0, f64::max);
-            // Outputs count as on time if those near them were as late without the failure.
-            // So failures keep a checkpoint and 10 s of distance from a slow first checkpoint.
-            let checkpoint = median(later.iter().map(|times| times.end - times.start));
-            let is_usual = first.end - first.start < 1.25 * checkpoint && period > 10.0;
-            let next = (2..completed.len())
-                .find(|index| is_usual || completed[index - 2].start > first.end + 10.0)
-                .unwrap_or(completed.len() - 1);
-            let Range { start: trigger, end } = completed[next];
-            // An initialization and the only full checkpoint delay the first two commits once.
-            let starts_slowly = scenario.state.incremental || !scenario.cluster.init_time.is_zero();
-            let from = if starts_slowly { later[0].end + period / 2.0 } else { 0.0 };
-            let measured = recording.iter().map(|history| longest_latency(&history.series, from));
-            let (latency, commit_wait) = match is_transactional {
-                true => (measured.fold(commit, f64::max), commit),
-                false => (self.transit_time(&scenario)?, 0.0),
-            };
-            return Ok(Ok(SteadyState {
-                checkpoint,
-                period,
-                latency,
-                commit_wait,
-                is_transactional,
-                components,
-                scenario,
-                shared,
-                first_checkpoint: first.end - first.start,
-                settled_at: completed[next - 1].end,
-                // Runs at another scale complete it a little earlier or later.
-                latest_at: end - (period / 25.0).max(((end - trigger) / 2.0).min(2.0)),
-            }));
-        }
-        Ok(Err(NoRecovery::NoCheckpoints))
-    }
-
-    /// Returns the 99th percentile of the latency. The run is short, because the time for a record
-    /// grows with the scale.
-    fn transit_time(&self, scenario: &Scenario) -> Result<f64, Diagnostic> {
-        let brief = with_fault(scenario, 60.0, None)?
-            .set_all(&[Override::new("cluster.init-time", Span::ZERO)])?;
-        Ok(self.setup(&brief)?.run().flow.latency.p99.as_secs_f64())
     }
 
     /// Returns the scenario of a failure. The first worker has the busiest task of each vertex.

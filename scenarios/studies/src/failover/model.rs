@@ -9,6 +9,7 @@ use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::units::Bandwidth;
 
 use super::scheduling::SchedulingSettings;
+use super::steady::LEAD_SHARE;
 use super::{
     FailoverStudy, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState, TriedSettings,
     WorkerLoss, peak_load, recovers_locally,
@@ -99,7 +100,7 @@ impl SteadyState {
             is_transactional,
             components: Vec::new(),
             scenario: scenario.clone(),
-            latest_at: self.settled_at + period * 0.96,
+            latest_at: self.settled_at + period * (1.0 - LEAD_SHARE),
             shared: None,
             ..*self
         }

@@ -107,7 +107,7 @@ mod tests {
             (WorkerLoss::Process, "topology.vertices.sum.sink=idempotent"),
         ] {
             let study = FailoverStudy::new(&registry, loss, 1, &|_| {});
-            let steady = study.steady_state(&job(setting), &mut None).unwrap().unwrap();
+            let steady = study.steady_state(&job(setting)).unwrap().0.unwrap();
             let mut shared = steady.shared.clone();
             assert!(shared.is_some(), "{setting}");
             for at in [steady.latest_at, steady.moment(2)] {
@@ -146,7 +146,7 @@ mod tests {
         let registry = Registry::default();
         let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
         let job = job("sink.transaction-timeout=20s");
-        let steady = study.steady_state(&job, &mut None).unwrap().unwrap();
+        let steady = study.steady_state(&job).unwrap().0.unwrap();
         // The checkpoint completes, and the worker is lost before it commits.
         let at = steady.settled_at - 0.001;
         let outage = study.outage(&steady, at, &mut steady.shared.clone()).unwrap();
