@@ -1,10 +1,9 @@
 //! Draws lines, bands, marks and bars.
 
 use plotters::backend::DrawingBackend;
-use plotters::element::{DashedPathElement, Drawable};
 use plotters::style::{Color, RGBAColor, WHITE};
 
-use super::{Frame, IN_MEMORY, PanelProjection, Pen, PixelPos};
+use super::{Frame, PanelProjection, Pen, PixelPos};
 use crate::plot::{Dash, Hatch, Layer, Mark, SeriesStyle};
 
 /// Line width, in pixels.
@@ -63,13 +62,7 @@ impl<B: DrawingBackend> Pen<B> {
             Dash::Short => (5.0, 4.0),
             Dash::Dots => (2.0, 3.5),
         };
-        let points = path.iter().map(|at| self.point(at));
-        let stroke = colour.stroke_width(self.length(width) as u32);
-        let dashes =
-            DashedPathElement::new(points.clone(), self.length(on), self.length(off), stroke);
-        let backend = &mut *self.backend.borrow_mut();
-        let size = backend.get_size();
-        dashes.draw(points, backend, size).expect(IN_MEMORY);
+        split_dashes(path, on, off).iter().for_each(|piece| self.line(piece, width, colour));
     }
 
     /// Draws a mark with a white rim, which sets it off from lines behind it.
@@ -125,6 +118,41 @@ fn bar_width(layers: &[Layer], projection: &PanelProjection<'_>) -> f64 {
     positions.dedup();
     let min_distance = positions.windows(2).map(|pair| pair[1] - pair[0]).fold(90.0, f64::min);
     min_distance * 0.72
+}
+
+/// Splits a path into dashes of length `on`, separated by gaps of length `off`.
+/// The dashes of plotters depend on the platform's `hypot`.
+fn split_dashes(path: &[PixelPos], on: f64, off: f64) -> Vec<Vec<PixelPos>> {
+    let (mut pieces, mut piece) = (Vec::new(), Vec::from_iter(path.first().copied()));
+    let (mut drawing, mut remaining) = (true, on);
+    for pair in path.windows(2) {
+        let (mut from, to) = (pair[0], pair[1]);
+        loop {
+            let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+            let length = libm::sqrt(dx * dx + dy * dy);
+            if length <= remaining {
+                remaining -= length;
+                if drawing {
+                    piece.push(to);
+                }
+                break;
+            }
+            from = (from.0 + dx / length * remaining, from.1 + dy / length * remaining);
+            if drawing {
+                piece.push(from);
+                pieces.push(std::mem::take(&mut piece));
+            } else {
+                piece = vec![from];
+            }
+            drawing = !drawing;
+            remaining = if drawing { on } else { off };
+        }
+    }
+    if drawing {
+        pieces.push(piece);
+    }
+    pieces.retain(|piece| piece.len() > 1);
+    pieces
 }
 
 fn hatch_lines(bar: Frame, hatch: Hatch) -> Vec<[PixelPos; 2]> {
