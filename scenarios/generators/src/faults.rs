@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::planted::RareEvent;
+use stormglass_api::topology::Topology;
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
@@ -26,7 +27,7 @@ mod keyed_rng;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use chaos::{FaultTemplate, all_templates, trigger_points};
+pub(crate) use chaos::SystemFaults;
 pub use chaos::{Precondition, phase_precondition, phase_trigger};
 use keyed_rng::KeyedRng;
 
@@ -36,7 +37,12 @@ use keyed_rng::KeyedRng;
 /// # Errors
 /// If a fault with an absolute time is outside `phases.storm`, or an operation comes after the end
 /// of the input.
-pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diagnostic> {
+pub fn plan(
+    scenario: &Scenario,
+    topology: &Topology,
+    seed: u64,
+    duration: Span,
+) -> Result<Plan, Diagnostic> {
     let duration = scenario.working_time(duration);
     let mut keys = KeyAllocator::default();
     let mut plan = Plan::new(&scenario.name, seed);
@@ -62,7 +68,7 @@ pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diag
     for spec in &scenario.chaos {
         // The key omits the parameters, so removing one kind of fault leaves the others unchanged.
         let rng = KeyedRng { seed, key: keys.key(format!("chaos {}", spec.generator.name())) };
-        chaos::add(scenario, spec, &rng, duration, &mut plan);
+        chaos::add(scenario, topology, spec, &rng, duration, &mut plan);
     }
     Ok(plan)
 }

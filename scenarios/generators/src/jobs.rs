@@ -14,8 +14,8 @@
 //! a clause to `query`. `CONTRIBUTING.md` has the further steps.
 //!
 //! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
-//! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
-//! `faults` (the other dimensions); `keys` (all further keys, from their declarations).
+//! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster` and `connectors`
+//! (the other dimensions); `keys` (all further keys, from their declarations).
 //!
 //! `choice` makes one choice. `cargo xtask refresh pairs` searches for the array.
 
@@ -34,7 +34,6 @@ pub mod choice;
 mod cluster;
 mod connectors;
 mod draft;
-mod faults;
 mod fragment;
 mod keys;
 mod query;

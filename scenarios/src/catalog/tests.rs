@@ -26,13 +26,14 @@ fn every_shipped_scenario_can_be_planned() {
         let scenario = entry.scenario().unwrap_or_else(|problem| panic!("{problem}"));
         assert_eq!(scenario.name, entry.name);
         assert!(!scenario.summary.is_empty());
-        assert_eq!(scenario.topology(&Registry::default()).unwrap().name(), scenario.topology.name);
+        let topology = scenario.topology(&Registry::default()).unwrap();
+        assert_eq!(topology.name(), scenario.topology.name);
         let duration = match scenario.input.source {
             // The records come from another run.
             InputSource::Topic { .. } => Span::secs(40),
             _ => records::duration(&records::for_input(&scenario, 7, &file).unwrap()),
         };
-        let plan = faults::plan(&scenario.drawn(7), 7, duration).unwrap();
+        let plan = faults::plan(&scenario.drawn(7), &topology, 7, duration).unwrap();
         let certain = scenario.faults.iter().filter(|fault| fault.chance == FaultSpec::CERTAIN);
         let min_faults: u32 = certain.map(|fault| fault.times.min % u32::MAX).sum();
         assert!(plan.faults.len() >= min_faults as usize);

@@ -49,7 +49,7 @@ impl Setup {
         Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, readers)?;
             let input = input.joined_or_copied(scenario, topology, seed, &[]);
-            let plan = input.plan(scenario, seed)?;
+            let plan = input.plan(scenario, topology, seed)?;
             Ok((input, plan))
         })?
         .with_expected_rows(loader)
@@ -194,7 +194,7 @@ impl Setup {
                 let input =
                     upstream::build_input(other, topology, registry, seed, &loader, &[&host])?;
                 let input = input.copied();
-                let mut plan = input.plan(other, seed)?;
+                let mut plan = input.plan(other, topology, seed)?;
                 let Input { log, published, topic, notes, .. } = input;
                 for operation in &mut plan.operations {
                     operation.at += delay;

@@ -22,7 +22,6 @@ const CLUSTER: &[&str] = &[
     "storage",
     "operation",
     "fault",
-    "fault of a service",
 ];
 
 pub(super) const GROUPS: &[PairGroup] = &[
@@ -32,20 +31,6 @@ pub(super) const GROUPS: &[PairGroup] = &[
         later: CLUSTER,
         worth: 8,
         is_required: true,
-    },
-    PairGroup {
-        name: "system, and step or fault",
-        earlier: &["system"],
-        later: &["fault of a service", "step of a service", "outage"],
-        worth: 2,
-        is_required: false,
-    },
-    PairGroup {
-        name: "mechanism, and step or fault of a worker",
-        earlier: &["recovery"],
-        later: &["fault of a worker", "step of a worker"],
-        worth: 1,
-        is_required: false,
     },
     PairGroup {
         name: "operator and kind of data",

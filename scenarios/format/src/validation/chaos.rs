@@ -71,8 +71,9 @@ fn durations(generator: &Generator) -> (Vec<KeyedSpan>, Option<KeyedSpan>) {
             (vec![("every", every.min)], Some(("down", down.min)))
         }
         Generator::Swizzle { window, .. } => (Vec::new(), Some(("window", window.min))),
-        Generator::Handover { .. } | Generator::Swarm { .. } | Generator::Aimed {} => {
-            (Vec::new(), None)
-        }
+        Generator::Handover { .. }
+        | Generator::Swarm { .. }
+        | Generator::Aimed {}
+        | Generator::Systems { .. } => (Vec::new(), None),
     }
 }

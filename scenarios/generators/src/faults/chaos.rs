@@ -8,13 +8,15 @@
 //! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
 //! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
 //! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
-//! swizzled cuts, rolling restarts), `handover`, `swarm` and `aimed`.
+//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed` and `systems`.
 
+use stormglass_api::topology::Topology;
 use stormglass_format::budget;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::scenario::{ChaosSpec, Generator, RecordedPace, Scenario};
 use stormglass_sim::time::{Instant, Span};
 
+use super::fault::draw_fault;
 use super::keyed_rng::KeyedRng;
 
 mod aimed;
@@ -24,19 +26,20 @@ mod handover;
 mod repertoire;
 mod steady;
 mod swarm;
+mod systems;
 mod template;
 #[cfg(test)]
 mod tests;
-pub(crate) mod trigger_points;
+mod trigger_points;
 
 use fault_window::FaultWindow;
-pub(crate) use repertoire::all_templates;
-pub(crate) use template::FaultTemplate;
+pub(crate) use systems::SystemFaults;
 pub use trigger_points::{Precondition, phase_precondition, phase_trigger};
 
 /// Adds the faults of a generator to a plan. `rng` is keyed by that generator.
 pub(super) fn add(
     scenario: &Scenario,
+    topology: &Topology,
     spec: &ChaosSpec,
     rng: &KeyedRng,
     duration: Span,
@@ -76,6 +79,19 @@ pub(super) fn add(
             swarm::faults(storm, rng, kinds, each, *triggered)
         }
         Generator::Aimed {} => aimed::faults(storm, rng, plan.seed),
+        Generator::Systems { spare_workers } => {
+            let mut generator = SystemFaults {
+                scenario,
+                topology,
+                random: &mut rng.stream("faults"),
+                spares_workers: *spare_workers,
+                faults: Vec::new(),
+            };
+            generator.crash_a_service();
+            generator.interrupt_systems();
+            let draw = |(at, spec)| draw_fault(&without_pauses, spec, &rng.child(at), length);
+            (0..).zip(&generator.faults).map(draw).collect()
+        }
     };
     // Sort by time for readability. Event-triggered faults come last.
     faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));

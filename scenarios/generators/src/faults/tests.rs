@@ -16,8 +16,14 @@ fn reference() -> Scenario {
     catalog::load("reference", NONE).unwrap()
 }
 
+/// Plans for a word count. Only the chaos `systems` reads the topology.
+pub(super) fn try_plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diagnostic> {
+    let topology = stormglass_topologies::words::topology().build().unwrap();
+    super::plan(scenario, &topology, seed, duration)
+}
+
 fn plan(scenario: &Scenario, seed: u64) -> Plan {
-    super::plan(scenario, seed, Span::secs(60)).unwrap()
+    try_plan(scenario, seed, Span::secs(60)).unwrap()
 }
 
 #[test]
@@ -335,7 +341,7 @@ fn operations_are_planned_in_the_order_of_time() {
     let first = json::to_line(&plan.operations[0].write());
     let leaves = r#"{"at":"14.525646491s","operation":{"leave":{"who":"supervisor-3"}}}"#;
     assert_eq!(first, leaves);
-    insta::assert_snapshot!(super::plan(&scenario, 7, Span::secs(30)).unwrap_err(), @r#"
+    insta::assert_snapshot!(try_plan(&scenario, 7, Span::secs(30)).unwrap_err(), @r#"
     stormy.toml:12:6: the operation may come after the end of an input of 30s
        |
     12 | at = '45s'
@@ -349,8 +355,8 @@ fn an_absolute_time_lies_in_the_storm() {
         input = { rate = '1k/s', words = { count = 60_000 } }\n\
         [[fault]]\nat = '5s..20s'\ncrash = { who = 'worker' }\n";
     let scenario = Scenario::parse(text, "early.toml").unwrap();
-    assert!(super::plan(&scenario, 1, Span::secs(25)).is_ok());
-    insta::assert_snapshot!(super::plan(&scenario, 1, Span::secs(60)).unwrap_err(), @r#"
+    assert!(try_plan(&scenario, 1, Span::secs(25)).is_ok());
+    insta::assert_snapshot!(try_plan(&scenario, 1, Span::secs(60)).unwrap_err(), @r#"
     early.toml:5:6: the fault is outside the storm, which lasts from 12s to 48s of an input of 60s
       |
     5 | at = '5s..20s'
@@ -364,7 +370,7 @@ fn a_plan_survives_json() {
     // `general` has no faults of its own.
     for entry in catalog::list().iter().filter(|entry| entry.name != "general") {
         let scenario = catalog::load(entry.name, NONE).unwrap();
-        let mut plan = super::plan(&scenario, u64::MAX - 1, Span::secs(100)).unwrap();
+        let mut plan = try_plan(&scenario, u64::MAX - 1, Span::secs(100)).unwrap();
         let (at, target) = (Instant(12_345_678_901), "worker-2".to_string());
         plan.faults[0].resolved = Some(Resolved { at, target, observation: Some(7) });
         assert_eq!(Plan::from_json(&plan.to_json(), "plan.json"), Ok(plan));
@@ -432,7 +438,7 @@ fn a_trigger_is_drawn_and_written_with_all_its_conditions() {
     let scenario = Scenario::parse(&format!("{head}\n{text}"), "mine.toml").unwrap();
     let mut drawn = std::collections::BTreeSet::new();
     for seed in 0..50 {
-        let plan = super::plan(&scenario.drawn(seed), seed, Span::secs(60)).unwrap();
+        let plan = try_plan(&scenario.drawn(seed), seed, Span::secs(60)).unwrap();
         let json = plan.to_json();
         assert_eq!(Plan::from_json(&json, "x").unwrap_or_else(|p| panic!("{p}")), plan, "{json}");
         let Trigger::On(on) = &plan.faults[0].trigger else { panic!("{json}") };
@@ -452,7 +458,7 @@ proptest::proptest! {
         let damaged = format!("{}{with}{}", &text[..cut], text.get(cut + 2..).unwrap_or(""));
         if let Ok(scenario) = Scenario::parse(&damaged, "odd.toml") {
             let _ = scenario.topology(&Registry::default()).map_err(|problem| problem.to_string());
-            let _ = super::plan(&scenario, 1, Span::secs(60));
+            let _ = try_plan(&scenario, 1, Span::secs(60));
         }
     }
 }

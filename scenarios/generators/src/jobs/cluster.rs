@@ -1,4 +1,6 @@
 //! Cluster dimensions that every generated job is combined with.
+//!
+//! Those of faults are in `faults`, `consensus` and `hard_cases`, and upgrades in `life`.
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
@@ -7,8 +9,11 @@ use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
 use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
 };
-use super::{connectors, faults, keys};
+use super::{connectors, keys};
 
+mod consensus;
+mod faults;
+mod hard_cases;
 pub(super) mod life;
 
 /// A name, the alternatives, and the jobs to which they apply.
@@ -51,8 +56,8 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     ],
     &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
     &[
-        (SERVICE_CASE, faults::SERVICE_CASES, can_have_hard_case),
-        (ENGINE_CASE, faults::ENGINE_CASES, |draft| {
+        (SERVICE_CASE, hard_cases::SERVICE_CASES, can_have_hard_case),
+        (ENGINE_CASE, hard_cases::ENGINE_CASES, |draft| {
             can_have_hard_case(draft) && may_restart(draft)
         }),
     ],
@@ -61,7 +66,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[
         ("restart", RESTART, takes_faults),
         ("limits", LIMITS, may_restart),
-        ("consensus", faults::CONSENSUS, |draft| {
+        ("consensus", consensus::CONSENSUS, |draft| {
             takes_faults(draft) && !draft.has(("coordinators", "one"))
         }),
     ],
@@ -143,9 +148,11 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     }
     // Some keys are drawn only for a job that has a fault.
     draft.validate(draft.overrides)?;
-    faults::add_certain_crash(draft);
+    if !draft.accepted().faults.iter().any(faults::is_certain_crash) {
+        faults::add(draft, |generator| generator.crash_a_service());
+    }
     draw_keys(draft)?;
-    faults::draw(draft);
+    faults::add(draft, |generator| generator.interrupt_systems());
     draft.validate(draft.overrides)
 }
 

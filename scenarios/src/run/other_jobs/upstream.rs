@@ -65,9 +65,15 @@ impl Input {
     }
 
     /// Generates the fault plan of a seed for this input.
-    pub(crate) fn plan(&self, scenario: &Scenario, seed: u64) -> Result<Plan, Diagnostic> {
+    pub(crate) fn plan(
+        &self,
+        scenario: &Scenario,
+        topology: &Topology,
+        seed: u64,
+    ) -> Result<Plan, Diagnostic> {
         faults::plan(
             &Scenario { pace: self.pace.clone(), ..scenario.clone() },
+            topology,
             seed,
             self.duration(),
         )
@@ -85,7 +91,7 @@ impl Input {
         given: &[PlannedFault],
     ) -> Input {
         let Some(upstream) = &mut self.upstream else { return self };
-        let drawn = faults::plan(scenario, seed, upstream.duration);
+        let drawn = faults::plan(scenario, topology, seed, upstream.duration);
         let mut faults = drawn.iter().flat_map(|plan| &plan.faults).chain(given);
         let writer = &upstream.setup.topology;
         let is_queue = !writes_to_kafka(writer, writer.component(upstream.topic.sink));

@@ -30,7 +30,7 @@ fn every_directed_scenario_can_be_planned_and_serves_a_bug() {
         assert!(ALL.iter().any(|bug| bug.scenario == entry.name), "{} serves none", entry.name);
         assert!(catalog::list().iter().all(|shipped| shipped.name != entry.name));
         let log = records::for_input(&scenario, 7, &catalog::file).unwrap();
-        scenario.topology(&Registry::default()).unwrap();
-        faults::plan(&scenario.drawn(7), 7, records::duration(&log)).unwrap();
+        let topology = scenario.topology(&Registry::default()).unwrap();
+        faults::plan(&scenario.drawn(7), &topology, 7, records::duration(&log)).unwrap();
     }
 }

@@ -7,6 +7,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_generators::faults::plan;
 use stormglass_generators::jobs::GeneratedJob;
 use stormglass_sim::time::Span;
+use stormglass_topologies::Registry;
 
 use self::declared::Declared;
 
@@ -53,7 +54,8 @@ impl Area {
 
 /// An absolute time of a fault or an operation would make the few jobs with a short input invalid.
 fn assert_fits_a_short_input(scenario: &Scenario, seed: u64) {
-    if let Err(problem) = plan(scenario, seed, Span::millis(100)) {
+    let topology = scenario.topology(&Registry::default()).unwrap();
+    if let Err(problem) = plan(scenario, &topology, seed, Span::millis(100)) {
         panic!("seed {seed} has an absolute time; use a share or an event:\n{problem}");
     }
 }

@@ -119,6 +119,14 @@ pub enum Generator {
     /// Every action on every role at every event: each seed tries one combination, neighbouring
     /// seeds enumerate all of them.
     Aimed {},
+    /// Faults at the steps of the systems that the job uses, such as between a write of its sink's
+    /// service and the sync. Most come with a second fault: in the recovery from the first, at
+    /// another replica, or at a process that talks to the system.
+    Systems {
+        /// Whether no fault hits a worker. A restart would heal a client that is stuck.
+        #[setting(default)]
+        spare_workers: bool,
+    },
 }
 
 /// A generator of random faults: one key besides `chance`.

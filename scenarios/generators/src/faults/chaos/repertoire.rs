@@ -23,7 +23,7 @@ pub(super) fn templates(kind: ActionKind, window: &FaultWindow<'_>) -> Vec<Fault
     templates
 }
 
-pub(crate) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
+pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
     let count = Between { min: 1, max: 5 };
     let within = Some(millis(200, 6_000));
     let nth = Between { min: 1, max: 200 };
@@ -229,7 +229,7 @@ pub(crate) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
     }
 }
 
-fn millis(min: u64, max: u64) -> Between<Span> {
+pub(super) const fn millis(min: u64, max: u64) -> Between<Span> {
     Between { min: Span::millis(min), max: Span::millis(max) }
 }
 

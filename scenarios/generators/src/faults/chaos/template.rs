@@ -9,9 +9,9 @@ use stormglass_sim::time::Span;
 /// A fault without a trigger: an action whose quantities are ranges, and a target that may stand
 /// for several processes.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct FaultTemplate {
-    pub(crate) action: ActionSpec,
-    pub(crate) target: Target,
+pub(super) struct FaultTemplate {
+    pub(super) action: ActionSpec,
+    pub(super) target: Target,
 }
 
 impl FaultTemplate {
@@ -21,7 +21,7 @@ impl FaultTemplate {
         format!("{action} {}", self.target)
     }
     /// Returns whether `target`, a process of `role`, can replace the template's own target.
-    pub(crate) fn applies_to(&self, role: Role, target: &Target) -> bool {
+    pub(super) fn applies_to(&self, role: Role, target: &Target) -> bool {
         self.target.role() == Some(role) && self.action.to() != Some(target)
     }
     /// Returns whether the fault budget allows this as the only fault of a plan.

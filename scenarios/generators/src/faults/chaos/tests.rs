@@ -9,7 +9,7 @@ use stormglass_scenarios::catalog;
 use super::repertoire::templates;
 use super::template::time_to_heal;
 use super::*;
-use crate::faults;
+use crate::faults::tests::try_plan;
 
 const LENGTH: Span = Span::secs(20);
 
@@ -25,10 +25,10 @@ fn with_chaos(chaos: &str) -> Scenario {
 }
 
 fn plan(scenario: &Scenario, seed: u64) -> Plan {
-    faults::plan(&scenario.drawn(seed), seed, LENGTH).unwrap()
+    try_plan(&scenario.drawn(seed), seed, LENGTH).unwrap()
 }
 
-/// Configurations that cover every generator.
+/// Configurations that cover every generator whose faults heal within the window.
 const GENERATORS: [&str; 10] = [
     "[[chaos]]\nsteady = { crash = '3s', pause = '2s', cut = '4s', wipe = '5s' }\n",
     "[[chaos]]\nattrition = { who = 'worker', kill = '2..6', leave = 1, live = '1s' }\n",
@@ -46,7 +46,7 @@ const GENERATORS: [&str; 10] = [
 fn check(scenario: &Scenario, seed: u64) {
     let scenario = &scenario.drawn(seed);
     let plan = plan(scenario, seed);
-    assert_eq!(plan, faults::plan(scenario, seed, LENGTH).unwrap(), "the same seed, the same plan");
+    assert_eq!(plan, try_plan(scenario, seed, LENGTH).unwrap(), "the same seed, the same plan");
     assert_eq!(Plan::from_json(&plan.to_json(), "plan.json"), Ok(plan.clone()));
     let window = FaultWindow::new(scenario, LENGTH);
     let mut before = Plan { faults: Vec::new(), ..plan.clone() };
@@ -167,7 +167,7 @@ fn aimed_plans_are_enumerated() {
         all.iter().filter(|aim| aim.on.is_phase()).map(|aim| aim.on.event_name()).collect();
     assert!(phases.len() > 20, "{phases:?}");
     assert!(size > 2_000, "{size}");
-    let planned = |seed| faults::plan(&drawn, seed, LENGTH).unwrap();
+    let planned = |seed| try_plan(&drawn, seed, LENGTH).unwrap();
     let kind = |seed| planned(seed).faults.last().map(PlannedFault::kind);
     let few: BTreeSet<&str> = (0..40)
         .filter_map(|seed| match &planned(seed).faults.last()?.trigger {
@@ -254,12 +254,13 @@ fn mistakes_are_answered() {
         "cascade = { mean = '2s', within = '0s' }",
     ];
     let answers = wrong.map(|chaos| problem(&format!("[[chaos]]\n{chaos}")).to_string());
-    insta::assert_snapshot!(answers.join("\n"), @r#"
+    let generators = Generator::NAMES.join(", ");
+    insta::assert_snapshot!(answers.join("\n").replace(&generators, "[names]"), @r#"
     wrong.toml:4:1: this `[[chaos]]` has no generator
       |
     4 | [[chaos]]
       | ^^^^^^^^^
-    help: generators are steady, attrition, burst, cascade, swizzle, rolling, handover, swarm, aimed
+    help: generators are [names]
     wrong.toml:5:12: `crsh` is not an action
       |
     5 | steady = { crsh = '5s' }

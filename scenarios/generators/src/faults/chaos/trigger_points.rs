@@ -6,10 +6,11 @@ use stormglass_format::scenario::{
     Action, Actor, EventKind, EventTriggerSpec, Operation, Phase, ProtocolKind, ProtocolRole, Role,
     Scenario, Target, Time, TriggerEvent,
 };
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 
 use super::fault_window::FaultWindow;
+use super::repertoire::millis;
 use super::template::FaultTemplate;
 use crate::faults::keyed_rng::KeyedRng;
 
@@ -110,7 +111,7 @@ pub fn phase_trigger(
     Some((EventTriggerSpec::phase(phase), target))
 }
 
-pub(crate) fn phases(scenario: &Scenario) -> Vec<Phase> {
+pub(super) fn phases(scenario: &Scenario) -> Vec<Phase> {
     Phase::ALL.iter().copied().filter(|phase| can_occur(*phase, scenario)).collect()
 }
 
@@ -140,7 +141,7 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     })
 }
 
-pub(crate) fn events(scenario: &Scenario) -> Vec<EventKind> {
+pub(super) fn events(scenario: &Scenario) -> Vec<EventKind> {
     let is_possible = |event: &EventKind| event_profile(*event, scenario).0;
     EventKind::ALL.iter().copied().filter(is_possible).collect()
 }
@@ -210,7 +211,7 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
     }
 }
 
-pub(crate) fn precondition(event: TriggerEvent, scenario: &Scenario) -> Precondition {
+pub(super) fn precondition(event: TriggerEvent, scenario: &Scenario) -> Precondition {
     match event {
         TriggerEvent::Observed(event) => event_profile(event, scenario).1,
         TriggerEvent::Entered(phase) => phase_precondition(phase),
@@ -224,26 +225,23 @@ pub(super) fn prerequisite_crash(
     at: Instant,
     rng: &KeyedRng,
 ) -> Option<PlannedFault> {
-    let down = Some(Between { min: Span::millis(300), max: Span::secs(2) });
-    let (target, down) = match precondition(event, window.scenario) {
+    window.fault_at(&crash_for(precondition(event, window.scenario))?, at, rng)
+}
+
+/// Returns the crash that establishes a precondition, if one does.
+pub(super) fn crash_for(precondition: Precondition) -> Option<FaultTemplate> {
+    let (target, down) = match precondition {
         Precondition::WorkerLost => (Target::Any(Role::Worker), None),
-        Precondition::LeaderLost => (Target::Leader, down),
-        Precondition::CoordinatorLags => {
-            (Target::Follower(None), Some(Between { min: Span::secs(3), max: Span::secs(6) }))
-        }
-        Precondition::Nothing
-        | Precondition::Transactions
-        | Precondition::Transfer
-        | Precondition::MembershipChange
-        | Precondition::Rebalance
-        | Precondition::StopWithSavepoint => return None,
+        Precondition::LeaderLost => (Target::Leader, Some(millis(300, 2_000))),
+        Precondition::CoordinatorLags => (Target::Follower(None), Some(millis(3_000, 6_000))),
+        _ => return None,
     };
-    window.fault_at(&FaultTemplate { action: Action::Crash { down }, target }, at, rng)
+    Some(FaultTemplate { action: Action::Crash { down }, target })
 }
 
 /// Returns the process that reports the trigger's event, or the participants of its phase, each
 /// with its role.
-pub(crate) fn participants(on: &EventTriggerSpec) -> Vec<(Role, Target)> {
+pub(super) fn participants(on: &EventTriggerSpec) -> Vec<(Role, Target)> {
     let TriggerEvent::Entered(phase) = on.event else { return vec![(on.role(), Target::Reporter)] };
     let targets = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));
     targets.filter_map(|(_, target)| Some((target.role()?, target))).collect()

@@ -25,7 +25,7 @@ const CRASH_BEFORE_COMPLETION: &str = "fault += { on = { event = 'checkpoint-ack
     since = 'storm' }, times = 3, crash.who = 'worker' }";
 
 /// Cases that may restart the job.
-pub(in super::super) const ENGINE_CASES: &[ClusterOption] = options! {
+pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
     "none", 48: [],
     "open transactions expire", 16, "fenced-sink-continues" if has_kafka_transactions: [
         TWO_WORKERS,
@@ -138,7 +138,7 @@ pub(in super::super) const ENGINE_CASES: &[ClusterOption] = options! {
     ],
 };
 
-pub(in super::super) const SERVICE_CASES: &[ClusterOption] = options! {
+pub(super) const SERVICE_CASES: &[ClusterOption] = options! {
     "none", 12: [],
     "a writer outlives its lease", 2, "pause" if has_writers: [
         "fault += { at = '20%..30%', pause = { who = 'writer', for = '2500ms..3500ms' } }",
@@ -273,4 +273,31 @@ fn share_executors(draft: &mut Draft<'_>) {
     let spouts = parallel_spouts(draft);
     let spout = draft.pick(&spouts);
     draft.add("operation", &format!("{{ at = '5%', rebalance.executors.{spout} = 1 }}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use stormglass_format::scenario::Override;
+
+    use crate::jobs::{Feature, GeneratedJob};
+
+    #[test]
+    fn a_hard_case_has_no_other_faults_and_is_not_forced_by_its_settings() {
+        let draw = |case: &str, overrides: &[Override]| {
+            let allowed = |(dimension, name): Feature| match dimension {
+                "run" => name == "any faults",
+                "job" => name == "topology",
+                "hard case of a service" => name == "none",
+                "hard case of the engine" => name == case,
+                _ => true,
+            };
+            GeneratedJob::try_draw(0, &allowed, overrides).unwrap()
+        };
+        let scenario = draw("all supervisors restart", &[]).scenario(&[""; 0]).unwrap();
+        assert_eq!(scenario.faults.len(), 2);
+        assert!(scenario.chaos.is_empty() && scenario.operations.is_empty());
+
+        let other = draw("none", &["cluster.restart-delay=10ms".into()]);
+        assert!(other.features.contains(&("hard case of the engine", "none")));
+    }
 }

@@ -12,7 +12,7 @@ fn may_sync_slowly(draft: &Draft<'_>) -> bool {
     !draft.has(("limits", "short checkpoints"))
 }
 
-pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
+pub(super) const CONSENSUS: &[ClusterOption] = options! {
     "none", 3: [],
     "snapshots", 1, "isolate": [
         CLIENTS,
@@ -105,5 +105,7 @@ pub(in super::super) const CONSENSUS: &[ClusterOption] = options! {
         "operation += { at = '60%', coordinators.voters = [1, 2, 3] }",
         "fault += { on = { event = 'raft-membership-changed', since = '20%', nth = '1..6' }, \
          crash-machine = { who = 'it', down = '1s' } }",
+        "fault += { on = { phase = 'membership-change', since = '20%' }, chance = '30%', \
+         crash-machine = { who = 'leader', down = '5ms..400ms' } }",
     ],
 };

@@ -1,27 +1,40 @@
 //! The faults of a generated job. All stay within what its cluster must tolerate.
 //!
-//! Most are derived: `systems` from the job, their `steps` from the declarations of connectors and
-//! recovery mechanisms, and `actions` from the table of faults and the budget. `aimed` combines
-//! them. The lists here and in `consensus` add faults at random times, and chaos. Some jobs have
-//! one of `hard_cases` instead.
+//! Most come from the chaos `systems`. The job states them, so that a saved job keeps them. The
+//! lists here and in `consensus` add faults at random times, and more chaos. Some jobs have one of
+//! `hard_cases` instead.
 //!
 //! The duration of the input is not known yet. So a fault or an operation begins at a share of it
 //! or at an event, and never at an absolute time. The census checks that.
 
-use super::draft::{ClusterOption, options};
+use stormglass_format::scenario::{FaultSpec, TriggerSpec};
+use stormglass_sim::settings::SettingsValue;
 
-mod actions;
-mod aimed;
-mod consensus;
-mod hard_cases;
-mod steps;
-mod systems;
-#[cfg(test)]
-mod tests;
+use crate::faults::SystemFaults;
+use crate::jobs::draft::{ClusterOption, Draft, options};
 
-pub(super) use aimed::{add_certain_crash, draw};
-pub(super) use consensus::CONSENSUS;
-pub(super) use hard_cases::{ENGINE_CASES, SERVICE_CASES};
+/// Adds the faults that `draw` generates. The job must be validated, because the budget depends on
+/// its settings.
+pub(super) fn add(draft: &mut Draft<'_>, draw: fn(&mut SystemFaults<'_>)) {
+    let mut generator = SystemFaults {
+        spares_workers: !draft.has(("run", "any faults")),
+        scenario: draft.scenario.as_ref().expect("the job is validated"),
+        topology: draft.topology.as_ref().expect("the job is validated"),
+        random: &mut draft.random,
+        faults: Vec::new(),
+    };
+    draw(&mut generator);
+    for fault in generator.faults {
+        draft.add("fault", &fault.write().to_string());
+    }
+}
+
+pub(super) fn is_certain_crash(fault: &FaultSpec) -> bool {
+    matches!(fault.when, TriggerSpec::At(_))
+        && fault.action.kind().kills()
+        && fault.chance == FaultSpec::CERTAIN
+        && fault.poisson.is_none()
+}
 
 /// Late in the input, there is more state to restore.
 const CRASH: &str = "fault += { at = '40%..80%', crash.who = 'worker' }";
@@ -65,6 +78,7 @@ pub(super) const CHAOS: &[ClusterOption] = options! {
          every = '500ms..1s' } }",
     ],
     "aimed", 1: ["chaos += { aimed = {} }"],
+    "systems", 1: ["chaos += { systems.spare-workers = true }"],
 };
 
 pub(super) const RARE_EVENTS: &[ClusterOption] = options! {

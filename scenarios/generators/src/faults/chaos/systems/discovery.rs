@@ -9,9 +9,9 @@ use stormglass_format::scenario::{
     EventKind, EventTriggerSpec, Medium, Phase, ProtocolKind, RecoveryMechanism, Role, Scenario,
     Target, TriggerEvent,
 };
-use stormglass_sim::units::Text;
+use stormglass_sim::units::{Between, Text};
 
-use crate::faults::trigger_points;
+use crate::faults::chaos::trigger_points;
 
 const LOW_WEIGHT: u64 = 1;
 /// Weight of a system that holds the output or the state of most jobs.
@@ -21,8 +21,6 @@ const HIGH_WEIGHT: u64 = 9;
 
 /// The workers, the coordinators, the stores, or a service.
 pub(super) struct System {
-    /// The role, or the kind of the connector.
-    pub(super) name: &'static str,
     pub(super) weight: u64,
     pub(super) role: Role,
     /// Matches each of its processes.
@@ -37,15 +35,35 @@ impl System {
     fn new(any: Target, scenario: &Scenario) -> System {
         let role = any.role().expect("a system has a role");
         let members = scenario.cluster.candidates(&any, None);
-        let (name, steps) = (role.name(), Vec::new());
-        System { name, weight: LOW_WEIGHT, role, any, members, peers: Vec::new(), steps }
+        System { weight: LOW_WEIGHT, role, any, members, peers: Vec::new(), steps: Vec::new() }
     }
 
     pub(super) fn is_service(&self) -> bool {
         !matches!(self.role, Role::Worker | Role::Coordinator)
     }
 
-    pub(super) fn reports(&self, event: EventKind) -> bool {
+    pub(super) fn trigger(&self, step: TriggerEvent) -> EventTriggerSpec {
+        let mut on = EventTriggerSpec::new(step, Between::just(1));
+        if matches!(step, TriggerEvent::Observed(event) if self.reports(event)) {
+            on.reporter = Some(self.any.clone());
+        }
+        on
+    }
+
+    /// Returns the processes that take a step, or all members if they are unknown.
+    pub(super) fn actors(&self, on: &EventTriggerSpec) -> Vec<Target> {
+        let mut actors = Vec::new();
+        if on.is_phase() && !self.is_service() {
+            let all = trigger_points::participants(on).into_iter();
+            actors.extend(all.filter(|(role, _)| *role == self.role).map(|(_, actor)| actor));
+            actors.retain(|actor| self.members.len() > 1 || *actor != Target::Follower(None));
+        } else if on.reporter.is_some() {
+            actors.push(Target::Reporter);
+        }
+        if actors.is_empty() { self.members.clone() } else { actors }
+    }
+
+    fn reports(&self, event: EventKind) -> bool {
         match event.role() {
             None => true,
             // This role stands for any service.
@@ -77,26 +95,11 @@ impl System {
     }
 }
 
-pub(super) struct JobSystems {
-    pub(super) workers: System,
-    pub(super) coordinators: System,
-    /// The systems that hold the input, the state or the output.
-    pub(super) services: Vec<System>,
-}
-
-impl JobSystems {
-    pub(super) fn new(scenario: &Scenario, topology: &Topology) -> JobSystems {
-        let bound = topology.services().iter();
-        let used = bound.filter_map(|binding| service(binding, scenario, topology));
-        let services = Vec::from_iter(used.chain(stores(scenario)).chain(writers(scenario)));
-        let mut workers = workers(scenario);
-        workers.peers.extend(services.iter().map(|service| service.any.clone()));
-        JobSystems { workers, coordinators: coordinators(scenario), services }
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = &System> {
-        [&self.workers, &self.coordinators].into_iter().chain(&self.services)
-    }
+/// Returns the systems that hold the input, the state or the output.
+pub(super) fn services(scenario: &Scenario, topology: &Topology) -> Vec<System> {
+    let bound = topology.services().iter();
+    let used = bound.filter_map(|binding| service(binding, scenario, topology));
+    used.chain(stores(scenario)).chain(writers(scenario)).collect()
 }
 
 /// Returns the components that a fault can name. An upgrade may rename any of them.
@@ -117,9 +120,10 @@ fn events_of(role: Role, scenario: &Scenario) -> Vec<EventKind> {
     events
 }
 
-fn workers(scenario: &Scenario) -> System {
+pub(super) fn workers(scenario: &Scenario, services: &[System]) -> System {
     let mut system = System::new(Target::Any(Role::Worker), scenario);
     system.peers = vec![Target::Leader, Target::Any(Role::Supervisor)];
+    system.peers.extend(services.iter().map(|service| service.any.clone()));
     system.add_events(scenario.recovery.steps());
     system.add_events(&events_of(Role::Worker, scenario));
     system.add_events(&[MessageSent]);
@@ -127,7 +131,7 @@ fn workers(scenario: &Scenario) -> System {
     system
 }
 
-fn coordinators(scenario: &Scenario) -> System {
+pub(super) fn coordinators(scenario: &Scenario) -> System {
     let mut system = System::new(Target::Any(Role::Coordinator), scenario);
     let follower = (system.members.len() > 1).then_some(Target::Follower(Some(1)));
     system.members = Vec::from_iter([Target::Leader].into_iter().chain(follower));
@@ -166,7 +170,7 @@ fn service(binding: &ServiceBinding, scenario: &Scenario, topology: &Topology) -
     let is_client = |component: &&Component| component.service == id;
     topology.components().iter().find(is_client)?;
     let any = Target::parse(&binding.name).expect("the name of a service is a target");
-    let mut system = System { name: binding.kind, ..System::new(any, scenario) };
+    let mut system = System::new(any, scenario);
     system.weight = service_weight(&system, scenario);
     let client = lasting_components(scenario, topology).iter().find(is_client);
     let worker = client.map(|client| Target::WorkerOf(client.name.to_string()));

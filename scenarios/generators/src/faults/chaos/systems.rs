@@ -1,0 +1,189 @@
+//! Faults at the systems that a job uses: one or two at a step of a protocol.
+//!
+//! `discovery` finds the systems and their steps in the topology. `steps` draws a trigger, and
+//! `actions` an action that the scenario and its budget allow. This file combines them.
+//!
+//! The faults begin at shares of the input, so a generated job can state them in its text. Unlike
+//! those of the other generators, they share one random stream, and may outlast the fault window.
+
+use stormglass_api::topology::Topology;
+use stormglass_format::scenario::{
+    ActionKind, ActionSpec, EventTriggerSpec, FaultSpec, Role, Scenario, Scope, Target, Time, Ways,
+};
+use stormglass_sim::draw::{Draw, RandomStream};
+
+use self::actions::{CRASHES, ENDS_OF_CONNECTIONS, OUTAGES, SECONDS};
+use self::discovery::System;
+
+mod actions;
+mod discovery;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+/// Each kind of action occurs in one of this many seeds, besides the outages.
+const ODDS_OF_AN_ACTION: u64 = 20;
+/// A later fault waits for at most this number of messages.
+const MAX_MESSAGES: u64 = 10;
+const MAX_LOST_REPLIES: u64 = 4;
+
+/// The faults that follow an outage at a step.
+#[derive(Clone, Copy)]
+enum Pattern {
+    Alone,
+    AtSeveralSteps,
+    AgainInRecovery,
+    WithPeer,
+    /// A peer restarts, and relies on what the first fault has left.
+    ThenPeer,
+    /// A process executes requests while its replies are held back. Then its connections end, so
+    /// that nothing is sent again.
+    LostReplies,
+    /// The second fault hits a member that is still active.
+    TwoMembers,
+}
+
+pub(crate) struct SystemFaults<'a> {
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) topology: &'a Topology,
+    pub(crate) random: &'a mut RandomStream,
+    pub(crate) spares_workers: bool,
+    /// The faults so far.
+    pub(crate) faults: Vec<FaultSpec>,
+}
+
+impl SystemFaults<'_> {
+    /// Adds a fault that is certain to take effect. A system may never take a step.
+    pub(crate) fn crash_a_service(&mut self) {
+        let service = self.draw_service();
+        self.add_outage(CRASHES, &Time::Storm.into(), &service.any);
+    }
+
+    pub(crate) fn interrupt_systems(&mut self) {
+        for _ in 0..if self.spares_workers { 3 } else { 2 } {
+            let service = self.draw_service();
+            self.interrupt(&service);
+        }
+        let mut systems = discovery::services(self.scenario, self.topology);
+        let workers = discovery::workers(self.scenario, &systems);
+        let coordinators = discovery::coordinators(self.scenario);
+        if !self.spares_workers && !self.one_in(4) {
+            self.interrupt(&workers);
+        }
+        if self.one_in(2) {
+            self.interrupt(&coordinators);
+        }
+        systems.extend([workers, coordinators]);
+        for kind in ActionKind::ALL {
+            if self.one_in(ODDS_OF_AN_ACTION) {
+                self.add_at_any_system(*kind, &systems);
+            }
+        }
+    }
+
+    fn draw_service(&mut self) -> System {
+        let services = discovery::services(self.scenario, self.topology);
+        self.weighted(services.into_iter().map(|service| (service.weight, service)))
+            .unwrap_or_else(|| discovery::coordinators(self.scenario))
+    }
+
+    fn interrupt(&mut self, system: &System) {
+        let patterns = [
+            (2, Pattern::Alone),
+            (2, Pattern::AtSeveralSteps),
+            (3, Pattern::AgainInRecovery),
+            (2, Pattern::WithPeer),
+            (1, Pattern::ThenPeer),
+            (2, Pattern::LostReplies),
+            (if system.members.len() > 1 { 4 } else { 0 }, Pattern::TwoMembers),
+        ];
+        let on = self.draw_step(system);
+        let peers = Vec::from_iter(system.peers.iter().filter(|peer| self.may_harm(peer)));
+        let peer = self.pick(&peers);
+        match self.weighted(patterns).expect("there are patterns") {
+            Pattern::Alone => self.hit_actor(OUTAGES, system, &on),
+            Pattern::AtSeveralSteps => {
+                self.hit_actor(OUTAGES, system, &on);
+                for _ in 0..2 {
+                    let other = self.draw_routine_step(system);
+                    self.hit_actor(CRASHES, system, &other);
+                }
+            }
+            Pattern::AgainInRecovery => {
+                self.hit_actor(CRASHES, system, &on);
+                let in_recovery = self.draw_recovery_step(system, &on);
+                self.hit_actor(OUTAGES, system, &in_recovery);
+            }
+            Pattern::WithPeer => {
+                self.hit_actor(OUTAGES, system, &on);
+                self.add_outage(OUTAGES, &on.into(), peer);
+            }
+            Pattern::ThenPeer => {
+                self.hit_actor(OUTAGES, system, &on);
+                let later = self.draw_next_message(&on, &system.any, MAX_MESSAGES);
+                self.add_outage(CRASHES, &later.into(), peer);
+            }
+            Pattern::LostReplies => {
+                let member = self.pick(&system.members);
+                let replied = self.draw_next_message(&on, &member, MAX_LOST_REPLIES);
+                let hold_back = ActionSpec::Isolate { ways: Ways::Out, lasting: SECONDS };
+                self.add(FaultSpec::once(on, hold_back, member.clone()));
+                self.add_outage(ENDS_OF_CONNECTIONS, &replied.into(), &member);
+            }
+            Pattern::TwoMembers => {
+                self.hit_actor(OUTAGES, system, &on);
+                let later = self.draw_next_message(&on, &system.any, 2 * MAX_MESSAGES);
+                self.hit_actor(OUTAGES, system, &later);
+            }
+        }
+    }
+
+    /// Adds an outage of the process that takes a step, or else of any process of the system.
+    fn hit_actor(&mut self, kinds: &[(u64, ActionKind)], system: &System, on: &EventTriggerSpec) {
+        let actor = self.pick(&system.actors(on));
+        self.add_outage(kinds, &on.clone().into(), &actor);
+    }
+
+    /// Adds an action at a step of a system that must survive it.
+    fn add_at_any_system(&mut self, kind: ActionKind, systems: &[System]) {
+        let hits_files = kind.entry().scope == Scope::Files;
+        let mut candidates = Vec::new();
+        for system in systems {
+            let member = self.pick(&system.members);
+            let weight = if hits_files || kind.harm().destroys() { system.weight } else { 1 };
+            if let Some(fault) = self.draw_fault(kind, &Time::Storm.into(), &member) {
+                candidates.push((weight, (system, fault)));
+            }
+        }
+        let Some((system, fault)) = self.weighted(candidates) else { return };
+        let on = self.draw_routine_step(system);
+        self.add(FaultSpec::once(on.clone(), fault.action, fault.target.clone()));
+        // Damage shows only when a process reads the files again.
+        if hits_files {
+            let later = self.draw_next_message(&on, &fault.target, MAX_MESSAGES);
+            let restores = system.role == Role::Store && !self.spares_workers && !self.one_in(3);
+            let reader = if restores { Target::Any(Role::Worker) } else { fault.target };
+            self.add_outage(CRASHES, &later.into(), &reader);
+        }
+    }
+
+    fn one_in(&mut self, odds: u64) -> bool {
+        self.random.below(odds) == 0
+    }
+
+    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.random.below(all.len() as u64) as usize].clone()
+    }
+
+    /// Chooses a value by its weight (weighted reservoir sampling).
+    fn weighted<T>(&mut self, all: impl IntoIterator<Item = (u64, T)>) -> Option<T> {
+        let (mut total, mut chosen) = (0, None);
+        for (weight, value) in all {
+            total += weight;
+            if weight > 0 && self.random.below(total) < weight {
+                chosen = Some(value);
+            }
+        }
+        chosen
+    }
+}
