@@ -3,7 +3,7 @@
 //!
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
 //! where two runs diverge; [`sources`] reads the source tree; [`generated`] runs generated jobs;
-//! [`production`] has scenarios of production size.
+//! [`production`] has scenarios of production size; [`random_sql`] draws from the grammar.
 //!
 //! The tools of `cargo xtask`:
 //!
@@ -20,6 +20,7 @@ pub mod mutants;
 pub mod mutation;
 pub mod pins;
 pub mod production;
+pub mod random_sql;
 pub mod refresh;
 pub mod runs;
 pub mod self_test;

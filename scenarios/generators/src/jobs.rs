@@ -11,7 +11,7 @@
 //! The first seeds follow a covering array, `array.txt`. Later seeds choose by weight alone.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
-//! a clause to `query`. `CONTRIBUTING.md` has the further steps.
+//! a clause to `grammar/general.txt`. `CONTRIBUTING.md` has the further steps.
 //!
 //! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
 //! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster` and `connectors`

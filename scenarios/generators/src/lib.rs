@@ -1,6 +1,7 @@
 //! What a seed draws from a scenario. Each result is a pure function of the scenario and the seed.
 //!
 //! * [`faults`]: the fault plan.
+//! * [`grammar`]: random SQL.
 //! * [`jobs`]: a whole job with its cluster, for a scenario with the key `generate`.
 //!
 //! [`DrawScenario`] gives the concrete scenario of a seed. Input records are drawn in
@@ -10,6 +11,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 
 pub mod faults;
+pub mod grammar;
 pub mod jobs;
 
 /// Draws the concrete scenario of a seed, which runs, plans and summaries use.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 use stormglass_flink_host::installation::FlinkInstallation;
+use stormglass_generators::grammar::Grammar;
 use stormglass_harness::campaign::job_count;
 use stormglass_harness::output::to_json;
 use stormglass_harness::values;
@@ -14,8 +15,8 @@ use stormglass_runner::parallel::{self, Next};
 
 use super::case::step_of;
 use super::comparison::{Agreement, CaseComparison};
-use super::grammar::{GRAMMAR, Grammar};
 use super::recorder::CaseRecorder;
+use super::scripts::{dialect, draw_case};
 use super::shrink::{records, shrink};
 use crate::Fallible;
 
@@ -57,7 +58,8 @@ pub fn diff_flink(args: &DiffFlinkArgs) -> Fallible<()> {
     }
     let release = recorder.as_ref().map_or("as recorded", |recorder| &recorder.flink.version);
     let rules = args.grammar.as_ref().map(fs::read_to_string).transpose()?.unwrap_or_default();
-    let grammar = Grammar::new(&format!("{GRAMMAR}{rules}"), release);
+    let dialect = dialect(release, &rules);
+    let grammar = Grammar::with_dialect(&dialect);
     let run = |number: u64| -> Fallible<Option<CaseComparison>> {
         let (name, case) = match args.cases.get(number as usize) {
             Some(path) => {
@@ -65,7 +67,7 @@ pub fn diff_flink(args: &DiffFlinkArgs) -> Fallible<()> {
                     .map_err(|problem| format!("{}: {problem}", path.display()))?;
                 (path.file_stem().unwrap_or_default().display().to_string(), case)
             }
-            None => (format!("seed-{number}"), grammar.draw(number)?),
+            None => (format!("seed-{number}"), draw_case(&grammar, number)?),
         };
         run_case(&name, case, recorder.as_ref(), args.out.as_deref())
     };

@@ -6,13 +6,10 @@ use serde_json::{Value as Json, json};
 use stormglass_sim::draw::{Draw, RandomStream};
 
 use super::case::START_MS;
+use crate::random_sql::pick;
 
 /// Event time of the last row of a table with a watermark. It closes all other windows.
 const LAST_TIME_MS: u64 = 50 * 60_000;
-
-pub(super) fn pick<'a, T>(random: &mut RandomStream, all: &'a [T]) -> &'a T {
-    &all[random.below(all.len() as u64) as usize]
-}
 
 /// A table of the grammar. Our planner does not read its declaration, because it may refuse it.
 pub(super) struct SourceTable {

@@ -1,15 +1,16 @@
 use serde_json::{Value as Json, json};
 use stormglass_flink_rules::{DefectEffect, DefectKind};
+use stormglass_generators::grammar::Grammar;
 
 use super::case::run_script;
 use super::comparison::{Agreement, CaseComparison, predicts};
-use super::grammar::{GRAMMAR, Grammar};
+use super::scripts::draw_case;
 
 #[test]
 fn most_generated_scripts_write_rows() {
-    let grammar = Grammar::new(GRAMMAR, "2.3.0");
-    let cases = Vec::from_iter((0..300).map(|seed| grammar.draw(seed).unwrap()));
-    assert_eq!(cases[7], grammar.draw(7).unwrap());
+    let grammar = Grammar::with_dialect("");
+    let cases = Vec::from_iter((0..300).map(|seed| draw_case(&grammar, seed).unwrap()));
+    assert_eq!(cases[7], draw_case(&grammar, 7).unwrap());
     let has_rows = |case: &&Json| run_script(case).0.values().any(|rows| !rows.is_empty());
     assert!(cases[..40].iter().filter(has_rows).count() >= 28);
 }
@@ -17,8 +18,9 @@ fn most_generated_scripts_write_rows() {
 #[test]
 fn a_faulty_rule_is_named() {
     for (rule, words) in [("{gone}", "`[gone]` has no"), ("{sink}", "`[sink]` does not end")] {
-        let grammar = Grammar::new(&format!("{GRAMMAR}[sink]\n{rule}"), "2.3.0");
-        assert!(grammar.draw(0).unwrap_err().contains(words));
+        let dialect = format!("\n[sink]\n{rule}");
+        let grammar = Grammar::with_dialect(&dialect);
+        assert!(draw_case(&grammar, 0).unwrap_err().contains(words));
     }
 }
 

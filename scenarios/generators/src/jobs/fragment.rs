@@ -1,4 +1,4 @@
-//! The pieces of SQL that queries and scripts are drawn from.
+//! The pieces of SQL that scripts are drawn from.
 
 use super::draft::Draft;
 
@@ -20,12 +20,6 @@ pub(super) struct Fragment {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Property {
     None,
-    TakesUpdates,
-    DelaysWatermark,
-    /// Its result can be much larger than its input, so no operator follows it.
-    Multiplies,
-    /// It makes many rows of each row with a rare value, so it is the only operator.
-    Inflates,
     /// It has `ON CONFLICT` already, or reads a table without watermarks.
     NoConflictClause,
     /// It refuses the constant rows that a view can have in batch mode.
@@ -34,7 +28,6 @@ pub(super) enum Property {
     UnstableMetadata,
     Batch,
     StreamingOnly,
-    Pattern,
     Function,
     LocalTime,
     FailsOnReplays,

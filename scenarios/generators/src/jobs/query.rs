@@ -1,16 +1,29 @@
 //! Random queries in SQL: operators in event time, then operators that update their results.
 
-use self::clauses::{DROPPING_TIME, TIMED, UPDATING};
-pub(super) use self::parameters::fill;
 use super::draft::Draft;
-use super::fragment::{Fragment, Property};
 use super::records;
+use crate::grammar::{GENERAL, Grammar, GrammarChoices, Production};
 
-mod clauses;
-mod parameters;
+#[expect(clippy::disallowed_types, reason = "a constant that takes long to compute")]
+static GRAMMAR: std::sync::LazyLock<Grammar<'static>> =
+    std::sync::LazyLock::new(|| Grammar::with_dialect(GENERAL));
 
-/// The kinds of operators that follow each other in a query.
-type Shape = &'static [&'static [Fragment]];
+// The rules of operators.
+const TIMED: &str = "timed";
+const DROPPING_TIME: &str = "dropping time";
+const UPDATING: &str = "updating";
+
+// The properties of operators.
+const TAKES_UPDATES: &str = "takes updates";
+const DELAYS_WATERMARK: &str = "delays watermark";
+const PATTERN: &str = "pattern";
+/// Its result can be much larger than its input, so no operator follows it.
+const MULTIPLIES: &str = "multiplies";
+/// It makes many rows of each row with a rare value, so it is the only operator.
+const INFLATES: &str = "inflates";
+
+/// The rules of the operators that follow each other in a query.
+type Shape = &'static [&'static str];
 
 /// A shape that is listed twice is twice as likely.
 const SHAPES_ON_INSERTS: &[Shape] = &[
@@ -28,6 +41,27 @@ const SHAPES_ON_INSERTS: &[Shape] = &[
 
 const SHAPES_ON_CHANGES: &[Shape] =
     &[&[TIMED], &[DROPPING_TIME], &[UPDATING], &[UPDATING], &[UPDATING, UPDATING]];
+
+impl GrammarChoices<'static> for Draft<'_> {
+    fn alternative(
+        &mut self,
+        rule: &'static str,
+        all: &[Production<'static>],
+    ) -> Production<'static> {
+        self.weighted(rule, &Vec::from_iter(all.iter().map(|one| (one.name, one.weight, *one))))
+    }
+
+    fn parts(&mut self, text: &str) -> String {
+        // The shape of the query decides the inputs of shared operators, too.
+        let text = text.replace("{@timed}", "{x}").replace("{@timed2}", "{y}");
+        self.expand(&text.replace("{@any}", "{x}").replace("{@any2}", "{y}"))
+    }
+}
+
+/// Makes the choices of a text, and expands its references to the grammar.
+pub(super) fn fill(draft: &mut Draft<'_>, text: &str) -> String {
+    GRAMMAR.fill(text, draft).expect("no rule of the dialect is recursive")
+}
 
 /// A declared table `(k, v, ts)`.
 #[derive(Clone)]
@@ -80,23 +114,24 @@ impl Script {
         };
         // The second input of an operator in event time has only inserts.
         let shapes: &[Shape] = if has_inserts { shapes } else { &[&[UPDATING]] };
-        let (shape, mut previous) = (*draft.pick(shapes), Property::None);
+        let (shape, mut previous) = (*draft.pick(shapes), "");
         for (position, kind) in shape.iter().enumerate() {
-            let (is_timed, mut operators) = (*kind != UPDATING, kind.to_vec());
+            let (is_timed, mut operators) =
+                (*kind != UPDATING, GRAMMAR.alternatives(kind).to_vec());
             operators.retain(|operator| match operator.property {
-                Property::TakesUpdates => true,
-                Property::Inflates if position > 0 => false,
-                Property::Pattern if previous == Property::DelaysWatermark => false,
+                TAKES_UPDATES => true,
+                INFLATES if position > 0 => false,
+                PATTERN if previous == DELAYS_WATERMARK => false,
                 _ => !(is_timed && has_updates),
             });
-            let operator = Fragment::draw(draft, dimension, &operators);
-            let mut query = fill(draft, operator.sql).replace("{x}", &last);
+            let operator = draft.alternative(dimension, &operators);
+            let mut query = fill(draft, operator.text).replace("{x}", &last);
             if query.contains("{y}") {
                 let second = self.source(draft, |source| !(is_timed && source.has_updates));
                 query = query.replace("{y}", &second.name);
             }
             (last, previous) = (self.view(&query), operator.property);
-            if matches!(previous, Property::Multiplies | Property::Inflates) {
+            if matches!(previous, MULTIPLIES | INFLATES) {
                 break;
             }
         }

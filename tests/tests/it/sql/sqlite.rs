@@ -69,18 +69,14 @@ struct Case {
 impl Case {
     fn new(seed: u64) -> Case {
         let mut rng = TestRng(RandomStream::new(seed, &[]));
-        let count = 1 + rng.below(3);
-        let mut tables: Vec<Table> =
-            ["t1", "t2", "t3"][..count].iter().map(|name| Table::new(name, &mut rng)).collect();
-        let query = queries::query(&tables, &mut rng);
-        tables.retain(|table| query.contains(table.name));
+        let (query, tables) = queries::query(&mut rng);
         let (recovery, settings) = MECHANISMS[seed as usize % MECHANISMS.len()];
         let mut scenario = format!("name = \"q\"\nrecovery = \"{recovery}\"\n{settings}\n");
         // The first table reads `input`. The others share it or have their own topics.
         let mut topics: BTreeMap<&str, Vec<&Table>> = BTreeMap::new();
         let mut script = String::new();
         for (at, table) in tables.iter().enumerate() {
-            let topic = Some(table.name).filter(|_| at > 0 && rng.percent(50));
+            let topic = Some(table.name.as_str()).filter(|_| at > 0 && rng.percent(50));
             topics.entry(topic.unwrap_or("input")).or_default().push(table);
             script += &table.declaration(topic);
         }
@@ -93,7 +89,7 @@ impl Case {
                 &format!("{key} = {{ rate = \"{rate}/s\", partitions = {partitions}, {file} }}\n");
             files.insert(format!("{topic}.csv"), tables::file(&tables, &mut rng));
         }
-        let victim = rng.pick(&["publish", tables[0].name]);
+        let victim = rng.pick(&["publish", &tables[0].name]);
         scenario += &format!(
             "topology.name = \"q\"\ntopology.sql = '''\n{script}{}\n'''\n\n\
              [[fault]]\nat = \"30%..80%\"\ncrash = {{ who = \"worker-of:{victim}\" }}\n",

@@ -20,7 +20,7 @@ enum Mode {
 /// A table with few distinct values, so that rows often match. `t` is a number of seconds that is
 /// unique among the table's new rows, and `ts` is that number as event time.
 pub(super) struct Table {
-    pub(super) name: &'static str,
+    pub(super) name: String,
     mode: Mode,
     has_watermark: bool,
     changes: Vec<(&'static str, Row)>,
@@ -36,7 +36,7 @@ fn random_row(rng: &mut TestRng, is_keyed: bool, time: usize) -> Row {
 }
 
 impl Table {
-    pub(super) fn new(name: &'static str, rng: &mut TestRng) -> Table {
+    pub(super) fn new(name: String, rng: &mut TestRng) -> Table {
         use Mode::{Insert, KeyedRetract, Retract, Upsert};
         let mode = rng.pick(&[Insert, Insert, Insert, Retract, KeyedRetract, Upsert]);
         let (changes, rows, has_watermark) = (Vec::new(), Vec::new(), rng.percent(60));
@@ -112,7 +112,7 @@ impl Table {
 
     /// Returns statements that create the final rows, and all row versions as `NAME_versions`.
     pub(super) fn in_sqlite(&self) -> String {
-        let (name, columns) = (self.name, "k INT, v INT, s TEXT, d REAL, t INT, ts INT");
+        let (name, columns) = (&self.name, "k INT, v INT, s TEXT, d REAL, t INT, ts INT");
         let mut script = format!(
             "CREATE TABLE {name} ({columns}); CREATE TABLE {name}_versions ({columns}, kind TEXT);"
         );
