@@ -7,10 +7,8 @@ use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Tr
 use stormglass_api::operators::changes::{ToRetract, ToUpsert};
 use stormglass_api::operators::event_sourcing::EventSourced;
 use stormglass_api::operators::join::{IntervalJoin, Join, JoinInput, JoinKind, WindowJoin};
-use stormglass_api::operators::pattern::{Pattern, PatternBolt, Skip};
-use stormglass_api::operators::window::{
-    COUNT, Evictor, SessionGap, Window, WindowBolt, WindowTrigger,
-};
+use stormglass_api::operators::pattern::{Pattern, PatternBolt};
+use stormglass_api::operators::window::{COUNT, SessionGap, Window, WindowBolt, WindowTrigger};
 use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::builder::{ComponentBuilder, TopologyBuilder};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
@@ -170,16 +168,16 @@ impl Vertex {
         self.join.unwrap_or_default().build(input, usual)
     }
 
-    fn window_join(&self, usual: JoinKind) -> WindowJoin {
-        self.join(usual).in_window(self.window(Window::tumbling(Span::millis(300))))
+    fn window_join(&self) -> WindowJoin {
+        self.join(JoinKind::Inner).in_window(self.window(Window::tumbling(Span::millis(300))))
     }
 
     fn interval_join(&self, usual: JoinKind) -> IntervalJoin {
         self.join.unwrap_or_default().interval(self.join(usual))
     }
 
-    fn detect(&self, usual: Skip, columns: &[&str]) -> PatternBolt {
-        let pattern = self.pattern.unwrap_or_default().build(&self.stages, usual);
+    fn detect(&self, columns: &[&str]) -> PatternBolt {
+        let pattern = self.pattern.unwrap_or_default().build(&self.stages);
         pattern.detect(self.key(), "time", columns)
     }
 
@@ -358,9 +356,9 @@ pub const OPERATORS: &[BoltKind] = operators! {
         vertex.windows(Window::global(WindowTrigger::EndOfStream));
 
     "pattern", 20, Keyed, WINDOW | PATTERN | COSTLY, [SKIP, EVENTS, KEYS],
-        vertex.detect(Skip::None, vertex.columns());
+        vertex.detect(vertex.columns());
     "processing-pattern", 1, Keyed, WIDE | ANY_TYPE | PATTERN | COSTLY, [SKIP],
-        vertex.detect(Skip::None, &["time", "value"]).processing_time();
+        vertex.detect(&["time", "value"]).processing_time();
     "sequence", 1, Keyed, WINDOW | ORDER_FREE, [], {
         let low = Pattern::begin("low", |event| event.int("value") < 4);
         let rise = low.followed_by("high", |event| event.int("value") > 6);
@@ -368,7 +366,7 @@ pub const OPERATORS: &[BoltKind] = operators! {
     };
 
     "window-join", 3, Pair, WIDE | TIMED | ORDER_FREE | COSTLY,
-        [PAIRED_WINDOW, LATENESS, OUTER, SIDES, ROWS, KEYS], vertex.window_join(JoinKind::Inner);
+        [PAIRED_WINDOW, LATENESS, OUTER, SIDES, ROWS, KEYS], vertex.window_join();
     "co-group", 3, Pair, WIDE | TIMED | COSTLY, [GROUPED_WINDOW, TRIGGER, LATENESS, SIDES, ROWS],
         vertex.join(JoinKind::Inner).co_group(vertex.window(Window::tumbling(SECOND)));
     "interval-join", 6, Pair, WINDOW | COSTLY, [INTERVAL, RETENTION, OUTER, SIDES, ROWS, KEYS],
@@ -382,36 +380,19 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "table-join", 3, Pair, WIDE, [OUTER, SIDES, TABLE_ROWS, KEYS],
         vertex.join(JoinKind::Left).tables();
 
-    // Special cases of the kinds above, which saved jobs name.
+    // Only saved jobs have these.
     "quarters", 0, Any, 0, [], Transform::map(&FIELDS, |tuple| quartered(event(tuple)));
     "any-key", 0, Any, 0, [],
         Transform::map(KEY, |tuple| vec![any_key(event(tuple)[0], event(tuple)[1])]);
-    "count", 0, Keyed, 0, [], RunningAggregate::new(KEY, ("value", COUNT));
     "event-sourced", 0, Keyed, 0, [], {
         let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
         EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3)
     };
-    "offset", 0, Keyed, 0, [], vertex.windows(Window::tumbling(SECOND).offset(300));
-    "lateness", 0, Keyed, 0, [], vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
-    "processing-window", 0, Keyed, 0, [],
-        vertex.windows(Window::tumbling(SECOND).processing_time());
-    "continuous", 0, Keyed, 0, [], {
-        let trigger = WindowTrigger::Continuous(SECOND);
-        vertex.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
-    };
-    "evicting", 0, Keyed, 0, [],
-        vertex.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))));
-    "counted-session", 0, Keyed, 0, [], {
-        let gap = SessionGap::Fixed(Span::millis(200));
-        vertex.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
-    };
-    "skipping-pattern", 0, Keyed, PATTERN, [], vertex.detect(Skip::PastLast, vertex.columns());
     "absence", 0, Keyed, 0, [], {
         let high = Pattern::begin("high", |event| event.int("value") > 6);
         let alone = high.not_followed_by("low", |event| event.int("value") < 2);
         alone.within(SECOND).detect(KEY, "time", &["value"])
     };
-    "full-window-join", 0, Pair, 0, [], vertex.window_join(JoinKind::Full);
 };
 
 pub const GROUPINGS: &[&str] = &[

@@ -138,12 +138,12 @@ impl PatternStage {
 }
 
 impl PatternOptions {
-    pub(super) fn build(self, stages: &[PatternStage], usual: Skip) -> Pattern {
+    pub(super) fn build(self, stages: &[PatternStage]) -> Pattern {
         let name = |index: usize| format!("stage-{index}");
         let pattern = stages.iter().enumerate().fold(None, |before, (index, stage)| {
             Some(stage.quantify(stage.append(before, &name(index))))
         });
-        let skip = self.skip.map_or(usual, |skip| match skip {
+        let skip = self.skip.map_or(Skip::None, |skip| match skip {
             SkipName::ToNext => Skip::ToNext,
             SkipName::PastLast => Skip::PastLast,
             SkipName::ToFirst => Skip::ToFirst(name(self.skips_to).into()),

@@ -46,7 +46,6 @@ pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("edges", |seed, at| Some(edge_event(seed, at))),
     ("many-keys", |seed, at| Some(spread_event(seed, at))),
     ("json", |seed, at| Some(json_event(seed, at))),
-    ("json-nulls", |seed, at| Some(sparse_event(seed, at))),
     ("debezium-json", |seed, at| Some(change_event(seed, at))),
     ("database", |seed, at| Some(statement(at, &delayed_event(seed, at, DISORDER)))),
     // Values of all types in many notations. The first field is what Flink 2.3.0 reads from them.
@@ -103,18 +102,6 @@ fn spread_event(seed: u64, at: Root) -> String {
     // The XOR reverses the times within each four records.
     let ms = 10_000 + (at.offset() ^ 3) * STEP + u64::from(at.partition().0);
     format_event(key as i64, value as i64, ms)
-}
-
-/// Returns an object in which the key or the value is often null or missing.
-fn sparse_event(seed: u64, at: Root) -> String {
-    let mut random = RandomStream::new(seed, &[fingerprint(b"nulls"), at.0]);
-    [r#""k":"#, r#""v":"#].into_iter().fold(json_event(seed, at), |text, field| {
-        match random.below(8) {
-            0 => text.replace(field, r#""other":"#),
-            1 => text.replace(field, &format!(r#"{field}null,"other":"#)),
-            _ => text,
-        }
-    })
 }
 
 /// Returns an event as an object. Some have a number in a string, or a field that no table has.
