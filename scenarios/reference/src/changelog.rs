@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use stormglass_api::component::Record;
-use stormglass_api::ids::{Child, Partition, Root, TaskId};
+use stormglass_api::ids::{Child, Root, TaskId};
 use stormglass_api::time::BEGINNING;
-use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_verdict::finding::TupleId;
 
-use crate::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
-use crate::keyed_state::OracleTable;
-use crate::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_of};
+use crate::dataflow::{Dataflow, hash_fields};
+use crate::executor::ComponentState;
+use crate::user_code::{RecordedHost, TaskInput, UserCode};
 
 /// User code with its state and its unconsumed output tuples.
 #[derive(Clone, Debug)]
@@ -22,12 +22,7 @@ pub struct ChangelogOracle {
     dataflow: Arc<Dataflow>,
     /// By task.
     code: Vec<UserCode>,
-    /// By task: operator and broadcast state.
-    operator_state: Vec<Vec<Value>>,
-    /// By component, then partition: the state of a spout.
-    spout_state: Vec<Vec<Value>>,
-    /// Keyed state by component; `None` unless the component is keyed.
-    tables: Vec<Option<Arc<OracleTable>>>,
+    states: Vec<ComponentState>,
     /// By receiving component, then partition: tuples that are not consumed yet.
     sent: Vec<Vec<PendingTuples>>,
     /// Whether results cannot be predicted, because they depend on time, randomness or custom
@@ -67,56 +62,20 @@ impl PendingTuples {
     }
 }
 
-/// Collects the tuples that one execution emits.
-struct Emissions<'a> {
-    component: &'a Component,
-    task: TaskId,
-    /// Streams, direct targets and values, in order.
-    tuples: Vec<(u16, Option<TaskId>, Arc<[Value]>)>,
-    /// The recorded nondeterministic values of the execution, if the bolt makes look-ups.
-    answers: VecDeque<u64>,
-    routing: &'a ComponentRouting,
-    used_nondet: bool,
-}
-
-impl ExecutionHost for Emissions<'_> {
-    fn component(&self) -> &Component {
-        self.component
-    }
-    fn default_stream(&self) -> Option<u16> {
-        self.routing.default_stream
-    }
-    fn task(&self) -> TaskId {
-        self.task
-    }
-    fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        self.tuples.extend(stream.map(|stream| (stream, direct, values.into())));
-        let routes = self.routing.random_routes(stream, direct);
-        self.answers.drain(..routes.min(self.answers.len()));
-    }
-    fn next_nondet(&mut self) -> u64 {
-        self.used_nondet |= self.answers.is_empty();
-        self.answers.pop_front().unwrap_or(0)
-    }
-    fn watermark(&self) -> i64 {
-        BEGINNING
-    }
+/// The input of one execution.
+#[derive(Clone, Copy)]
+enum ExecutionInput<'a> {
+    Record(&'a Record),
+    Tuple(&'a TaskInput<'a>, &'a [Value]),
 }
 
 impl ChangelogOracle {
     pub fn new(dataflow: &Arc<Dataflow>, partitions: usize) -> Self {
         let topology = &dataflow.topology;
         let components = topology.components();
-        let assigner = KeyGroupAssigner::new(topology);
-        let table = |c: &Component| {
-            c.is_keyed().then(|| Arc::new(OracleTable::new(assigner, c.cells.len())))
-        };
-        let mut operator_state = vec![Vec::new()];
         let mut code = vec![UserCode::Sink];
-        for task in (1..=topology.tasks()).map(TaskId) {
-            let component = topology.component_of(task);
-            operator_state.push(vec![Value::Null; component.operator_cells.len()]);
-            code.push(UserCode::new(component, task));
+        for component in components {
+            code.extend(component.tasks().map(|task| UserCode::new(component, task)));
         }
         let uses_time = |c: &Component| {
             c.timing.source.is_some()
@@ -125,9 +84,7 @@ impl ChangelogOracle {
         };
         ChangelogOracle {
             code,
-            operator_state,
-            spout_state: vec![vec![Value::Null; partitions]; components.len()],
-            tables: components.iter().map(table).collect(),
+            states: ComponentState::all(topology),
             sent: vec![vec![PendingTuples::default(); partitions]; components.len()],
             is_disabled: components.iter().any(uses_time),
             dataflow: Arc::clone(dataflow),
@@ -136,17 +93,12 @@ impl ChangelogOracle {
 
     /// Runs the spout on a record that a source task has committed.
     pub fn run_spout(&mut self, task: TaskId, root: Root, record: &Record) {
-        let dataflow = Arc::clone(&self.dataflow);
-        let component = dataflow.topology.component_of(task);
-        let UserCode::Spout(spout) = &mut self.code[usize::from(task.0)] else { return };
-        let Partition(partition) = root.partition();
-        let spout_state = &mut self.spout_state[usize::from(component.id.0)];
-        let partition_state = &mut spout_state[usize::from(partition)..=usize::from(partition)];
-        let mut out = emissions(&dataflow, component, task);
-        let outcome =
-            spout.next(record, &mut Execution::of_record(&mut out, root, partition_state));
-        self.is_disabled |= outcome.is_err();
-        self.route(out, TupleId { root, child: Child::ROOT });
+        self.execute(
+            task,
+            TupleId { root, child: Child::ROOT },
+            ExecutionInput::Record(record),
+            &[],
+        );
     }
 
     /// Runs a bolt on the tuples that a task has committed, each with its recorded answers. Returns
@@ -165,39 +117,53 @@ impl ChangelogOracle {
                 never_sent = never_sent.or((!self.is_disabled).then_some(tuple));
                 continue;
             };
-            let out = Emissions { answers, ..emissions(&dataflow, component, task) };
-            self.execute_tuple(out, &feeds[usize::from(input)], tuple, &values);
+            self.execute(
+                task,
+                tuple,
+                ExecutionInput::Tuple(&feeds[usize::from(input)], &values),
+                &Vec::from(answers),
+            );
         }
         never_sent
     }
 
-    fn execute_tuple(
-        &mut self,
-        mut out: Emissions<'_>,
-        feed: &TaskInput<'_>,
-        tuple: TupleId,
-        values: &[Value],
-    ) {
-        let Emissions { component, task, .. } = out;
-        let UserCode::Bolt(bolt) = &mut self.code[usize::from(task.0)] else { return };
-        let operator_state = &mut self.operator_state[usize::from(task.0)][..];
-        let input = feed.tuple(tuple.root, values);
-        let table = self.tables[usize::from(component.id.0)].as_mut().filter(|_| feed.is_keyed);
-        let outcome = match table {
-            Some(table) => {
-                let mut key_buffer = Vec::new();
-                let hash = hash_fields(values, feed.key_fields);
-                let key = key_of(values, feed.key_fields, &mut key_buffer);
-                let table = Arc::make_mut(table);
-                table.with_row(hash, key, |row| {
-                    let mut execution = Execution::new(&mut out, Some(row), operator_state);
-                    (true, bolt.execute(&input, &mut execution))
-                })
+    /// Executes an input. Numbers the emitted tuples in order, and queues them for subscribers.
+    fn execute(&mut self, task: TaskId, id: TupleId, input: ExecutionInput<'_>, answers: &[u64]) {
+        let component = self.dataflow.topology.component_of(task);
+        let routing = &self.dataflow.routing[usize::from(component.id.0)];
+        let mut number = 0;
+        let send = |stream: Option<u16>, direct: Option<TaskId>, values: &[Value]| {
+            let Some(stream) = stream else { return };
+            for outlet in routing.outlets.iter().filter(|outlet| outlet.stream == stream) {
+                let pending =
+                    &mut self.sent[usize::from(outlet.to)][usize::from(id.root.partition().0)];
+                let copies = outlet.copies(direct);
+                self.is_disabled |= copies.is_none();
+                for copy in 0..copies.unwrap_or(0) {
+                    let child = outlet.child_at(id.child.step(number), copy);
+                    let tuple = EmittedTuple { child, input: outlet.input, values: values.into() };
+                    pending.add(id.root.offset(), tuple);
+                }
             }
-            None => bolt.execute(&input, &mut Execution::new(&mut out, None, operator_state)),
+            number += 1;
         };
-        self.is_disabled |= outcome.is_err();
-        self.route(out, tuple);
+        let nondet_values = Some(answers);
+        let mut out =
+            RecordedHost { component, routing, task, watermark: BEGINNING, nondet_values, send };
+        let state = &mut self.states[usize::from(component.id.0)];
+        let outcome = match (&mut self.code[usize::from(task.0)], input) {
+            (UserCode::Spout(spout), ExecutionInput::Record(record)) => {
+                spout.next(record, &mut state.read(id.root, &mut out))
+            }
+            (UserCode::Bolt(bolt), ExecutionInput::Tuple(feed, values)) => {
+                let (tuple, hash) =
+                    (feed.tuple(id.root, values), hash_fields(values, feed.key_fields));
+                let mut task = state.task(task.0 - component.first_task.0, bolt.as_mut());
+                task.on_tuple(feed, hash, values, &mut out, |bolt, cx, _| bolt.execute(&tuple, cx))
+            }
+            _ => Ok(()),
+        };
+        self.is_disabled |= outcome.is_err() || out.nondet_values.is_none();
     }
 
     /// Consumes a tuple at a sink and returns its values; `None` if it was never sent.
@@ -221,47 +187,5 @@ impl ChangelogOracle {
             pending.first += 1;
         }
         Some(taken)
-    }
-
-    /// Numbers the tuples of a finished execution in emission order, and queues them for
-    /// subscribers.
-    fn route(&mut self, out: Emissions<'_>, input: TupleId) {
-        self.is_disabled |= out.used_nondet;
-        let outlets = &self.dataflow.routing[usize::from(out.component.id.0)].outlets;
-        let (partition, offset) = (usize::from(input.root.partition().0), input.root.offset());
-        for (number, (stream, direct, values)) in (0..).zip(out.tuples) {
-            for outlet in outlets.iter().filter(|outlet| outlet.stream == stream) {
-                let copies = match (&outlet.grouping, direct) {
-                    (Grouping::All, None) => outlet.tasks,
-                    (Grouping::Direct, Some(task)) => {
-                        u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks)
-                    }
-                    (Grouping::Direct, None) | (_, Some(_)) => 0,
-                    (Grouping::Custom(_), None) => {
-                        self.is_disabled = true;
-                        0
-                    }
-                    _ => 1,
-                };
-                for copy in 0..copies {
-                    let child = outlet.child_at(input.child.step(number), copy);
-                    let tuple =
-                        EmittedTuple { child, input: outlet.input, values: Arc::clone(&values) };
-                    self.sent[usize::from(outlet.to)][partition].add(offset, tuple);
-                }
-            }
-        }
-    }
-}
-
-fn emissions<'a>(dataflow: &'a Dataflow, component: &'a Component, task: TaskId) -> Emissions<'a> {
-    let routing = &dataflow.routing[usize::from(component.id.0)];
-    Emissions {
-        component,
-        task,
-        tuples: Vec::new(),
-        answers: VecDeque::new(),
-        routing,
-        used_nondet: false,
     }
 }

@@ -79,6 +79,20 @@ pub struct Outlet {
 }
 
 impl Outlet {
+    /// Returns the number of tasks that receive a tuple; `None` if a custom grouping decides.
+    #[inline]
+    pub(crate) fn copies(&self, direct: Option<TaskId>) -> Option<u16> {
+        match (&self.grouping, direct) {
+            (Grouping::Direct, Some(task)) => {
+                Some(u16::from(task.0.wrapping_sub(self.first_task) < self.tasks))
+            }
+            (Grouping::Direct, None) | (_, Some(_)) => Some(0),
+            (Grouping::All, None) => Some(self.tasks),
+            (Grouping::Custom(_), None) => None,
+            (_, None) => Some(1),
+        }
+    }
+
     /// Returns the child number that an emitted tuple has at the subscriber's task `index`.
     #[inline(always)]
     pub fn child_at(&self, child: Child, index: u16) -> Child {

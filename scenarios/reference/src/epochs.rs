@@ -38,12 +38,13 @@ use stormglass_verdict::finding::Finding;
 use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::Findings;
 
-use crate::dataflow::{Dataflow, KeyGroupAssigner, owned_groups, owner};
+use crate::dataflow::{Dataflow, owned_groups, owner};
 use crate::event_time::{LateEntry, SpoutWatermarks};
+use crate::executor::ComponentState;
 use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
 use crate::grouping::GroupingRouter;
 use crate::history::History;
-use crate::keyed_state::{OracleTable, encode_values_at};
+use crate::keyed_state::encode_values_at;
 use crate::order_free::{OrderedRun, ReorderedEvaluator, TupleWatermarks};
 use crate::results::SinkResults;
 use crate::user_code::UserCode;
@@ -61,22 +62,18 @@ mod violations;
 pub struct Oracle {
     dataflow: Arc<Dataflow>,
     log: InputLog,
-    /// Keyed state by component; `None` unless the component is keyed.
-    pub tables: Vec<Option<Arc<OracleTable>>>,
-    /// Operator and broadcast state by task.
-    operator_state: Vec<Vec<Value>>,
+    /// By component.
+    pub states: Vec<ComponentState>,
     /// By component, then partition: the next record to read; empty unless a spout.
     pub positions: Vec<Vec<u64>>,
     /// The positions at which the state was empty. Empty unless the job has started from offsets.
-    first_positions: Vec<Vec<u64>>,
+    pub first_positions: Vec<Vec<u64>>,
     /// By component: records that a queue has removed, so that the spout may skip them.
     pub removed: Vec<BTreeSet<Root>>,
     /// By component: the removed records that the spout has skipped.
     skipped: Vec<BTreeSet<Root>>,
     /// By component: the watermark generator; `None` unless it is a spout that emits watermarks.
     spout_watermarks: Vec<Option<SpoutWatermarks>>,
-    /// By component, then partition: the state of a spout; empty if it keeps none.
-    spout_state: Vec<Vec<Value>>,
     /// By component: the watermarks that its inputs saw, if results are compared by event time.
     pub watermarks: TupleWatermarks,
     /// Tuples that bolts reported as late.
@@ -108,37 +105,6 @@ pub struct Oracle {
     scratch: epoch::Scratch,
 }
 
-/// Oracle state that is carried over to the next run.
-#[derive(Clone, Debug)]
-pub struct OracleSnapshot {
-    tables: Vec<Option<Arc<OracleTable>>>,
-    /// By component, then by task.
-    operator_state: Vec<Vec<Vec<Value>>>,
-    pub positions: Vec<Vec<u64>>,
-    pub first_positions: Vec<Vec<u64>>,
-    removed: Vec<BTreeSet<Root>>,
-    skipped: Vec<BTreeSet<Root>>,
-    spout_watermarks: Vec<Option<SpoutWatermarks>>,
-    spout_state: Vec<Vec<Value>>,
-    watermarks: TupleWatermarks,
-    late: Vec<LateEntry>,
-    in_flight: Vec<in_flight::InFlightTuple>,
-    results: Vec<SinkResults>,
-    reversed: Option<Box<ReorderedEvaluator>>,
-    is_disabled: bool,
-    is_upgraded: bool,
-}
-
-impl OracleSnapshot {
-    /// Returns, by partition, the highest offset that any spout has reached.
-    pub fn max_offsets(&self) -> Vec<u64> {
-        let partitions = self.positions.iter().map(Vec::len).max().unwrap_or(0);
-        let offsets =
-            |partition| self.positions.iter().filter_map(move |offsets| offsets.get(partition));
-        (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
-    }
-}
-
 /// State of a task that lasts for one generation: its user code and routing state.
 #[derive(Clone, Debug, Default)]
 struct TaskInstance {
@@ -153,29 +119,14 @@ impl Oracle {
     /// Creates an oracle at the start of the log, with empty state.
     pub fn new(dataflow: Arc<Dataflow>, log: InputLog) -> Self {
         let topology = Arc::clone(&dataflow.topology);
-        let table = |c: &Component| {
-            let empty = || OracleTable::new(KeyGroupAssigner::new(&topology), c.cells.len());
-            c.is_keyed().then(|| Arc::new(empty().with_timers(c.timing.timer_slot)))
-        };
         let time = |c: &Component| c.timing.source.is_some().then(|| SpoutWatermarks::new(c, &log));
-        let spout_state = |c: &Component| match c.has_partition_state {
-            true => vec![Value::Null; log.partitions.len()],
-            false => Vec::new(),
-        };
-        let mut operator_state = vec![Vec::new(); usize::from(topology.tasks()) + 1];
-        for component in topology.components() {
-            let row = vec![Value::Null; component.operator_cells.len()];
-            component.tasks().for_each(|task| operator_state[usize::from(task.0)].clone_from(&row));
-        }
         Oracle {
-            lost_watermarks: vec![BEGINNING; operator_state.len()],
-            operator_state,
-            tables: topology.components().iter().map(table).collect(),
+            lost_watermarks: vec![BEGINNING; usize::from(topology.tasks()) + 1],
+            states: ComponentState::all(&topology),
             positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
             first_positions: Vec::new(),
             skipped: vec![BTreeSet::new(); topology.components().len()],
             removed: vec![BTreeSet::new(); topology.components().len()],
-            spout_state: topology.components().iter().map(spout_state).collect(),
             spout_watermarks: topology.components().iter().map(time).collect(),
             instances: vec![TaskInstance::default(); usize::from(topology.tasks()) + 1],
             generation: Generation(0),
@@ -219,39 +170,34 @@ impl Oracle {
         }
     }
 
-    /// Returns the state as of the last completed checkpoint, for the next run.
-    pub fn snapshot(&self) -> OracleSnapshot {
-        let (tables, positions) = (self.tables.clone(), self.positions.clone());
-        let (results, reversed) = (self.results.clone(), self.reversed.clone());
-        let task_states = |component: &Component| {
-            component.tasks().map(|task| self.operator_state[usize::from(task.0)].clone()).collect()
-        };
-        let operator_state = self.dataflow.topology.components().iter().map(task_states).collect();
-        OracleSnapshot {
-            tables,
-            operator_state,
-            positions,
-            first_positions: self.first_positions.clone(),
-            removed: self.removed.clone(),
-            skipped: self.skipped.clone(),
-            spout_watermarks: self.spout_watermarks.clone(),
-            spout_state: self.spout_state.clone(),
-            watermarks: self.watermarks.clone(),
-            late: self.late.clone(),
-            in_flight: if self.is_disabled { Vec::new() } else { self.in_flight.clone() },
-            results,
-            reversed,
-            is_disabled: self.is_disabled,
-            is_upgraded: self.is_upgraded,
-        }
+    /// Returns, by partition, the highest offset that any spout has reached.
+    pub fn max_offsets(&self) -> Vec<u64> {
+        let partitions = self.positions.iter().map(Vec::len).max().unwrap_or(0);
+        let offsets =
+            |partition| self.positions.iter().filter_map(move |offsets| offsets.get(partition));
+        (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
     }
-    /// Restores a snapshot of a previous run. Operator state is redistributed if a component's
-    /// parallelism has changed.
-    pub fn inherit(&mut self, from: &OracleSnapshot) {
-        self.tables.clone_from(&from.tables);
+
+    /// Takes over what a checkpoint covers, apart from the event time of spouts.
+    fn restore(&mut self, from: &Oracle) {
+        self.states.clone_from(&from.states);
         self.positions.clone_from(&from.positions);
         self.first_positions.clone_from(&from.first_positions);
         self.skipped.clone_from(&from.skipped);
+        self.watermarks.clone_from(&from.watermarks);
+        self.late.clone_from(&from.late);
+        self.in_flight.clone_from(&from.in_flight);
+        self.results.clone_from(&from.results);
+        self.reversed.clone_from(&from.reversed);
+    }
+
+    /// Continues the oracle of a previous run. Operator state is redistributed if a component's
+    /// parallelism has changed.
+    pub fn inherit(&mut self, from: &Oracle) {
+        self.restore(from);
+        if from.is_disabled {
+            self.in_flight.clear();
+        }
         // The queues of the new run have all records again.
         for ((removed, before), next) in
             self.removed.iter_mut().zip(&from.removed).zip(&from.positions)
@@ -259,34 +205,25 @@ impl Oracle {
             let is_skipped = |root: &&Root| root.offset() < next[usize::from(root.partition().0)];
             removed.extend(before.iter().filter(is_skipped));
         }
-        self.spout_state.clone_from(&from.spout_state);
-        self.watermarks.clone_from(&from.watermarks);
-        self.late.clone_from(&from.late);
-        self.in_flight.clone_from(&from.in_flight);
         for (time, from) in self.spout_watermarks.iter_mut().zip(&from.spout_watermarks) {
             if let (Some(time), Some(from)) = (time, from) {
                 time.inherit(from);
             }
         }
-        self.results.clone_from(&from.results);
-        self.reversed.clone_from(&from.reversed);
         if let Some(reversed) = &mut self.reversed {
             reversed.dataflow = Arc::clone(&self.dataflow);
         }
         self.is_disabled |= from.is_disabled;
         self.is_upgraded = from.is_upgraded;
-        for (component, rows) in
-            self.dataflow.topology.components().iter().zip(&from.operator_state)
-        {
-            for (index, task) in component.tasks().enumerate() {
-                let state = &mut self.operator_state[usize::from(task.0)];
-                match rows.len() == usize::from(component.parallelism) {
-                    true => state.clone_from(&rows[index]),
-                    false => *state = redistribute(component, rows, index),
-                }
-                if let Some(slot) = component.timing.watermark_slot {
-                    super::event_time::activate_channels(&mut state[usize::from(slot)]);
-                }
+        for (component, state) in self.dataflow.topology.components().iter().zip(&mut self.states) {
+            let tasks = usize::from(component.parallelism);
+            if state.tasks.len() != tasks {
+                state.tasks =
+                    (0..tasks).map(|index| redistribute(component, &state.tasks, index)).collect();
+            }
+            let Some(slot) = component.timing.watermark_slot else { continue };
+            for cells in &mut state.tasks {
+                super::event_time::activate_channels(&mut cells[usize::from(slot)]);
             }
         }
     }
@@ -309,7 +246,7 @@ impl Oracle {
 
     /// Returns the keys that have a processing-time timer in the last completed checkpoint.
     pub fn keys_awaiting_clock(&self, bolt: &Component) -> Vec<Vec<Value>> {
-        let table = self.tables[usize::from(bolt.id.0)].as_ref();
+        let table = self.states[usize::from(bolt.id.0)].table.as_ref();
         table.map_or(Vec::new(), |table| table.keys_with_timer_in(TimeDomain::Processing))
     }
 
@@ -327,11 +264,10 @@ impl Oracle {
             return END;
         }
         let mut lowest = END;
-        for bolt in self.dataflow.upstream(sink) {
-            let Some(slot) = bolt.timing.watermark_slot else { continue };
-            for task in bolt.tasks() {
-                let words = self.operator_state[usize::from(task.0)][usize::from(slot)].items();
-                let now = words.first().and_then(Value::as_int).unwrap_or(BEGINNING);
+        for bolt in self.dataflow.upstream(sink).filter(|bolt| bolt.timing.watermark_slot.is_some())
+        {
+            for (task, cells) in bolt.tasks().zip(&self.states[usize::from(bolt.id.0)].tasks) {
+                let now = epoch::watermark(bolt, cells);
                 lowest = lowest.min(now.max(self.lost_watermarks[usize::from(task.0)]));
             }
         }
@@ -345,7 +281,7 @@ impl Oracle {
         OrderedRun {
             reversed: self.reversed.as_deref(),
             by_partition: self.by_partition.as_deref(),
-            state: &self.tables,
+            state: &self.states,
             results: &self.results,
             watermarks: &self.watermarks,
             unread: topology.components().iter().map(unread).collect(),
@@ -382,16 +318,18 @@ impl Oracle {
                 .iter_mut()
                 .for_each(SpoutWatermarks::reset);
             let Some(slot) = component.timing.watermark_slot else { continue };
-            for task_index in component.tasks().map(|task| usize::from(task.0)) {
-                let now = epoch::watermark(component, &self.operator_state[task_index]);
-                let cell = &mut self.operator_state[task_index][usize::from(slot)];
+            let state = &mut self.states[usize::from(component.id.0)];
+            for (task, cells) in component.tasks().zip(&mut state.tasks) {
+                let now = epoch::watermark(component, cells);
+                let cell = &mut cells[usize::from(slot)];
                 if component.timing.saves_watermark && *cell != Value::Null {
                     *cell = Value::List(Arc::new(vec![Value::Int(now)]));
                     continue;
                 }
                 *cell = Value::Null;
-                self.lost_watermarks[task_index] = now.max(self.lost_watermarks[task_index]);
-                if let Some(table) = &mut self.tables[usize::from(component.id.0)] {
+                let lost = &mut self.lost_watermarks[usize::from(task.0)];
+                *lost = now.max(*lost);
+                if let Some(table) = &mut state.table {
                     let table = Arc::make_mut(table);
                     table.lost_watermark = table.lost_watermark.max(now);
                 }
@@ -401,9 +339,9 @@ impl Oracle {
 
     /// Returns the windows that reopened because event time was reset.
     pub fn reopened_windows(&self) -> Vec<ReopenedWindow> {
-        let tables = self.dataflow.topology.components().iter().zip(&self.tables);
-        let windows = tables.flat_map(|(component, table)| {
-            let refired = table.iter().flat_map(|table| &table.refired_timers);
+        let tables = self.dataflow.topology.components().iter().zip(&self.states);
+        let windows = tables.flat_map(|(component, state)| {
+            let refired = state.table.iter().flat_map(|table| &table.refired_timers);
             refired.map(|(at, key)| ReopenedWindow {
                 component: component.name.to_string(),
                 key: key.iter().map(Value::to_string).collect::<Vec<_>>().join(", "),
@@ -425,19 +363,10 @@ impl Oracle {
                 self.removed[at].extend((*from..*until).map(|offset| Root::new(partition, offset)));
             }
         }
-        self.tables.clone_from(&to.tables);
-        self.operator_state.clone_from(&to.operator_state);
+        self.restore(to);
         self.lost_watermarks.clone_from(&to.lost_watermarks);
-        self.positions.clone_from(&to.positions);
-        self.skipped.clone_from(&to.skipped);
         self.spout_watermarks.clone_from(&to.spout_watermarks);
-        self.spout_state.clone_from(&to.spout_state);
-        self.watermarks.clone_from(&to.watermarks);
-        self.late.clone_from(&to.late);
-        self.results.clone_from(&to.results);
-        self.reversed.clone_from(&to.reversed);
-        self.in_flight.clone_from(&to.in_flight);
-        self.instances.iter_mut().for_each(|instance| *instance = TaskInstance::default());
+        self.instances.fill_with(TaskInstance::default);
         self.outputs.drop_checkpoint(lost);
     }
     /// Stops evaluating, because the expected state is no longer known.
@@ -450,8 +379,10 @@ impl Oracle {
     pub fn disable_and_release(&mut self) {
         self.disable();
         self.results.fill_with(SinkResults::default);
-        for table in &mut self.tables {
-            table.take_if(|table| table.keys_with_timer_in(TimeDomain::Processing).is_empty());
+        for state in &mut self.states {
+            state
+                .table
+                .take_if(|table| table.keys_with_timer_in(TimeDomain::Processing).is_empty());
         }
     }
 
@@ -511,8 +442,8 @@ impl Oracle {
         findings: &mut Findings,
     ) {
         let dataflow = &self.dataflow;
-        for (component, table) in dataflow.topology.components().iter().zip(&mut self.tables) {
-            let Some(table) = table.as_mut().map(Arc::make_mut) else { continue };
+        for (component, state) in dataflow.topology.components().iter().zip(&mut self.states) {
+            let Some(table) = state.table.as_mut().map(Arc::make_mut) else { continue };
             let subject = || dataflow.subject_of(component.id);
             let mut missing = vec![true; usize::from(table.group_count())];
             let mut unmatched_keys = table.key_count();
@@ -567,10 +498,9 @@ impl Oracle {
         history: &History,
         findings: &mut Findings,
     ) {
-        let components = self.dataflow.topology.components().iter();
-        let stateful = components.filter(|component| !component.operator_cells.is_empty());
-        for task in stateful.flat_map(Component::tasks) {
-            let expected = row_fingerprint(&self.operator_state[usize::from(task.0)]);
+        let tasks = (1..).map(TaskId).zip(self.states.iter().flat_map(|state| &state.tasks));
+        for (task, cells) in tasks.filter(|(_, cells)| !cells.is_empty()) {
+            let expected = row_fingerprint(cells);
             let mut events = history
                 .task(task)
                 .into_iter()

@@ -188,7 +188,7 @@ impl OracleTable {
         self.schedules.clear();
         for at in 0..other.rows.len() {
             let (key, cells) = other.row(at);
-            self.with_row(other.rows.header(at).hash, key, |row| {
+            self.change(self.find(other.rows.header(at).hash, key), |row| {
                 row.cells.clone_from_slice(&convert(cells));
                 *row.exists = row.has_value();
                 (true, ())
@@ -364,17 +364,6 @@ impl OracleTable {
             self.finish_change(lookup.key, lookup.hash, lookup.group, lookup.row, exists);
         }
         result
-    }
-
-    /// Calls [`OracleTable::find`], then [`OracleTable::change`].
-    #[inline(always)]
-    pub(crate) fn with_row<R>(
-        &mut self,
-        hash: i32,
-        key: &[Value],
-        change: impl FnOnce(KeyRow<'_>) -> (bool, R),
-    ) -> R {
-        self.change(self.find(hash, key), change)
     }
 
     /// Inserts or removes the row after a change, and updates the timer index.

@@ -7,10 +7,10 @@
 //! * [`order_free`] executes the whole input in another order, for topologies that declare that
 //!   order does not matter.
 //!
-//! They share [`dataflow`] and [`grouping`] (routing), [`keyed_state`], [`event_time`], `user_code`
-//! (the context of spouts and bolts) and [`results`] (the outputs of sinks). `epochs` reads the
-//! [`history`] of executions, kept in a [`chunked_queue`], and writes the [`expected_outputs`].
-//! [`spared`] has the tasks that outlive a restart.
+//! They are three orders of one [`executor`], which runs `user_code` on [`keyed_state`]. They also
+//! share [`dataflow`] and [`grouping`] (routing), [`event_time`] and [`results`] (the outputs of
+//! sinks). `epochs` reads the [`history`] of executions, kept in a [`chunked_queue`], and writes
+//! the [`expected_outputs`]. [`spared`] has the tasks that outlive a restart.
 //!
 //! **Invariant:** nothing here calls the engine's routing, hashing or state. Only the traits, the
 //! values, the topology and the user's components are shared.
@@ -20,6 +20,7 @@ pub mod chunked_queue;
 pub mod dataflow;
 pub mod epochs;
 pub mod event_time;
+pub mod executor;
 pub mod expected_outputs;
 pub mod grouping;
 pub mod history;

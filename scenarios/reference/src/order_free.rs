@@ -15,24 +15,23 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
+use stormglass_api::component::{ComponentError, Outcome, Spout};
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
-use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer, WatermarkSource};
-use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
+use stormglass_api::time::{BEGINNING, END, TimeDomain, WatermarkSource};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::{Value, clear_row, fingerprint, push_row};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
 use stormglass_verdict::report::Findings;
 
-use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
+use super::dataflow::{ComponentRouting, Dataflow, hash_fields};
+use super::executor::{BoltTask, ComponentState};
 use super::grouping::{ExpectedTargets, GroupingRouter};
 use super::keyed_state::OracleTable;
 use super::results::SinkResults;
-use super::user_code::{
-    BoltTask, Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of,
-};
+use super::user_code::{ExecutionHost, TaskInput, UserCode, key_fields, key_of};
 
 mod time_slices;
 
@@ -45,7 +44,7 @@ pub struct OrderedRun<'a> {
     pub reversed: Option<&'a ReorderedEvaluator>,
     /// Has evaluated each epoch partition by partition.
     pub by_partition: Option<&'a ReorderedEvaluator>,
-    pub state: &'a [Option<Arc<OracleTable>>],
+    pub state: &'a [ComponentState],
     pub results: &'a [SinkResults],
     pub watermarks: &'a TupleWatermarks,
     /// The records that a queue has removed before they took effect, or that a start has skipped.
@@ -74,8 +73,8 @@ pub fn compare(
         let evaluate = |slices: &TimeSlices| {
             let mut pass = start.clone();
             pass.run_slices(log, slices);
-            for (why, table) in pass.incomparable.iter_mut().zip(state) {
-                *why = why.take().or_else(|| dependence_on_timing(table.as_ref()?));
+            for (why, state) in pass.incomparable.iter_mut().zip(state) {
+                *why = why.take().or_else(|| dependence_on_timing(state.table.as_ref()?));
             }
             for sink in &waiting_sinks {
                 let why = if log.is_unbounded { Skipped::Endless } else { Skipped::InputRemoved };
@@ -154,6 +153,13 @@ pub(crate) struct QueuedTuple {
     pub time: i64,
 }
 
+impl QueuedTuple {
+    #[inline]
+    fn values<'v>(&self, arena: &'v [Value]) -> &'v [Value] {
+        &arena[self.arena_offset as usize..][..usize::from(self.arity)]
+    }
+}
+
 /// By component: the watermarks that tuples saw, for tuples that arrived after a watermark. Tuples
 /// of a spout that were ahead of it are left out, unless a reference reads their watermarks.
 pub type TupleWatermarks = Vec<Vec<TupleWatermark>>;
@@ -218,9 +224,9 @@ impl SeenWatermarks {
         let is_timed = |at: &usize| feeds[usize::from(inbox[*at].input)].time_field.is_some();
         let all = 0..if self.sorted.is_empty() { 0 } else { inbox.len() };
         for at in all.clone().filter(|at| !is_timed(at)).chain(all.rev().filter(is_timed)) {
-            let QueuedTuple { input, arena_offset, arity, .. } = inbox[at];
-            let values = &emitted[feeds[usize::from(input)].from][arena_offset as usize..];
-            let tuple = TupleWatermark::fingerprint_of(input, &values[..usize::from(arity)]);
+            let input = inbox[at].input;
+            let values = inbox[at].values(emitted[feeds[usize::from(input)].from]);
+            let tuple = TupleWatermark::fingerprint_of(input, values);
             let first = self.sorted.partition_point(|entry| entry.fingerprint < tuple);
             if self.sorted.get(first).is_none_or(|entry| entry.fingerprint != tuple) {
                 continue;
@@ -240,7 +246,8 @@ impl SeenWatermarks {
 pub struct ReorderedEvaluator {
     pub dataflow: Arc<Dataflow>,
     code: Vec<UserCode>,
-    tables: Vec<Option<Arc<OracleTable>>>,
+    /// By component. Only keyed state is compared.
+    states: Vec<ComponentState>,
     /// By component: the queued input tuples.
     inboxes: Vec<Vec<QueuedTuple>>,
     /// By component: the values of its emitted tuples.
@@ -250,8 +257,6 @@ pub struct ReorderedEvaluator {
     is_relevant: Vec<bool>,
     /// By component, then outlet.
     routers: Vec<Vec<GroupingRouter>>,
-    /// By component: operator and broadcast state, or a spout's partition state. Not compared.
-    operator_state: Vec<Vec<Value>>,
     /// By component: the outputs of a sink.
     results: Vec<SinkResults>,
     /// Output to capture as an example: its sink, its fingerprint, and its values once found.
@@ -291,19 +296,14 @@ pub fn fails_alone(
 /// Evaluates the whole input, with state and timers. Returns the failing component and its error,
 /// if any.
 pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize, ComponentError)> {
-    ReorderedEvaluator::new(dataflow)
-        .by_event_time(log, &vec![Vec::new(); dataflow.routing.len()])
-        .into_failure()
+    ReorderedEvaluator::new(dataflow).by_event_time(log).into_failure()
 }
 
 /// Whether two parallelisms of a job make other state or outputs from the same input.
 pub fn results_differ(jobs: [Dataflow; 2], log: &InputLog) -> bool {
-    let [one, other] = jobs.map(|job| {
-        let no_watermarks = vec![Vec::new(); job.routing.len()];
-        ReorderedEvaluator::new(&Arc::new(job)).by_event_time(log, &no_watermarks)
-    });
+    let [one, other] = jobs.map(|job| ReorderedEvaluator::new(&Arc::new(job)).by_event_time(log));
     one.results != other.results
-        || one.failure.is_none() && one.compare_state(&other.tables).is_some()
+        || one.failure.is_none() && one.compare_state(&other.states).is_some()
 }
 
 /// Evaluates a bolt and the components before it, with a clock that stands still and all timers
@@ -327,8 +327,7 @@ pub fn error_of_bolt(
     let log = (0..=u16::MAX).zip(log.partitions.iter()).map(with_repeat).collect();
     let evaluator =
         ReorderedEvaluator { tried_bolt: Some(bolt), ..ReorderedEvaluator::new(dataflow) };
-    let no_watermarks = vec![Vec::new(); dataflow.routing.len()];
-    let (failing, _, error) = evaluator.by_event_time(&log, &no_watermarks).failure?;
+    let (failing, _, error) = evaluator.by_event_time(&log).failure?;
     (failing == usize::from(bolt.0)).then_some(error)
 }
 
@@ -354,12 +353,6 @@ impl ReorderedEvaluator {
                 .map(|outlet| GroupingRouter::new(dataflow, outlet, from, generation, &|_| None))
                 .collect()
         };
-        let assigner = KeyGroupAssigner::new(&dataflow.topology);
-        let table = |c: &Component| {
-            let table =
-                || OracleTable::new(assigner, c.cells.len()).with_timers(c.timing.timer_slot);
-            c.is_keyed().then(|| Arc::new(table()))
-        };
         let components = dataflow.topology.components();
         let keyed = components.iter().map(Component::is_keyed);
         let mut is_relevant: Vec<bool> = keyed.collect();
@@ -374,14 +367,10 @@ impl ReorderedEvaluator {
                 .iter()
                 .map(|component| UserCode::new(component, component.first_task))
                 .collect(),
-            tables: components.iter().map(table).collect(),
+            states: ComponentState::all(&dataflow.topology),
             inboxes: vec![Vec::new(); components.len()],
             arenas: vec![Vec::new(); components.len()],
             routers: components.iter().map(routers).collect(),
-            operator_state: components
-                .iter()
-                .map(|c| vec![Value::Null; c.operator_cells.len()])
-                .collect(),
             results: vec![SinkResults::default(); components.len()],
             example: None,
             incomparable: vec![None; components.len()],
@@ -416,8 +405,9 @@ impl ReorderedEvaluator {
         ReorderedEvaluator { watermarks: seen.collect(), ..self.with_sinks() }
     }
 
-    fn by_event_time(self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
-        let mut pass = self.with_watermarks(watermarks);
+    fn by_event_time(self, log: &InputLog) -> Self {
+        let none = vec![Vec::new(); self.code.len()];
+        let mut pass = self.with_watermarks(&none);
         pass.run_by_event_time(log);
         pass
     }
@@ -446,21 +436,22 @@ impl ReorderedEvaluator {
     }
 
     /// Returns the first difference from the state of a run, in the comparable components.
-    fn compare_state(&self, actual: &[Option<Arc<OracleTable>>]) -> Option<(ComponentId, Finding)> {
+    fn compare_state(&self, actual: &[ComponentState]) -> Option<(ComponentId, Finding)> {
         if let Some((component, root, error)) = &self.failure {
             let (component, error) = (ComponentId(*component as u16), UserText::from(error));
             return Some((component, Finding::FailsInOtherOrder { component, root: *root, error }));
         }
-        let both = self.tables.iter().zip(actual).enumerate();
-        both.filter(|(at, _)| self.is_comparable(*at)).find_map(
-            |(component, (reordered, actual))| {
-                let (mine, of_run) = (reordered.as_ref()?, actual.as_ref()?);
-                let (expected, found) =
-                    if mine.equals(of_run) { None } else { first_difference(mine, of_run) }?;
-                let component = ComponentId(component as u16);
-                Some((component, Finding::OrderMatters { component, found, expected }))
-            },
-        )
+        for (at, (reordered, actual)) in self.states.iter().zip(actual).enumerate() {
+            if let (Some(reordered), Some(actual)) = (&reordered.table, &actual.table)
+                && self.is_comparable(at)
+                && !reordered.equals(actual)
+            {
+                let (expected, found) = first_difference(reordered, actual)?;
+                let component = ComponentId(at as u16);
+                return Some((component, Finding::OrderMatters { component, found, expected }));
+            }
+        }
+        None
     }
 
     /// Compares sink outputs with those of a run. Finding an example of a difference takes another
@@ -546,7 +537,7 @@ impl ReorderedEvaluator {
                     continue;
                 }
                 self.code[id] = UserCode::new(component, component.first_task);
-                self.operator_state[id].fill(Value::Null);
+                self.states[id].partitions.clear();
                 for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
                     let needed = slices.offsets(component.id, partition, &self.slice);
                     let needed = needed.unwrap_or(0..log.len());
@@ -606,12 +597,11 @@ impl ReorderedEvaluator {
         let ReorderedEvaluator {
             dataflow,
             code,
-            tables,
+            states,
             inboxes,
             arenas,
             is_relevant,
             routers,
-            operator_state,
             ..
         } = self;
         let mut arena = std::mem::take(&mut arenas[id]);
@@ -643,15 +633,10 @@ impl ReorderedEvaluator {
         let emitted: Vec<&[Value]> = emitted.collect();
         let outcome = match &mut code[id] {
             UserCode::Spout(spout) => records.map_or(Ok(()), |(partition, records)| {
-                replay.run_spout(spout.as_mut(), &mut operator_state[id], partition, records)
+                replay.run_spout(spout.as_mut(), &mut states[id], partition, records)
             }),
             UserCode::Bolt(bolt) => {
-                let table = tables[id].as_mut().map(Arc::make_mut);
-                let task = BoltTask {
-                    bolt: bolt.as_mut(),
-                    table,
-                    operator_state: &mut operator_state[id],
-                };
+                let task = states[id].task(0, bolt.as_mut());
                 replay.run_bolt(task, &inbox, self.watermarks.get_mut(id), &emitted, dataflow)
             }
             UserCode::Sink => {
@@ -660,10 +645,11 @@ impl ReorderedEvaluator {
                 Ok(())
             }
         };
+        let root = replay.root;
         inbox.clear();
         (self.inboxes[id], self.arenas[id]) = (inbox, arena);
         let counts = self.tried_bolt.is_some() || self.incomparable[id].is_none();
-        if counts && let Err((root, error)) = outcome {
+        if counts && let Err(error) = outcome {
             self.incomparable[id] = Some(Skipped::FailsInOtherOrder { error: (&error).into() });
             self.failure.get_or_insert((id, root, error));
         }
@@ -680,10 +666,9 @@ fn publish(
 ) {
     let keyed = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
     let mut key_buffer = Vec::new();
-    for &QueuedTuple { arena_offset, arity, input, .. } in inbox {
-        let input = &sink.inputs[usize::from(input)];
-        let values =
-            &emitted[usize::from(input.from.0)][arena_offset as usize..][..usize::from(arity)];
+    for tuple in inbox {
+        let input = &sink.inputs[usize::from(tuple.input)];
+        let values = tuple.values(emitted[usize::from(input.from.0)]);
         let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut key_buffer));
         let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
         if let Some((.., captured)) =
@@ -722,28 +707,21 @@ impl BlockReplay<'_> {
     fn run_spout(
         &mut self,
         spout: &mut dyn Spout,
-        partition_state: &mut Vec<Value>,
+        state: &mut ComponentState,
         partition: Partition,
         records: &RecordRange,
-    ) -> Result<(), (Root, ComponentError)> {
+    ) -> Outcome {
         if !self.component.partitions.contains(&partition.0) {
             return Ok(());
         }
         spout.read_ahead(self.component.position_of(Root::new(partition, 0)).partition(), records);
-        let at = usize::from(partition.0);
-        if self.component.has_partition_state && partition_state.len() <= at {
-            partition_state.resize(at + 1, Value::Null);
-        }
         for (offset, record) in records.offsets().zip(&**records) {
             self.root = Root::new(partition, offset);
             if self.unread.contains(&self.root) {
                 continue;
             }
-            let state = partition_state.get_mut(at..=at).unwrap_or_default();
-            let root = self.root;
-            let outcome = spout.next(record, &mut Execution::of_record(&mut *self, root, state));
-            let outcome = outcome.and(self.event_time_error.take().map_or(Ok(()), Err));
-            outcome.map_err(|error| (self.root, error))?;
+            spout.next(record, &mut state.read(self.root, self))?;
+            self.event_time_error.take().map_or(Ok(()), Err)?;
         }
         Ok(())
     }
@@ -751,29 +729,21 @@ impl BlockReplay<'_> {
     #[inline(never)]
     fn run_bolt<'v>(
         &mut self,
-        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        mut task: BoltTask<'_>,
         inbox: &[QueuedTuple],
         watermarks: Option<&mut SeenWatermarks>,
         emitted: &[&'v [Value]],
         dataflow: &'v Dataflow,
-    ) -> Result<(), (Root, ComponentError)> {
+    ) -> Outcome {
         let feeds = TaskInput::all(&dataflow.topology, self.component);
-        if let Some(table) = &table {
+        if let Some(table) = &task.table {
             table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
         }
         let watermarks = watermarks.map(|seen| (seen.assign(inbox, &feeds, emitted), &seen.sorted));
-        // With event time, a timer may fire between any two tuples, so runs have length 1.
-        let runs = inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none());
-        for (nth, run) in runs.enumerate() {
-            let QueuedTuple { input, time, .. } = run[0];
+        for (nth, &QueuedTuple { root, hash, input, time, .. }) in inbox.iter().enumerate() {
             let feed = &feeds[usize::from(input)];
             if let Some((assigned, entries)) = &watermarks {
-                self.fire_timers(
-                    bolt,
-                    table.as_deref_mut(),
-                    operator_state,
-                    time.saturating_sub(1),
-                )?;
+                while self.fire_next_timer(&mut task, TimeDomain::Event, time.saturating_sub(1))? {}
                 let entry = assigned[nth].map(|at| &entries[at as usize]);
                 if entry.is_some_and(|entry| entry.was_late_before_restart(time)) {
                     *self.incomparable = Some(Skipped::EventTimeLost);
@@ -781,64 +751,18 @@ impl BlockReplay<'_> {
                 let recorded = entry.map_or(BEGINNING, |entry| entry.watermark);
                 (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
             }
-            let table = table.as_deref_mut().filter(|_| feed.is_keyed);
-            let outcome =
-                self.execute_tuples(bolt, run, feed, emitted[feed.from], table, operator_state);
-            outcome.map_err(|error| (self.root, error))?;
+            self.root = root;
+            let tuple = feed.tuple(root, inbox[nth].values(emitted[feed.from]));
+            task.on_tuple(feed, hash, tuple.values, self, |bolt, cx, _| cx.execute(bolt, &tuple))?;
         }
-        if let Some(table) = table.as_deref_mut().filter(|_| self.fires_processing_timers) {
+        if self.fires_processing_timers {
             // One per input at most, because a timer can set the next for ever.
             for _ in inbox {
-                self.fire_next_timer(bolt, table, operator_state, TimeDomain::Processing, END)?;
+                self.fire_next_timer(&mut task, TimeDomain::Processing, END)?;
             }
         }
-        match watermarks {
-            Some(_) => self.fire_timers(bolt, table, operator_state, *self.slice.end()),
-            None => Ok(()),
-        }
-    }
-
-    /// Executes tuples of one input, whose values are stored in `arena`.
-    #[inline(never)]
-    fn execute_tuples<'v>(
-        &mut self,
-        bolt: &mut dyn Bolt,
-        run: &[QueuedTuple],
-        input: &TaskInput<'v>,
-        arena: &'v [Value],
-        mut table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
-    ) -> Outcome {
-        let (mut tuple, mut key_buffer) = (input.tuple(Root(0), &[]), Vec::new());
-        for &QueuedTuple { root, hash, arena_offset, arity, .. } in run {
-            let values = &arena[arena_offset as usize..][..usize::from(arity)];
-            (self.root, tuple.root, tuple.values) = (root, root, values);
-            match &mut table {
-                None => Execution::new(&mut *self, None, operator_state).execute(bolt, &tuple)?,
-                Some(table) => {
-                    let key = key_of(values, input.key_fields, &mut key_buffer);
-                    table.with_row(hash, key, |row| {
-                        let execution = Execution::new(&mut *self, Some(row), operator_state);
-                        let changed = true;
-                        (changed, execution.execute(bolt, &tuple))
-                    })?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    #[inline(never)]
-    fn fire_timers(
-        &mut self,
-        bolt: &mut dyn Bolt,
-        mut table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
-        until: i64,
-    ) -> Result<(), (Root, ComponentError)> {
-        while let Some(table) = table.as_deref_mut()
-            && self.fire_next_timer(bolt, table, operator_state, TimeDomain::Event, until)?
-        {
+        if watermarks.is_some() {
+            while self.fire_next_timer(&mut task, TimeDomain::Event, *self.slice.end())? {}
         }
         Ok(())
     }
@@ -846,35 +770,24 @@ impl BlockReplay<'_> {
     /// Returns whether a timer was due.
     fn fire_next_timer(
         &mut self,
-        bolt: &mut dyn Bolt,
-        table: &mut OracleTable,
-        operator_state: &mut [Value],
+        task: &mut BoltTask<'_>,
         domain: TimeDomain,
         until: i64,
-    ) -> Result<bool, (Root, ComponentError)> {
-        let slot = self.component.timing.timer_slot.unwrap_or_default();
-        let (groups, mut key) = (0..table.group_count(), Vec::new());
-        let Some((at, found)) = table.pop_timer(domain, until, groups, &mut key) else {
-            return Ok(false);
-        };
-        if domain == TimeDomain::Event {
-            (self.time, self.watermark) = (at, at);
-        }
-        let outcome = table.change(found, |mut row| {
-            row.change_timer(slot.into(), domain, at, false);
-            let mut execution = Execution::new(&mut *self, Some(row), operator_state);
-            (true, bolt.on_timer(&Timer { domain, at, key: found.key }, &mut execution))
+    ) -> Outcome<bool> {
+        let all_groups = 0..u16::MAX;
+        let outcome = task.on_next_timer(domain, until, all_groups, self, |bolt, cx, timer| {
+            if domain == TimeDomain::Event {
+                (cx.out.time, cx.out.watermark) = (timer.at, timer.at);
+            }
+            bolt.on_timer(timer, cx)
         });
-        outcome.map(|()| true).map_err(|error| (self.root, error))
+        Ok(outcome.transpose()?.is_some())
     }
 }
 
 impl ExecutionHost for BlockReplay<'_> {
     fn component(&self) -> &Component {
         self.component
-    }
-    fn default_stream(&self) -> Option<u16> {
-        self.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.component.first_task
@@ -929,21 +842,13 @@ impl BlockReplay<'_> {
             if outlet.stream != stream || !is_relevant[to] {
                 continue;
             }
-            let (copies, hash) = match (&outlet.grouping, direct) {
-                (Grouping::Fields(fields), None) => (1, hash_fields(values, fields)),
-                (Grouping::All, None) => (outlet.tasks, 0),
-                (Grouping::Direct, Some(task)) => {
-                    (u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks), 0)
+            let copies = outlet.copies(direct).unwrap_or_else(|| {
+                match routers[nth].route(outlet, component.first_task, values) {
+                    ExpectedTargets::Each(targets) => targets.len() as u16,
+                    ExpectedTargets::One(_) | ExpectedTargets::Reported => 1,
                 }
-                (Grouping::Custom(_), None) => {
-                    match routers[nth].route(outlet, component.first_task, values) {
-                        ExpectedTargets::Each(targets) => (targets.len() as u16, 0),
-                        ExpectedTargets::One(_) | ExpectedTargets::Reported => (1, 0),
-                    }
-                }
-                (Grouping::Direct, None) | (_, Some(_)) => (0, 0),
-                (_, None) => (1, 0),
-            };
+            });
+            let hash = hash_fields(values, key_fields(&outlet.grouping));
             let tuple = QueuedTuple { root, hash, arena_offset, arity, input: outlet.input, time };
             (0..copies).for_each(|_| inboxes[to].push(tuple));
             reached |= copies > 0;

@@ -55,7 +55,7 @@ fn a_shuffle_visits_everyone_in_turn() {
 fn tables_forget_empty_rows() {
     let mut table = OracleTable::new(KeyGroupAssigner::plain(4), 1);
     let (key, empty) = ([Value::Int(7)], table.group_fingerprint(1));
-    table.with_row(5, &key, |row| {
+    table.change(table.find(5, &key), |row| {
         (row.cells[0], *row.exists) = (Value::Int(1), true);
         (true, ())
     });
@@ -63,7 +63,7 @@ fn tables_forget_empty_rows() {
     assert_eq!((empty.0, full.0), (0, 1));
     assert_ne!(empty.1, full.1);
     assert_eq!(table.rows().count(), 1);
-    table.with_row(5, &key, |row| {
+    table.change(table.find(5, &key), |row| {
         (row.cells[0], *row.exists) = (Value::Null, false);
         (true, ())
     });

@@ -17,8 +17,8 @@ use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, clear_row};
 use stormglass_sim::time::Instant;
 
+use super::dataflow::ComponentRouting;
 use super::keyed_state::KeyRow;
-use super::keyed_state::OracleTable;
 
 /// A copy of the user's spout or bolt.
 #[derive(Clone, Debug)]
@@ -26,12 +26,6 @@ pub(crate) enum UserCode {
     Spout(Box<dyn Spout>),
     Bolt(Box<dyn Bolt>),
     Sink,
-}
-
-pub(crate) struct BoltTask<'a> {
-    pub(crate) bolt: &'a mut dyn Bolt,
-    pub(crate) table: Option<&'a mut OracleTable>,
-    pub(crate) operator_state: &'a mut [Value],
 }
 
 impl UserCode {
@@ -96,7 +90,6 @@ impl<'a> TaskInput<'a> {
 /// Environment of an execution: receives emitted tuples and supplies nondeterministic values.
 pub(crate) trait ExecutionHost {
     fn component(&self) -> &Component;
-    fn default_stream(&self) -> Option<u16>;
     fn task(&self) -> TaskId;
     /// Handles an emitted tuple. `stream` is `None` if the component has not declared the stream.
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]);
@@ -110,37 +103,42 @@ pub(crate) trait ExecutionHost {
     fn on_late_tuple(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
 }
 
-impl<O: ExecutionHost> ExecutionHost for &mut O {
+/// Gives one execution the values that the engine has recorded for it, and passes its tuples on.
+pub(crate) struct RecordedHost<'a, F> {
+    pub(crate) component: &'a Component,
+    pub(crate) routing: &'a ComponentRouting,
+    pub(crate) task: TaskId,
+    pub(crate) watermark: i64,
+    /// The unread values; `None` if the execution has asked for more.
+    pub(crate) nondet_values: Option<&'a [u64]>,
+    pub(crate) send: F,
+}
+
+impl<F: FnMut(Option<u16>, Option<TaskId>, &[Value])> ExecutionHost for RecordedHost<'_, F> {
     fn component(&self) -> &Component {
-        (**self).component()
-    }
-    #[inline]
-    fn default_stream(&self) -> Option<u16> {
-        (**self).default_stream()
+        self.component
     }
     fn task(&self) -> TaskId {
-        (**self).task()
+        self.task
     }
-    #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        (**self).send(stream, direct, values);
+        (self.send)(stream, direct, values);
+        if let Some(unread) = &mut self.nondet_values {
+            *unread = unread.get(self.routing.random_routes(stream, direct)..).unwrap_or_default();
+        }
     }
     fn next_nondet(&mut self) -> u64 {
-        (**self).next_nondet()
-    }
-    fn hosted_effects(&mut self) -> Option<Arc<HostedEffects>> {
-        (**self).hosted_effects()
+        let Some([next, later @ ..]) = self.nondet_values.take() else { return 0 };
+        self.nondet_values = Some(later);
+        *next
     }
     fn watermark(&self) -> i64 {
-        (**self).watermark()
-    }
-    fn on_late_tuple(&mut self, kind: LateKind, time: i64, values: &[Value]) {
-        (**self).on_late_tuple(kind, time, values);
+        self.watermark
     }
 }
 
 pub(crate) struct Execution<'a, O> {
-    pub(crate) out: O,
+    pub(crate) out: &'a mut O,
     /// Row of the current key; `None` unless the bolt is keyed.
     row: Option<KeyRow<'a>>,
     /// Operator and broadcast state of the task. For a spout, the state of the current partition.
@@ -154,13 +152,13 @@ pub(crate) struct Execution<'a, O> {
     /// Whether the bolt has failed its input tuple.
     failed: bool,
     /// The current record of a spout.
-    record: Root,
+    pub(crate) record: Root,
 }
 
 impl<'a, O: ExecutionHost> Execution<'a, O> {
     #[inline]
     pub(crate) fn new(
-        out: O,
+        out: &'a mut O,
         row: Option<KeyRow<'a>>,
         operator_state: &'a mut [Value],
     ) -> Execution<'a, O> {
@@ -168,16 +166,10 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
         Execution { out, row, operator_state, clock, changed, undeclared, failed, record: Root(0) }
     }
 
-    /// Creates the context in which a spout reads `record`.
-    #[inline]
-    pub(crate) fn of_record(out: O, record: Root, state: &'a mut [Value]) -> Execution<'a, O> {
-        Execution { record, ..Execution::new(out, None, state) }
-    }
-
     /// Executes a tuple. Also returns an error if the bolt fails the tuple.
     #[inline(always)]
-    pub(crate) fn execute(mut self, bolt: &mut dyn Bolt, tuple: &Tuple<'_>) -> Outcome {
-        bolt.execute(tuple, &mut self)?;
+    pub(crate) fn execute(&mut self, bolt: &mut dyn Bolt, tuple: &Tuple<'_>) -> Outcome {
+        bolt.execute(tuple, self)?;
         match self.failed {
             true => Err(ComponentError::failed()),
             false => Ok(()),
@@ -211,7 +203,7 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
 impl<O: ExecutionHost> Collector for Execution<'_, O> {
     #[inline]
     fn emit(&mut self, values: &[Value]) {
-        let stream = self.out.default_stream();
+        let stream = self.out.component().default_stream.map(|stream| stream.0);
         self.out.send(stream, None, values);
     }
     fn emit_to(&mut self, stream: &str, values: &[Value]) {

@@ -176,7 +176,7 @@ pub(crate) struct OracleCollector<'a> {
     step: Option<Box<TaskStep>>,
 }
 
-pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
+pub(crate) type OracleExecution<'a, 'b> = Execution<'b, OracleCollector<'a>>;
 
 impl OracleExecution<'_, '_> {
     /// Calls user code. A traced run also reports the step with its kind and key.
@@ -227,10 +227,6 @@ pub(crate) fn add_to_digest(
 impl ExecutionHost for OracleCollector<'_> {
     fn component(&self) -> &Component {
         self.emitter.component
-    }
-    #[inline]
-    fn default_stream(&self) -> Option<u16> {
-        self.emitter.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.emitter.task
@@ -342,7 +338,7 @@ impl<'a> OracleCollector<'a> {
             (0, 0)
         };
         self.note_event_time(outlet.stream, values);
-        let contents = self.emitter.store(outlet.stream, values).with_hash(hash);
+        let contents = self.store(outlet.stream, values).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         self.streams_used |= 1 << (outlet.stream % 64);
@@ -384,7 +380,7 @@ impl<'a> OracleCollector<'a> {
         }
         self.note_event_time(stream, values);
         let routing = self.emitter.routing;
-        let contents = self.emitter.store(stream, values);
+        let contents = self.store(stream, values);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         let mut reached = false;
         for (nth, outlet) in
@@ -448,12 +444,7 @@ impl<'a> OracleCollector<'a> {
             }
             (Grouping::Direct | Grouping::Shuffle, None) | (_, Some(_)) => 0..0,
             (_, None) => {
-                let mut reported_target = || {
-                    let value = self.nondet_values.get(self.nondet_calls).copied().unwrap_or(0);
-                    self.nondet_calls += 1;
-                    value
-                };
-                let error = emitter.route(nth, outlet, tuple, values, &mut reported_target);
+                let error = self.route(nth, outlet, tuple, values);
                 let misrouted =
                     |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
                 self.misrouted = self.misrouted.or(error.map(misrouted));
@@ -468,21 +459,18 @@ impl<'a> OracleCollector<'a> {
         });
         reached
     }
-}
-
-impl Emitter<'_> {
     /// Stores the values of a tuple in the arena, or computes only their fingerprint.
     #[inline(always)]
     fn store(&mut self, stream: u16, values: &[Value]) -> TupleContents {
-        if self.routing.fingerprint_only[usize::from(stream)] {
+        if self.emitter.routing.fingerprint_only[usize::from(stream)] {
             return TupleContents::Fingerprint(fingerprint(values));
         }
-        let arena = &mut *self.arena;
+        let arena = &mut *self.emitter.arena;
         let at = arena.len() as u32;
         for value in values {
             if value.push_inline(arena).is_none() {
                 std::hint::cold_path();
-                *self.has_heap_values |= value.owns_memory();
+                *self.emitter.has_heap_values |= value.owns_memory();
                 arena.push(value.clone());
             }
         }
@@ -497,18 +485,17 @@ impl Emitter<'_> {
         outlet: &Outlet,
         tuple: SentTuple,
         values: &[Value],
-        reported_target: &mut dyn FnMut() -> u64,
     ) -> Option<RoutingError> {
-        let expected = match self.routers[nth].route(outlet, self.task, values) {
+        let expected = match self.emitter.routers[nth].route(outlet, self.emitter.task, values) {
             ExpectedTargets::One(index) => vec![index],
             ExpectedTargets::Each(indices) => indices,
-            ExpectedTargets::Reported => match reported_target() {
+            ExpectedTargets::Reported => match self.next_nondet() {
                 index if index < u64::from(outlet.tasks) => vec![index as u16],
                 index => return Some(RoutingError::InvalidIndex(index)),
             },
         };
-        let channels = &mut *self.channels;
-        let channel_to = |index: u16| channel_index(outlet, self.index, index);
+        let channels = &mut *self.emitter.channels;
+        let channel_to = |index: u16| channel_index(outlet, self.emitter.index, index);
         let was_consumed = |index: &u16| {
             channels[channel_to(*index)].was_consumed(tuple.for_target(outlet, *index).tuple())
         };

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use stormglass_api::component::{Bolt, Outcome, Spout};
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_api::log::{InputLog, RecordRange};
-use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
-use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
+use stormglass_api::time::{BEGINNING, TimeDomain};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::{Value, clear_row, fingerprint, prefetch, prefetch_values};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
@@ -20,17 +20,17 @@ use super::collector::{
     Emitter, OracleChannel, OracleCollector, OracleExecution, SentTuple, TupleContents,
 };
 use super::in_flight::senders;
-use super::repeatability::{DigestCollector, ShadowBolt};
+use super::repeatability::ShadowBolt;
 use super::{Oracle, TaskInstance, reader_task};
 use crate::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups};
 use crate::event_time::{SpoutWatermarks, WatermarkMerger};
-use crate::expected_outputs::{EpochWrites, SinkOutput};
+use crate::executor::{BoltTask, ComponentState};
+use crate::expected_outputs::EpochWrites;
 use crate::grouping::GroupingRouter;
 use crate::history::{CutPosition, ExecutionEntry, History, StateRead, TaskHistory};
 use crate::keyed_state::OracleTable;
 use crate::order_free::{QueuedTuple, TupleWatermark};
-use crate::results::SinkResults;
-use crate::user_code::{BoltTask, Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
+use crate::user_code::{Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
 
 /// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
 /// clone does not copy them.
@@ -136,8 +136,7 @@ struct SpoutProgress<'a> {
     removed: &'a BTreeSet<Root>,
     skipped: &'a mut BTreeSet<Root>,
     time: Option<&'a mut SpoutWatermarks>,
-    /// Empty if the spout is stateless.
-    state: &'a mut [Value],
+    state: &'a mut ComponentState,
 }
 
 /// Context for re-executing one task's part of an epoch.
@@ -158,9 +157,6 @@ pub(crate) struct EpochReplay<'a> {
 }
 
 pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
-
-/// Outputs with their keys, and the amounts added to the sums of keys.
-type DirectWrites = (Vec<(u64, SinkOutput)>, Vec<(u64, i64)>);
 
 impl Oracle {
     /// Frees the buffers of epochs, so that the final checks can use their memory.
@@ -194,7 +190,7 @@ impl Oracle {
             if component.inputs.is_empty() && !is_idle_epoch {
                 scratch.reserve(component, history, checkpoint);
             }
-            if let Some(table) = &self.tables[usize::from(component.id.0)] {
+            if let Some(table) = &self.states[usize::from(component.id.0)].table {
                 let channels =
                     scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
                 table.prefetch(
@@ -246,17 +242,16 @@ impl Oracle {
     /// Reports the state that a task must have saved, if it has any.
     #[cold]
     fn trace_snapshot(&self, task: TaskId, checkpoint: CheckpointId, expected: &mut Expectations) {
-        let (topology, operator) =
-            (&self.dataflow.topology, &self.operator_state[usize::from(task.0)]);
+        let topology = &self.dataflow.topology;
         let (component, assigner) = (topology.component_of(task), KeyGroupAssigner::new(topology));
-        let owned =
-            owned_groups(task.0 - component.first_task.0, component.parallelism, assigner.groups);
+        let (state, index) =
+            (&self.states[usize::from(component.id.0)], task.0 - component.first_task.0);
+        let operator = &state.tasks[usize::from(index)];
+        let owned = owned_groups(index, component.parallelism, assigner.groups);
         let is_own = |key: &[Value]| {
             owned.contains(&assigner.group(hash_fields(key, &Vec::from_iter(0..key.len() as u16))))
         };
-        let rows = self.tables[usize::from(component.id.0)]
-            .as_ref()
-            .map(|table| table.rows().filter(|(key, _)| is_own(key)));
+        let rows = state.table.as_ref().map(|table| table.rows().filter(|(key, _)| is_own(key)));
         if rows.is_some() || !operator.is_empty() {
             let (generation, scope) = (self.generation, SnapshotScope::Saved);
             let step =
@@ -305,14 +300,12 @@ impl Oracle {
                     removed: &self.removed[id],
                     skipped: &mut self.skipped[id],
                     time: self.spout_watermarks[id].as_mut(),
-                    state: &mut self.spout_state[id],
+                    state: &mut self.states[id],
                 };
                 replay.replay_spout(&self.log, progress, &mut out, spout.as_mut())?;
             }
             Some(UserCode::Bolt(bolt)) => {
-                let table = self.tables[id].as_mut().map(Arc::make_mut);
-                let operator_state = &mut self.operator_state[usize::from(replay.task.0)];
-                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state };
+                let task = self.states[id].task(replay.index, bolt.as_mut());
                 let shadow = instance.shadow.as_mut().filter(|_| !replay.component.is_hosted());
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
@@ -322,37 +315,65 @@ impl Oracle {
                 });
                 replay.replay_bolt(task, shadow, &scratch.arenas, watermarks, &mut out)?;
             }
-            Some(UserCode::Sink) | None => match replay.component.kind {
-                ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
-                    let (outputs, sums) = replay.replay_direct_sink(
-                        &scratch.arenas,
-                        out.emitter.channels,
-                        &mut self.results[id],
-                    )?;
-                    if replay.dataflow.topology.has_commutative_outputs() {
-                        let (results, sink) = (&mut self.results[id], replay.component);
-                        outputs
-                            .iter()
-                            .for_each(|(key, (.., hash))| _ = results.add(sink, *key, *hash));
-                    }
-                    self.direct_writes.push(EpochWrites { task: replay.task, outputs, sums });
-                }
-                _ => {
-                    let outputs = replay.replay_sink(
-                        &scratch.arenas,
-                        out.emitter.channels,
-                        &mut self.results[id],
-                    )?;
-                    if replay.dataflow.topology.has_commutative_outputs() {
-                        let (results, sink) = (&mut self.results[id], replay.component);
-                        outputs.iter().for_each(|(.., hash)| _ = results.add(sink, 0, *hash));
-                    }
-                    self.outputs.expect((replay.task, generation, replay.checkpoint), outputs);
-                }
-            },
+            Some(UserCode::Sink) | None => self.replay_sink(&replay, scratch)?,
         }
         scratch.arenas[id] = arena;
         replay.check_in_flight(&scratch.channels)
+    }
+
+    /// Re-executes a sink task, and notes the outputs that must become visible.
+    #[inline(never)]
+    fn replay_sink(&mut self, replay: &EpochReplay<'_>, scratch: &mut Scratch) -> CheckResult<()> {
+        let EpochReplay { component: sink, task, .. } = *replay;
+        let ComponentKind::Sink(delivery) = sink.kind else { unreachable!("it has no code") };
+        let topology = &replay.dataflow.topology;
+        let (feeds, reference) = (TaskInput::all(topology, sink), topology.whole_input_of(sink));
+        let results = &mut self.results[usize::from(sink.id.0)];
+        let mut transaction = Vec::with_capacity(replay.entry_chunks().map(<[_]>::len).sum());
+        let mut writes = EpochWrites { task, outputs: Vec::new(), sums: Vec::new() };
+        let mut key_buffer = Vec::new();
+        for mut rest in replay.entry_chunks() {
+            while !rest.is_empty() {
+                let (entries, channel, at) = replay.receive(&mut scratch.channels, &mut rest)?;
+                let run = &scratch.channels[channel].sent[at..][..entries.len()];
+                let feed = &feeds[usize::from(run[0].input)];
+                for sent in run {
+                    let values = sent.values(&scratch.arenas[feed.from]);
+                    let hash = match sent.contents {
+                        TupleContents::Fingerprint(hash) => hash,
+                        TupleContents::Values { .. } => {
+                            if let Some(reference) = reference {
+                                results.apply_output(reference, values);
+                            }
+                            fingerprint(values)
+                        }
+                    };
+                    let mut key = || fingerprint(key_of(values, feed.key_fields, &mut key_buffer));
+                    if delivery == Delivery::Aggregating {
+                        writes
+                            .sums
+                            .push((key(), values.last().and_then(Value::as_int).unwrap_or(0)));
+                    }
+                    let key = if delivery == Delivery::Idempotent { key() } else { 0 };
+                    if topology.has_commutative_outputs() {
+                        results.add(sink, key, hash);
+                    }
+                    let output = (sent.root, sent.child, hash);
+                    if delivery.is_transactional() {
+                        transaction.push(output);
+                    } else {
+                        writes.outputs.push((key, output));
+                    }
+                }
+            }
+        }
+        if delivery.is_transactional() {
+            let generation = replay.history.generation_of(task);
+            self.outputs.expect((task, generation, replay.checkpoint), transaction);
+        } else {
+            self.direct_writes.push(writes);
+        }
+        Ok(())
     }
 }
 
@@ -480,9 +501,7 @@ impl EpochReplay<'_> {
                 if time.as_mut().is_some_and(|time| time.mark_active(task, at)) {
                     out.emit_time_signal(Value::Bool(true));
                 }
-                let partition_state = state.get_mut(at..=at).unwrap_or_default();
-                let root = Root::new(partition, offset);
-                let mut execution = Execution::of_record(&mut *out, root, partition_state);
+                let mut execution = state.read(entry.root, out);
                 let outcome = record.map_or(Ok(()), |record| {
                     execution.step(|| (StepKind::Read, None), |cx| spout.next(record, cx))
                 });
@@ -521,7 +540,7 @@ impl EpochReplay<'_> {
     #[inline(never)]
     fn replay_bolt(
         &self,
-        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        mut task: BoltTask<'_>,
         mut shadow: Option<&mut ShadowBolt>,
         arenas: &[Vec<Value>],
         mut watermarks: Option<&mut Vec<TupleWatermark>>,
@@ -534,11 +553,10 @@ impl EpochReplay<'_> {
             let until = read.map_or(self.cut.entries, |read| read.entries.max(from));
             for mut rest in self.task_history.entries.range(from, until) {
                 while let Some(first) = rest.first() {
-                    out.watermark = watermark(self.component, operator_state);
+                    out.watermark = watermark(self.component, task.operator_state);
                     if first.root.is_timer() && first.from.task() == Some(self.task) {
                         rest = &rest[1..];
-                        let table = table.as_deref_mut();
-                        self.on_processing_timer(first, table, operator_state, out, bolt)?;
+                        self.on_processing_timer(first, &mut task, out)?;
                         continue;
                     }
                     let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
@@ -549,15 +567,14 @@ impl EpochReplay<'_> {
                         (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
                     if feed.carries_watermarks {
                         for (entry, sent) in inputs {
-                            let table = table.as_deref_mut();
                             let values = sent.values(arena);
                             self.check_group(entry, sent, None)?;
                             out.kind = sent.kind;
-                            self.on_time_signal(entry, values, table, operator_state, out, bolt)?;
+                            self.on_time_signal(entry, values, &mut task, out)?;
                         }
                     } else {
                         let lost_watermark =
-                            table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
+                            task.table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
                         if let Some(recorded) = watermarks
                             .as_mut()
                             .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
@@ -580,56 +597,39 @@ impl EpochReplay<'_> {
                             }
                         }
                         shadow.take_if(|shadow| shadow.is_done());
-                        let mut table = table.as_deref_mut().filter(|_| feed.is_keyed);
-                        if let Some(table) = &mut table {
+                        if let Some(table) = task.table.as_mut().filter(|_| feed.is_keyed) {
                             // Many lists also push the tuples out of the CPU cache.
                             table.prefetch_lists(inputs.clone().map(|(_, sent)| {
                                 prefetch_values(sent.values(arena));
                                 sent.hash()
                             }));
                         }
-                        let task = BoltTask { bolt, table, operator_state };
-                        self.execute_tuples(task, shadow.as_deref_mut(), inputs, feed, arena, out)?;
+                        for (entry, sent) in inputs {
+                            let tuple = feed.tuple(entry.root, sent.values(arena));
+                            out.kind = sent.kind;
+                            task.on_tuple(
+                                feed,
+                                sent.hash(),
+                                tuple.values,
+                                out,
+                                |bolt, cx, group| {
+                                    self.check_group(entry, sent, group)?;
+                                    self.execute_tuple(
+                                        entry,
+                                        &tuple,
+                                        cx,
+                                        bolt,
+                                        shadow.as_deref_mut(),
+                                    )
+                                },
+                            )?;
+                        }
                     }
                     out.emitter.channels[channel].sent = queued;
                 }
             }
             from = until;
-            read.map_or(Ok(()), |read| self.check_read(table.as_deref(), read))?;
-        }
-        Ok(())
-    }
-
-    /// Executes tuples of one input, whose values are stored in `arena`.
-    #[inline(never)]
-    fn execute_tuples<'v>(
-        &self,
-        BoltTask { bolt, table, operator_state }: BoltTask<'_>,
-        mut shadow: Option<&mut ShadowBolt>,
-        inputs: impl Iterator<Item = (&'v ExecutionEntry, &'v SentTuple)>,
-        feed: &TaskInput<'v>,
-        arena: &'v [Value],
-        out: &mut OracleCollector<'_>,
-    ) -> CheckResult<()> {
-        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
-        let Some(table) = table else {
-            for (entry, sent) in inputs {
-                (tuple.root, tuple.values, out.kind) = (entry.root, sent.values(arena), sent.kind);
-                self.check_group(entry, sent, None)?;
-                let execution = Execution::new(&mut *out, None, operator_state);
-                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut()).1?;
-            }
-            return Ok(());
-        };
-        for (entry, sent) in inputs {
-            (tuple.root, tuple.values, out.kind) = (entry.root, sent.values(arena), sent.kind);
-            let found =
-                table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
-            self.check_group(entry, sent, Some(found.group))?;
-            table.change(found, |row| {
-                let execution = Execution::new(&mut *out, Some(row), operator_state);
-                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut())
-            })?;
+            read.map_or(Ok(()), |read| self.check_read(task.table.as_deref(), read))?;
         }
         Ok(())
     }
@@ -648,58 +648,32 @@ impl EpochReplay<'_> {
         }
     }
 
-    /// Executes a tuple. Also returns whether the row may have changed.
+    /// Executes a tuple. The second copy of the bolt, if any, must have the same result.
     #[inline(always)]
     fn execute_tuple(
         &self,
         entry: &ExecutionEntry,
         tuple: &Tuple<'_>,
-        mut execution: OracleExecution<'_, '_>,
-        bolt: &mut dyn Bolt,
-        shadow: Option<&mut ShadowBolt>,
-    ) -> (bool, CheckResult<()>) {
-        execution.out.begin_input(entry.tuple(), entry.nondet_count);
-        let result = match shadow.filter(|shadow| !shadow.is_done()) {
-            Some(shadow) => self.execute_twice(entry, tuple, &mut execution, bolt, shadow),
-            None => {
-                let outcome =
-                    execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
-                self.check_execution(entry, outcome, execution.out, execution.undeclared)
-            }
-        };
-        (execution.changed, result)
-    }
-
-    #[cold]
-    fn describe(
-        &self,
-        entry: &ExecutionEntry,
-        tuple: &Tuple<'_>,
-    ) -> (StepKind, Option<Vec<Value>>) {
-        let input = &self.component.inputs[tuple.input];
-        let from = entry.from.task().unwrap_or_default();
-        tuple_step(from, input.stream, &input.grouping, tuple.values)
-    }
-
-    /// Executes a tuple on both copies of a bolt, and compares the results.
-    #[inline(never)]
-    fn execute_twice(
-        &self,
-        entry: &ExecutionEntry,
-        tuple: &Tuple<'_>,
         execution: &mut OracleExecution<'_, '_>,
         bolt: &mut dyn Bolt,
-        shadow: &mut ShadowBolt,
+        shadow: Option<&mut ShadowBolt>,
     ) -> CheckResult<()> {
-        let collector = DigestCollector::beside(execution.out);
-        let (row, operator_state) = execution.rows();
-        let other = shadow.execute(collector, tuple, row, operator_state);
+        execution.out.begin_input(entry.tuple(), entry.nondet_count);
+        let describe = || {
+            let input = &self.component.inputs[tuple.input];
+            let from = entry.from.task().unwrap_or_default();
+            tuple_step(from, input.stream, &input.grouping, tuple.values)
+        };
+        let Some(other) = shadow.and_then(|shadow| shadow.execute(tuple, execution)) else {
+            let outcome = execution.step(describe, |cx| bolt.execute(tuple, cx));
+            return self.check_execution(entry, outcome, execution.out, execution.undeclared);
+        };
         execution.out.digest = Some(0);
-        let outcome = execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
+        let outcome = execution.step(describe, |cx| bolt.execute(tuple, cx));
         let result = execution.result();
         execution.out.digest = None;
         self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
-        other.map_or(Ok(()), |other| self.check_repeatable(entry, &result, &other))
+        self.check_repeatable(entry, &result, &other)
     }
 
     /// Handles a watermark or idleness signal: fires the timers that are due, then forwards the
@@ -709,32 +683,30 @@ impl EpochReplay<'_> {
         &self,
         entry: &ExecutionEntry,
         values: &[Value],
-        mut table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
+        task: &mut BoltTask<'_>,
         out: &mut OracleCollector<'_>,
-        bolt: &mut dyn Bolt,
     ) -> CheckResult<()> {
         let (component, topology) = (self.component, &self.dataflow.topology);
         out.begin_input(entry.tuple(), entry.nondet_count);
         let signal = values.first().unwrap_or(&Value::Null);
         (out.next_emission, out.emission_step) = (self.index.into(), component.parallelism.into());
+        let before = watermark(component, task.operator_state);
         let Some(cell) = component
             .timing
             .watermark_slot
-            .and_then(|slot| operator_state.get_mut(usize::from(slot)))
+            .and_then(|slot| task.operator_state.get_mut(usize::from(slot)))
         else {
             return Ok(());
         };
         let merger = WatermarkMerger::new(topology, component, self.partitions);
-        let before = cell_watermark(Some(&*cell));
         let from = entry.from.task().expect("the signal came on a channel from a task");
         let (now, idle) = merger.on_signal(cell, from, signal, component.timing.saves_watermark);
-        out.watermark = watermark(component, operator_state);
+        out.watermark = watermark(component, task.operator_state);
         if now.is_some() {
             out.report_step(|| StepKind::Advance { from, mark: signal.clone() });
         }
         let has_timers = |id| topology.component(id).timing.timer_slot.is_some();
-        if let Some(table) = &mut table
+        if let Some(table) = &mut task.table
             && component.inputs.iter().any(|input| has_timers(input.from))
         {
             let groups =
@@ -742,7 +714,7 @@ impl EpochReplay<'_> {
             table.has_late_timer_input |= table.has_timer(TimeDomain::Event, before, groups);
         }
         let until = now.map(|now| (TimeDomain::Event, now));
-        let (outcome, undeclared) = self.fire_timers(until, None, table, operator_state, out, bolt);
+        let (outcome, undeclared) = self.fire_timers(until, None, task, out);
         now.into_iter().for_each(|now| out.emit_time_signal(Value::Int(now)));
         idle.into_iter().for_each(|idle| out.emit_time_signal(Value::Bool(!idle)));
         self.check_execution(entry, outcome, out, undeclared)
@@ -753,22 +725,19 @@ impl EpochReplay<'_> {
     fn on_processing_timer(
         &self,
         entry: &ExecutionEntry,
-        table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
+        task: &mut BoltTask<'_>,
         out: &mut OracleCollector<'_>,
-        bolt: &mut dyn Bolt,
     ) -> CheckResult<()> {
         out.begin_input(entry.tuple(), entry.nondet_count);
         out.kind = ElementKind::Tuple;
         if self.component.is_hosted() {
-            let outcome = bolt.on_tick(&mut Execution::new(&mut *out, None, operator_state));
+            let outcome = task.bolt.on_tick(&mut Execution::new(out, None, task.operator_state));
             return self.check_execution(entry, outcome, out, None);
         }
         let wall_clock = out.next_nondet();
         let until = self.component.timing.fires_until((wall_clock / 1_000_000) as i64);
         let until = Some((TimeDomain::Processing, until));
-        let (outcome, undeclared) =
-            self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
+        let (outcome, undeclared) = self.fire_timers(until, Some(wall_clock), task, out);
         self.check_execution(entry, outcome, out, undeclared)
     }
 
@@ -778,38 +747,29 @@ impl EpochReplay<'_> {
         &self,
         until: Option<(TimeDomain, i64)>,
         mut wall_clock: Option<u64>,
-        mut table: Option<&mut OracleTable>,
-        operator_state: &mut [Value],
+        task: &mut BoltTask<'_>,
         out: &mut OracleCollector<'_>,
-        bolt: &mut dyn Bolt,
     ) -> (Outcome, Option<u16>) {
         let groups = out.emitter.assigner.groups;
         let owned = owned_groups(self.index, self.component.parallelism, groups);
         let (mut outcome, mut undeclared) = (Ok(()), None);
-        let (input_kind, mut key_buffer) = (out.kind, Vec::new());
-        while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
+        let input_kind = out.kind;
+        while let Some((domain, until)) = until
             && outcome.is_ok()
-            && let Some((at, found)) =
-                table.pop_timer(domain, until, owned.clone(), &mut key_buffer)
         {
-            let key = found.key;
-            let slot = self.component.timing.timer_slot.unwrap_or_default();
-            if domain == TimeDomain::Event && at <= table.lost_watermark {
-                table.refired_timers.push((at, key.to_vec()));
-            }
-            if domain == TimeDomain::Event {
-                out.kind = ElementKind::TimerResult(at);
-            }
-            table.change(found, |mut row| {
-                row.change_timer(slot.into(), domain, at, false);
-                let mut execution = Execution::new(&mut *out, Some(row), operator_state);
-                execution.clock = wall_clock;
-                let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));
-                outcome =
-                    execution.step(describe, |cx| bolt.on_timer(&Timer { domain, at, key }, cx));
-                (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
-                (true, ())
+            let fired = task.on_next_timer(domain, until, owned.clone(), out, |bolt, cx, timer| {
+                if domain == TimeDomain::Event {
+                    cx.out.kind = ElementKind::TimerResult(timer.at);
+                }
+                cx.clock = wall_clock;
+                let describe =
+                    || (StepKind::Timer { domain, at: timer.at }, Some(timer.key.to_vec()));
+                outcome = cx.step(describe, |cx| bolt.on_timer(timer, cx));
+                (undeclared, wall_clock) = (undeclared.or(cx.undeclared), cx.clock);
             });
+            if fired.is_none() {
+                break;
+            }
         }
         out.kind = input_kind;
         (outcome, undeclared)
@@ -825,77 +785,6 @@ impl EpochReplay<'_> {
 
     fn reference_reads_watermarks(&self) -> bool {
         self.dataflow.topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks())
-    }
-
-    /// Returns the reference computation of this sink's table, if there is one.
-    fn whole_input(&self) -> Option<&dyn WholeInput> {
-        self.dataflow.topology.whole_input_of(self.component)
-    }
-
-    /// Re-executes a transactional sink task, and returns the outputs that must become visible.
-    #[inline(never)]
-    fn replay_sink(
-        &self,
-        arenas: &[Vec<Value>],
-        channels: &mut [OracleChannel],
-        results: &mut SinkResults,
-    ) -> CheckResult<Vec<SinkOutput>> {
-        let mut outputs =
-            Vec::with_capacity(self.entry_chunks().map(<[ExecutionEntry]>::len).sum());
-        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
-        let reference = self.whole_input();
-        for mut rest in self.entry_chunks() {
-            while !rest.is_empty() {
-                let (entries, channel, at) = self.receive(channels, &mut rest)?;
-                let run = &channels[channel].sent[at..][..entries.len()];
-                let arena = &arenas[feeds[usize::from(run[0].input)].from];
-                outputs.extend(run.iter().map(|sent| match sent.contents {
-                    TupleContents::Fingerprint(hash) => (sent.root, sent.child, hash),
-                    TupleContents::Values { .. } => {
-                        (sent.root, sent.child, fingerprint(sent.values(arena)))
-                    }
-                }));
-                if let (Some(whole), TupleContents::Values { .. }) = (reference, run[0].contents) {
-                    run.iter().for_each(|sent| results.apply_output(whole, sent.values(arena)));
-                }
-            }
-        }
-        Ok(outputs)
-    }
-
-    /// Re-executes a non-transactional sink task, and returns its expected writes.
-    fn replay_direct_sink(
-        &self,
-        arenas: &[Vec<Value>],
-        channels: &mut [OracleChannel],
-        results: &mut SinkResults,
-    ) -> CheckResult<DirectWrites> {
-        let has_delivery =
-            |delivery| matches!(self.component.kind, ComponentKind::Sink(own) if own == delivery);
-        let (keyed, aggregates) =
-            (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
-        let (mut outputs, mut sums, mut key_buffer) = (Vec::new(), Vec::new(), Vec::new());
-        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
-        let reference = self.whole_input();
-        for entry in self.entry_chunks().flatten() {
-            let (_, channel, at) = self.receive(channels, &mut std::slice::from_ref(entry))?;
-            let sent = &channels[channel].sent[at];
-            let feed = &feeds[usize::from(sent.input)];
-            let values = sent.values(&arenas[feed.from]);
-            let key = match keyed || aggregates {
-                true => fingerprint(key_of(values, feed.key_fields, &mut key_buffer)),
-                false => 0,
-            };
-            if aggregates {
-                sums.push((key, values.last().and_then(Value::as_int).unwrap_or(0)));
-            }
-            let key = if keyed { key } else { 0 };
-            outputs.push((key, (entry.root, entry.child, fingerprint(values))));
-            if let Some(whole) = reference {
-                results.apply_output(whole, values);
-            }
-        }
-        Ok((outputs, sums))
     }
 
     /// Splits off the leading executions of `rest` that share a sender and input, and checks that
@@ -935,14 +824,6 @@ impl EpochReplay<'_> {
 /// Returns the watermark stored in a task's operator state.
 #[inline]
 pub(super) fn watermark(component: &Component, operator_state: &[Value]) -> i64 {
-    cell_watermark(
-        component.timing.watermark_slot.and_then(|slot| operator_state.get(usize::from(slot))),
-    )
-}
-
-fn cell_watermark(state: Option<&Value>) -> i64 {
-    match state {
-        Some(Value::List(all)) => all.first().and_then(Value::as_int).unwrap_or(BEGINNING),
-        _ => BEGINNING,
-    }
+    let Some(slot) = component.timing.watermark_slot else { return BEGINNING };
+    operator_state[usize::from(slot)].items().first().and_then(Value::as_int).unwrap_or(BEGINNING)
 }

@@ -11,15 +11,12 @@
 
 use smallvec::SmallVec;
 use stormglass_api::component::Bolt;
-use stormglass_api::ids::TaskId;
-use stormglass_api::topology::Component;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
-use super::collector::{Emitter, OracleCollector, OracleExecution, add_to_digest};
-use crate::dataflow::ComponentRouting;
+use super::collector::{Emitter, OracleExecution, add_to_digest};
 use crate::keyed_state::KeyRow;
-use crate::user_code::{Execution, ExecutionHost, UserCode};
+use crate::user_code::{Execution, RecordedHost, UserCode};
 
 /// Number of inputs per generation that both copies execute.
 const COMPARED_INPUTS: u32 = 200;
@@ -84,16 +81,27 @@ impl ShadowBolt {
         self.remaining == 0
     }
 
-    /// Executes an input on a copy of the state. Returns the result and whether this copy is a
-    /// survivor; `None` if enough inputs have been compared or the bolt fails.
+    /// Executes an input on a copy of the state that `primary` has. Returns the result and whether
+    /// this copy is a survivor; `None` if enough inputs have been compared or the bolt fails.
     pub(super) fn execute(
         &mut self,
-        mut collector: DigestCollector<'_>,
         tuple: &Tuple<'_>,
-        row: Option<&KeyRow<'_>>,
-        operator_state: &[Value],
+        primary: &OracleExecution<'_, '_>,
     ) -> Option<(ExecutionResult, bool)> {
         self.remaining = self.remaining.checked_sub(1)?;
+        let Emitter { component, routing, task, .. } = primary.out.emitter;
+        let mut digest = 0;
+        let mut collector = RecordedHost {
+            component,
+            routing,
+            task,
+            watermark: primary.out.watermark,
+            nondet_values: Some(primary.out.nondet_values),
+            send: |stream, direct, values: &[Value]| {
+                digest = add_to_digest(digest, stream, direct, values);
+            },
+        };
+        let (row, operator_state) = primary.rows();
         let (mut row, mut own) =
             (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
 
@@ -106,57 +114,7 @@ impl ShadowBolt {
             return None;
         }
         let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
-        let result = ExecutionResult { digest: collector.digest, row, operator_state: own };
+        let result = ExecutionResult { digest, row, operator_state: own };
         Some((result, self.is_survivor))
-    }
-}
-
-/// A collector that keeps only a digest of the emitted tuples.
-pub(super) struct DigestCollector<'a> {
-    component: &'a Component,
-    routing: &'a ComponentRouting,
-    task: TaskId,
-    nondet_values: std::slice::Iter<'a, u64>,
-    watermark: i64,
-    digest: u64,
-}
-
-impl<'a> DigestCollector<'a> {
-    /// Returns a collector that sees the same task, clock readings and watermark as `out`.
-    pub(super) fn beside(out: &OracleCollector<'a>) -> Self {
-        let Emitter { component, routing, task, .. } = out.emitter;
-        let nondet_values = out.nondet_values.iter();
-        DigestCollector {
-            component,
-            routing,
-            task,
-            nondet_values,
-            watermark: out.watermark,
-            digest: 0,
-        }
-    }
-}
-
-impl ExecutionHost for DigestCollector<'_> {
-    fn component(&self) -> &Component {
-        self.component
-    }
-    fn default_stream(&self) -> Option<u16> {
-        self.routing.default_stream
-    }
-    fn task(&self) -> TaskId {
-        self.task
-    }
-    fn next_nondet(&mut self) -> u64 {
-        self.nondet_values.next().copied().unwrap_or(0)
-    }
-    fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        self.digest = add_to_digest(self.digest, stream, direct, values);
-        for _ in 0..self.routing.random_routes(stream, direct) {
-            self.nondet_values.next();
-        }
-    }
-    fn watermark(&self) -> i64 {
-        self.watermark
     }
 }

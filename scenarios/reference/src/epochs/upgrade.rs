@@ -9,7 +9,7 @@ use stormglass_api::state::cell::{Cell, CellKind};
 use stormglass_api::topology::{Component, SourceKind};
 use stormglass_api::value::Value;
 
-use super::{Oracle, OracleSnapshot};
+use super::Oracle;
 use crate::dataflow::Dataflow;
 
 impl Oracle {
@@ -39,33 +39,33 @@ impl Oracle {
             }
         }
     }
-}
 
-impl OracleSnapshot {
-    /// Converts the snapshot for a changed job. `saved` has the old version of each component.
+    /// Converts the state for a changed job. `saved` has the old version of each component.
     pub fn upgraded(
         &self,
         job: &Arc<Dataflow>,
         log: &InputLog,
         saved: &[Option<&Component>],
     ) -> Self {
-        let mut new = Oracle::new(Arc::clone(job), log.clone()).snapshot();
+        let mut new = Oracle::new(Arc::clone(job), log.clone());
         (new.is_upgraded, new.is_disabled, new.reversed) = (true, self.is_disabled, None);
         for (component, old) in job.topology.components().iter().zip(saved) {
             let Some(old) = old else { continue };
             let (from, to) = (usize::from(old.id.0), usize::from(component.id.0));
             new.positions[to].clone_from(&self.positions[from]);
             new.removed[to].clone_from(&self.removed[from]);
-            new.spout_state[to].clone_from(&self.spout_state[from]);
             new.spout_watermarks[to].clone_from(&self.spout_watermarks[from]);
-            let tasks = self.operator_state[from].iter();
-            new.operator_state[to] = tasks
+            let (state, saved) = (&mut new.states[to], &self.states[from]);
+            state.partitions.clone_from(&saved.partitions);
+            state.tasks = saved
+                .tasks
+                .iter()
                 .map(|row| convert(row, &old.operator_cells, &component.operator_cells))
                 .collect();
             let schema = |cell: &Cell| (cell.name, cell.version);
             if old.cells.iter().map(schema).eq(component.cells.iter().map(schema)) {
-                new.tables[to].clone_from(&self.tables[from]);
-            } else if let (Some(table), Some(rows)) = (&mut new.tables[to], &self.tables[from]) {
+                state.table.clone_from(&saved.table);
+            } else if let (Some(table), Some(rows)) = (&mut state.table, &saved.table) {
                 Arc::make_mut(table)
                     .fill_from(rows, |row| convert(row, &old.cells, &component.cells));
             }

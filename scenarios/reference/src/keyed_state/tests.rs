@@ -64,7 +64,7 @@ fn change(table: &mut OracleTable, model: &mut Model, number: i64, value: Option
     let (key, row) = (key(number), value.map(row));
     let hash = 31 + java_hash(&key[0]);
     let group = floor_mod(hash, GROUPS);
-    table.with_row(hash, &key, |at| set(at, row.as_deref()));
+    table.change(table.find(hash, &key), |at| set(at, row.as_deref()));
     let rows = &mut model[usize::from(group)];
     match row {
         Some(row) => rows.insert(key, row),
@@ -97,7 +97,7 @@ proptest! {
         for number in (0..40).rev() {
             let hash = 31 + java_hash(&key(number)[0]);
             if let Some(row) = model[usize::from(floor_mod(hash, GROUPS))].get(&key(number)) {
-                reversed.with_row(hash, &key(number), |at| set(at, Some(row)));
+                reversed.change(reversed.find(hash, &key(number)), |at| set(at, Some(row)));
             }
         }
         prop_assert!(reversed.equals(&table) && table.equals(&reversed));

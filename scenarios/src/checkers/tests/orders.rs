@@ -35,7 +35,8 @@ fn calm_runs_do_something() {
         checkers.barriers().effect_count(id("count")),
         checkers.barriers().effect_count(id("publish"))
     );
-    let table = checkers.barriers().tables()[usize::from(id("count").0)].as_ref().unwrap();
+    let table =
+        checkers.barriers().oracle.states[usize::from(id("count").0)].table.as_ref().unwrap();
     let state: Vec<String> = table.rows().map(|(key, row)| format!("{key:?} {row:?}")).collect();
     assert_eq!(state.len(), 5, "{state:?}");
     assert!(state.is_sorted());

@@ -41,7 +41,9 @@ pub(crate) fn tables(cluster: &SimulatedCluster) -> Option<Vec<ComponentTable>> 
     let topology = &*cluster.setup.topology;
     let mut tables = Vec::new();
     for component in topology.components() {
-        let Some(table) = &checker.oracle.tables[usize::from(component.id.0)] else { continue };
+        let Some(table) = &checker.oracle.states[usize::from(component.id.0)].table else {
+            continue;
+        };
         let mut columns = key_columns(topology, component);
         let states = without_timers(component, component.cells.iter());
         columns.extend(states.map(|state| state.name.to_string()));

@@ -9,7 +9,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_reference::epochs::{Oracle, OracleSnapshot};
+use stormglass_reference::epochs::Oracle;
 use stormglass_sim::time::Instant;
 
 use super::lineage::Lineage;
@@ -18,17 +18,17 @@ use super::lineage::Lineage;
 #[derive(Clone, Debug)]
 pub(crate) struct CheckerSnapshot {
     lineage: Lineage,
-    oracle: OracleSnapshot,
+    oracle: Oracle,
 }
 
 impl CheckerSnapshot {
     pub(super) fn new(lineage: &Lineage, oracle: &Oracle) -> Self {
-        CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.snapshot() }
+        CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.clone() }
     }
 
     /// Returns the state of a job that starts at these offsets, by component, with nothing else.
     pub(crate) fn at_offsets(job: &Arc<Dataflow>, log: &InputLog, offsets: Vec<Vec<u64>>) -> Self {
-        let mut oracle = Oracle::new(Arc::clone(job), log.clone()).snapshot();
+        let mut oracle = Oracle::new(Arc::clone(job), log.clone());
         (oracle.first_positions, oracle.positions) = (offsets.clone(), offsets);
         let (partitions, saved) = (log.partitions.len(), vec![None; oracle.positions.len()]);
         let exactly_once = true; // A restore does not take it over.

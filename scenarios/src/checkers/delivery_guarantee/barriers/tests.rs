@@ -1,9 +1,6 @@
 //! Accessors for tests of complete histories.
 
-use std::sync::Arc;
-
 use stormglass_api::ids::ComponentId;
-use stormglass_reference::keyed_state::OracleTable;
 
 use super::BarrierChecker;
 
@@ -15,9 +12,5 @@ impl BarrierChecker {
     /// sink.
     pub(crate) fn effect_count(&self, component: ComponentId) -> u64 {
         self.lineage.effect_count(component)
-    }
-    /// The keyed state of each component in the last completed checkpoint.
-    pub(crate) fn tables(&self) -> &[Option<Arc<OracleTable>>] {
-        &self.oracle.tables
     }
 }
