@@ -9,7 +9,6 @@ use core::fmt;
 use core::ops::Range;
 
 use smol_str::SmolStr;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
@@ -17,7 +16,7 @@ use crate::component::{Bolt, CustomStreamGrouping, Spout};
 use crate::ids::{ComponentId, StreamId, TaskId};
 use crate::state::cell::{Cell, CellKind};
 use crate::state::key_groups::KeyGroups;
-use crate::time::{Timing, WatermarkStrategy};
+use crate::time::WatermarkStrategy;
 use crate::topology::calls::Calls;
 use crate::topology::stream::Stream;
 use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields};
@@ -95,6 +94,8 @@ pub struct ComponentBuilder {
     service: Option<SmolStr>,
     /// Error message for the first builder call that is invalid for this component.
     invalid_call: Option<&'static str>,
+    /// Empty until the topology is built.
+    declared: Declarer,
 }
 
 #[derive(Clone, Debug)]
@@ -296,6 +297,7 @@ impl TopologyBuilder {
             topic: None,
             service: None,
             invalid_call: None,
+            declared: Declarer::default(),
         });
         self.components.last_mut().expect("just added")
     }
@@ -305,10 +307,11 @@ impl TopologyBuilder {
     /// # Errors
     /// The first error found, checking components in name order.
     pub fn build(&self) -> Result<Topology, TopologyError> {
-        let mut sorted: Vec<&ComponentBuilder> = Vec::new();
+        let mut sorted: Vec<ComponentBuilder> = Vec::new();
         for component in &self.components {
             let at = sorted.partition_point(|other| other.name <= component.name);
-            sorted.insert(at, component);
+            let declared = component.declarations();
+            sorted.insert(at, ComponentBuilder { declared, ..component.clone() });
         }
         let refuse = |message: String| Err(TopologyError { component: None, message });
         if sorted.is_empty() {
@@ -323,40 +326,20 @@ impl TopologyBuilder {
                 "the components have {tasks} tasks in total: the maximum is {MAX_TASKS}"
             ));
         }
-        let ids: SortedMap<&str, ComponentId> =
-            (0..).map(ComponentId).zip(&sorted).map(|(id, c)| (c.name.as_str(), id)).collect();
-        let mut declared: Vec<Declarer> = sorted.iter().map(|c| c.declarations()).collect();
-        let with_writes = foreign::subscribe_to_writes(&sorted, &declared)?;
-        if !with_writes.is_empty() {
-            sorted = with_writes.iter().collect();
-        }
-        let timer_slots: Vec<Option<u16>> =
-            declared.iter_mut().map(timing::add_timer_cell).collect();
-        let with_watermarks = timing::wire_watermarks(&sorted, &mut declared)?;
-        if !with_watermarks.is_empty() {
-            sorted = with_watermarks.iter().map(|(component, _)| component).collect();
-        }
+        foreign::subscribe_to_writes(&mut sorted)?;
+        timing::wire_timers(&mut sorted)?;
         let mut first_task = 1;
         let mut components = Vec::new();
         for (at, builder) in sorted.iter().enumerate() {
-            let mut component =
-                builder.validate(at, first_task, &sorted, &ids, &declared, self.max_parallelism)?;
-            component.timing =
-                with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
-            component.timing.timer_slot = timer_slots[at];
-            component.timing.has_processing_timers = declared[at].has_processing_timers;
-            component.timing.flushes = declared[at].flushes;
-            component.timing.clears_by_timer = declared[at].clears_by_timer;
-            component.timing.saves_watermark = declared[at].saves_watermark;
-            component.timing.watermark_delay = declared[at].watermark_delay;
+            let mut component = builder.validate(at, first_task, &sorted, self.max_parallelism)?;
             component.partitions = builder.partitions(&self.topics)?;
             first_task += component.parallelism;
             components.push(component);
         }
         let order = sort_topologically(&components)?;
-        let has_processing_timers = declared.iter().any(|declared| declared.has_processing_timers);
-        if self.commutative && !with_watermarks.is_empty()
-            || self.commutative_outputs && has_processing_timers
+        let has_event_timers = sorted.iter().any(|c| c.declared.has_event_timers);
+        let has_processing_timers = components.iter().any(|c| c.timing.has_processing_timers);
+        if self.commutative && has_event_timers || self.commutative_outputs && has_processing_timers
         {
             return refuse(
                 "it is declared commutative, but a bolt sets timers: the state at the end depends \
@@ -601,9 +584,7 @@ impl ComponentBuilder {
         &self,
         at: usize,
         first_task: u16,
-        components: &[&ComponentBuilder],
-        ids: &SortedMap<&str, ComponentId>,
-        declared: &[Declarer],
+        components: &[ComponentBuilder],
         max_parallelism: u16,
     ) -> Result<Component, TopologyError> {
         if components.iter().filter(|c| c.name == self.name).count() > 1 {
@@ -612,11 +593,10 @@ impl ComponentBuilder {
         if self.parallelism == 0 {
             return Err(self.error("it has 0 tasks: a component needs at least 1"));
         }
-        let own = declared[at].clone();
-        let reads = self.foreign_reads(components, ids, declared, &own)?;
+        let reads = self.foreign_reads(components)?;
         let Declarer {
             streams, cells, operator_cells, has_partition_state, manual_ack, error, ..
-        } = own;
+        } = self.declared.clone();
         if let Some(error) = error.or(self.invalid_call.map(String::from)) {
             return Err(self.error(error));
         }
@@ -650,11 +630,11 @@ impl ComponentBuilder {
                 }
             }));
         }
-        let inputs = self.resolve_inputs(ids, declared)?;
-        if declared[at].host.is_none() {
-            self.check_state_groupings(&inputs, &cells, &operator_cells, max_parallelism)?;
+        let inputs = self.resolve_inputs(components)?;
+        if self.declared.host.is_none() {
+            self.check_state_groupings(&inputs, max_parallelism)?;
         }
-        self.check_requirements(&declared[at], &inputs, declared)?;
+        self.check_requirements(&inputs, components)?;
         let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
             && how.is_keyed()
@@ -685,30 +665,26 @@ impl ComponentBuilder {
             calls: self.calls,
             tuple_size: self.tuple_size,
             state_types: self.state_types.clone(),
-            timing: Timing::default(),
+            timing: self.declared.timing,
             partitions: 0..0,
             has_partition_state,
             manual_ack,
-            tick: declared[at].tick,
-            is_external: declared[at].is_external,
-            host: declared[at].host.clone(),
-            table: declared[at].table,
-            lookup_capacity: declared[at].lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
+            tick: self.declared.tick,
+            is_external: self.declared.is_external,
+            host: self.declared.host.clone(),
+            table: self.declared.table,
+            lookup_capacity: self.declared.lookup_capacity.map_or(DEFAULT_LOOKUPS, u32::from),
             reads,
             source: Default::default(),
             service: None,
         })
     }
 
-    fn resolve_inputs(
-        &self,
-        ids: &SortedMap<&str, ComponentId>,
-        declared: &[Declarer],
-    ) -> Result<Vec<Input>, TopologyError> {
+    fn resolve_inputs(&self, components: &[ComponentBuilder]) -> Result<Vec<Input>, TopologyError> {
         let inputs: Vec<Input> = self
             .inputs
             .iter()
-            .map(|subscription| self.resolve(subscription, ids, declared))
+            .map(|subscription| self.resolve(subscription, components))
             .collect::<Result<_, _>>()?;
         let is_duplicate = |(n, input): (usize, &Input)| {
             inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
@@ -726,10 +702,9 @@ impl ComponentBuilder {
     fn check_state_groupings(
         &self,
         inputs: &[Input],
-        cells: &[Cell],
-        operator_cells: &[Cell],
         max_parallelism: u16,
     ) -> Result<(), TopologyError> {
+        let Declarer { cells, operator_cells, .. } = &self.declared;
         let has_broadcast_state =
             operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
         if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
@@ -788,21 +763,30 @@ impl ComponentBuilder {
         Ok(())
     }
 
+    /// Returns the index of the component `name`. `relation` is the verb of the error message.
+    fn find(
+        &self,
+        name: &str,
+        relation: &str,
+        components: &[ComponentBuilder],
+    ) -> Result<usize, TopologyError> {
+        let names: Vec<&str> = components.iter().map(|other| other.name.as_str()).collect();
+        names.iter().position(|other| *other == name).ok_or_else(|| {
+            self.error(format!(
+                "it {relation} `{name}`, which does not exist; the components are {}",
+                names.join(", ")
+            ))
+        })
+    }
+
     fn resolve(
         &self,
         subscription: &Subscription,
-        ids: &SortedMap<&str, ComponentId>,
-        declared: &[Declarer],
+        components: &[ComponentBuilder],
     ) -> Result<Input, TopologyError> {
         let Subscription { from, stream, grouping: by, key } = subscription;
-        let Some(&id) = ids.get(&from.as_str()) else {
-            let names: Vec<&str> = ids.keys().copied().collect();
-            return Err(self.error(format!(
-                "it subscribes to `{from}`, which does not exist; the components are {}",
-                names.join(", ")
-            )));
-        };
-        let streams = &declared[id.0 as usize].streams;
+        let id = self.find(from, "subscribes to", components)?;
+        let streams = &components[id].declared.streams;
         let Some(at) = streams.iter().position(|s| s.name == *stream) else {
             let names: Vec<&str> = streams.iter().map(|s| s.name.as_str()).collect();
             return Err(self.error(format!(
@@ -850,7 +834,7 @@ impl ComponentBuilder {
             Grouping::Fields(fields) if key.is_empty() => fields.clone(),
             _ => positions(key)?,
         };
-        Ok(Input { from: id, stream: StreamId(at as u16), grouping, key })
+        Ok(Input { from: ComponentId(id as u16), stream: StreamId(at as u16), grouping, key })
     }
 
     fn positions(&self, names: &[SmolStr], fields: &Fields) -> Result<Vec<u16>, TopologyError> {

@@ -9,6 +9,7 @@ use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::time::Span;
 
 use crate::state::cell::{Cell, Descriptor};
+use crate::time::Timing;
 
 pub(crate) const CHANGE_FIELD: &str = "change";
 
@@ -74,11 +75,7 @@ pub struct Declarer {
     pub(crate) cells: Vec<Cell>,
     pub(crate) operator_cells: Vec<Cell>,
     pub(crate) has_event_timers: bool,
-    pub(crate) has_processing_timers: bool,
-    pub(crate) flushes: bool,
-    pub(crate) clears_by_timer: bool,
-    pub(crate) saves_watermark: bool,
-    pub(crate) watermark_delay: i64,
+    pub(crate) timing: Timing,
     pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
     pub(crate) tick: Option<Span>,
@@ -136,31 +133,31 @@ impl Declarer {
     }
     /// Declares that the bolt sets timers in processing time. Its inputs need a key.
     pub fn processing_timers(&mut self) -> &mut Self {
-        self.has_processing_timers = true;
+        self.timing.has_processing_timers = true;
         self
     }
     /// Declares timers in processing time that flush a buffer, as in Flink's mini-batches: all
     /// timers of a task fire when the first is due, and before each snapshot. A timer must not set
     /// another one.
     pub fn flush_timers(&mut self) -> &mut Self {
-        self.flushes = true;
+        self.timing.flushes = true;
         self.processing_timers()
     }
     /// Declares that timers clear all keyed state of the bolt, as those of windows do. A key that
     /// has state but no timer at the end of a run is then a leak, and breaks `memory-released`.
     pub fn clears_by_timer(&mut self) -> &mut Self {
-        self.clears_by_timer = true;
+        self.timing.clears_by_timer = true;
         self
     }
     /// Keeps the bolt's own watermark across a restart that resets event time, as Flink's
     /// `WindowAggOperator` does.
     pub fn save_watermark(&mut self) {
-        self.saves_watermark = true;
+        self.timing.saves_watermark = true;
     }
     /// Holds the watermarks that the bolt passes on back by these milliseconds, because it emits
     /// tuples that are older than its own watermark.
     pub fn delay_watermarks(&mut self, millis: i64) {
-        self.watermark_delay = millis;
+        self.timing.watermark_delay = millis;
     }
     /// Declares that the spout keeps a state for each partition that it reads, see
     /// [`SpoutContext::state`](crate::component::SpoutContext::state).

@@ -5,42 +5,37 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
-use stormglass_sim::sorted::SortedMap;
 
 use super::{ComponentBuilder, GroupingSpec, Subscription, TopologyError};
 use crate::ids::ComponentId;
 use crate::state::foreign::{ForeignRead, StateWriteAdapter};
 use crate::topology::ComponentKind;
-use crate::topology::stream::{Declarer, write_stream_name};
+use crate::topology::stream::write_stream_name;
 
-/// Returns copies of all components, in which each owner of written state subscribes to its
-/// writers. Empty if no component writes foreign state.
+/// Subscribes each owner of written state to its writers.
 pub(super) fn subscribe_to_writes(
-    builders: &[&ComponentBuilder],
-    declared: &[Declarer],
-) -> Result<Vec<ComponentBuilder>, TopologyError> {
-    if declared.iter().all(|declared| declared.writes.is_empty()) {
-        return Ok(Vec::new());
+    components: &mut [ComponentBuilder],
+) -> Result<(), TopologyError> {
+    if components.iter().all(|component| component.declared.writes.is_empty()) {
+        return Ok(());
     }
-    let mut components: Vec<ComponentBuilder> =
-        builders.iter().map(|builder| (*builder).clone()).collect();
-    for (writer, declarer) in builders.iter().zip(declared) {
-        for (owner, fields) in &declarer.writes {
-            let at = writer.find_owner(owner, fields.len(), "writes", builders, declared)?;
+    let unwired = components.to_vec();
+    for writer in &unwired {
+        for (name, fields) in &writer.declared.writes {
+            let at = writer.find_owner(name, fields.len(), "writes", &unwired)?;
             let owner = &mut components[at];
-            owner.inputs.push(Subscription {
-                from: writer.name.clone(),
-                stream: write_stream_name(&owner.name),
-                grouping: GroupingSpec::Fields(fields.clone()),
-                key: Vec::new(),
-            });
-            if let ComponentKind::Bolt(bolt) = &builders[at].kind {
-                let (bolt, states) = (bolt.clone(), declared[at].cells.clone());
+            owner.subscribe(
+                &writer.name,
+                &write_stream_name(name),
+                GroupingSpec::Fields(fields.clone()),
+            );
+            if let ComponentKind::Bolt(bolt) = &unwired[at].kind {
+                let (bolt, states) = (bolt.clone(), owner.declared.cells.clone());
                 owner.kind = ComponentKind::Bolt(Box::new(StateWriteAdapter { bolt, states }));
             }
         }
     }
-    Ok(components)
+    Ok(())
 }
 
 impl ComponentBuilder {
@@ -51,17 +46,10 @@ impl ComponentBuilder {
         name: &SmolStr,
         key_len: usize,
         verb: &str,
-        builders: &[&ComponentBuilder],
-        declared: &[Declarer],
+        builders: &[ComponentBuilder],
     ) -> Result<usize, TopologyError> {
-        let Some(at) = builders.iter().position(|other| other.name == *name) else {
-            let names: Vec<&str> = builders.iter().map(|other| other.name.as_str()).collect();
-            return Err(self.error(format!(
-                "it {verb} state of `{name}`, which does not exist; the components are {}",
-                names.join(", ")
-            )));
-        };
-        if declared[at].cells.is_empty() {
+        let at = self.find(name, &format!("{verb} state of"), builders)?;
+        if builders[at].declared.cells.is_empty() {
             return Err(self.error(format!(
                 "it {verb} state of `{name}`, which has no keyed state: declare it there with \
                  `.state(..)`"
@@ -83,17 +71,14 @@ impl ComponentBuilder {
     /// Resolves this bolt's declared reads of other components' state.
     pub(super) fn foreign_reads(
         &self,
-        builders: &[&ComponentBuilder],
-        ids: &SortedMap<&str, ComponentId>,
-        declared: &[Declarer],
-        own: &Declarer,
+        builders: &[ComponentBuilder],
     ) -> Result<Vec<ForeignRead>, TopologyError> {
         let mut reads = Vec::new();
-        for (name, fields) in &own.reads {
-            let at = self.find_owner(name, fields.len(), "reads", builders, declared)?;
+        for (name, fields) in &self.declared.reads {
+            let at = self.find_owner(name, fields.len(), "reads", builders)?;
             let key_positions = |input: &Subscription| -> Vec<u16> {
-                let from = ids.get(&input.from.as_str()).map(|id| &declared[usize::from(id.0)]);
-                let mut streams = from.into_iter().flat_map(|from| &from.streams);
+                let from = builders.iter().find(|other| other.name == input.from);
+                let mut streams = from.into_iter().flat_map(|from| &from.declared.streams);
                 let stream = streams.find(|stream| stream.name == input.stream);
                 let position = |name: &SmolStr| Some(stream?.fields.index_of(name)? as u16);
                 fields.iter().map(position).collect::<Option<_>>().unwrap_or_default()

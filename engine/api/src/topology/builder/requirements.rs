@@ -10,26 +10,25 @@ use stormglass_sim::settings::nearest;
 
 use super::{ComponentBuilder, TopologyError};
 use crate::time::WATERMARKS;
-use crate::topology::stream::{Declarer, Fields, Requirement, Stream, WRITE_STREAM_PREFIX};
+use crate::topology::stream::{Fields, Requirement, Stream, WRITE_STREAM_PREFIX};
 use crate::topology::{Grouping, Input};
 
 impl ComponentBuilder {
-    /// Checks the resolved `inputs` of this component against its `own` declarations.
+    /// Checks the resolved `inputs` of this component against its declarations.
     pub(super) fn check_requirements(
         &self,
-        own: &Declarer,
         inputs: &[Input],
-        declared: &[Declarer],
+        components: &[ComponentBuilder],
     ) -> Result<(), TopologyError> {
         let stream = |input: &Input| -> &Stream {
-            &declared[usize::from(input.from.0)].streams[usize::from(input.stream.0)]
+            &components[usize::from(input.from.0)].declared.streams[usize::from(input.stream.0)]
         };
         // The builder appends its internal subscriptions after the user's.
         let is_user_input = |input: &&Input| {
             stream(input).name != WATERMARKS && !stream(input).name.starts_with(WRITE_STREAM_PREFIX)
         };
         let inputs: Vec<&Input> = inputs.iter().take_while(is_user_input).collect();
-        if let Some((min, max, expected)) = own.input_count
+        if let Some((min, max, expected)) = self.declared.input_count
             && !(min..=max).contains(&inputs.len())
         {
             let plural = if inputs.len() == 1 { "" } else { "s" };
@@ -39,11 +38,11 @@ impl ComponentBuilder {
             )));
         }
         let fields: Vec<&Fields> = inputs.iter().map(|input| &stream(input).fields).collect();
-        if let Some((at, name)) = first_missing(&own.requirements, &fields) {
+        if let Some((at, name)) = first_missing(&self.declared.requirements, &fields) {
             let swapped: Vec<&Fields> = fields.iter().rev().copied().collect();
             let names = || fields[at].0.iter().map(SmolStr::as_str);
             let remedy = match nearest(name, names()) {
-                _ if first_missing(&own.requirements, &swapped).is_none() => {
+                _ if first_missing(&self.declared.requirements, &swapped).is_none() => {
                     "swap its subscriptions, because the first one is its first (left) input".into()
                 }
                 Some(near) => format!("did you mean `{near}`?"),
@@ -55,7 +54,7 @@ impl ComponentBuilder {
                 names().collect::<Vec<_>>().join(", ")
             )));
         }
-        for key in own.requirements.iter().filter(|requirement| requirement.is_key) {
+        for key in self.declared.requirements.iter().filter(|requirement| requirement.is_key) {
             for (at, input) in inputs.iter().enumerate().filter(|(at, _)| key.inputs.contains(at)) {
                 let Grouping::Fields(positions) = &input.grouping else { continue };
                 let name = |position: &u16| fields[at].0[usize::from(*position)].clone();
