@@ -258,26 +258,8 @@ impl Value {
     }
 
     /// Appends the canonical encoding: a tag byte, then little-endian contents with 32-bit lengths.
-    #[inline(always)]
     pub fn encode(&self, out: &mut Vec<u8>) {
-        match self {
-            Value::Int(n) => encode_word(INT_TAG, *n as u64, out),
-            Value::Str(s) => encode_bytes(STR_TAG, s.as_bytes(), out),
-            Value::Null => out.push(NULL_TAG),
-            other => other.encode_slow(out),
-        }
-    }
-
-    #[inline(never)]
-    fn encode_slow(&self, out: &mut Vec<u8>) {
-        match self {
-            Value::Null => out.push(self.tag()),
-            Value::Bool(b) => out.extend_from_slice(&[self.tag(), u8::from(*b)]),
-            Value::Int(_) | Value::Str(_) => self.encode(out),
-            Value::Float(x) => encode_word(self.tag(), x.to_bits(), out),
-            Value::Bytes(b) => encode_bytes(self.tag(), b, out),
-            Value::List(items) => encode_list(items, out),
-        }
+        append_encoded([], core::slice::from_ref(self), out);
     }
 
     /// Decodes one value from the front of `bytes`; `None` if they are not a valid encoding.
@@ -651,46 +633,12 @@ fn write_other<'a>(item: &Value, room: &'a mut [u8]) -> Option<&'a mut [u8]> {
     Some(rest)
 }
 
-#[inline(never)]
-fn encode_list(items: &[Value], out: &mut Vec<u8>) {
-    encode_len(LIST_TAG, items.len(), out);
+/// Appends `head` and the encoding of each value.
+#[inline]
+pub(crate) fn append_encoded<const N: usize>(head: [u8; N], values: &[Value], out: &mut Vec<u8>) {
     let start = out.len();
-    out.resize(start + size_of_items(items) as usize + WORD_LEN, 0);
-    let end = encode_at([], items, out, start);
-    out.truncate(end);
-}
-
-// The encoders below append fixed-length arrays: one capacity check covers several bytes.
-
-#[inline]
-fn encode_word(tag: u8, word: u64, out: &mut Vec<u8>) {
-    let bytes = (u128::from(word) << 8 | u128::from(tag)).to_le_bytes();
-    out.extend_from_slice(&bytes[..9]);
-}
-
-#[inline]
-fn encode_len(tag: u8, len: usize, out: &mut Vec<u8>) {
-    let bytes = (u64::from(len as u32) << 8 | u64::from(tag)).to_le_bytes();
-    out.extend_from_slice(&bytes[..5]);
-}
-
-#[inline(always)]
-fn encode_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
-    let len = bytes.len();
-    // Most strings are short: assemble them in a register and append them in one step.
-    let word = match (bytes.first_chunk::<4>(), bytes.last_chunk::<4>()) {
-        (Some(first), Some(last)) if len <= 8 => {
-            let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
-            u64::from(first) | (u64::from(last) << 32) >> (8 * (8 - len))
-        }
-        _ => {
-            encode_len(tag, len, out);
-            return out.extend_from_slice(bytes);
-        }
-    };
-    let encoded = u128::from(tag) | u128::from(len as u32) << 8 | u128::from(word) << 40;
-    let end = out.len() + 5 + len;
-    out.extend_from_slice(&encoded.to_le_bytes());
+    out.resize(start + N + size_of_items(values) as usize + WORD_LEN, 0);
+    let end = encode_at(head, values, out, start);
     out.truncate(end);
 }
 

@@ -9,9 +9,10 @@ use alloc::vec::Vec;
 
 use stormglass_sim::payload::Payload;
 
+use super::rows::decode_row;
 use super::schema::{Mapping, StateSchema};
 use crate::state::cell::{Cell, CellKind};
-use crate::state_table::values::{decode_values, encode_values};
+use crate::state_table::values::encode_values;
 use crate::value::Value;
 
 #[cfg(test)]
@@ -101,7 +102,8 @@ pub fn repartition(
     if parts.len() == usize::from(tasks) {
         return parts.get(usize::from(index)).cloned();
     }
-    let rows: Vec<Vec<Value>> = parts.iter().map(decode_row).collect::<Option<_>>()?;
+    let rows: Vec<Vec<Value>> =
+        parts.iter().map(|part| decode_row(part.bytes())).collect::<Option<_>>()?;
     if rows.is_empty() || rows.iter().any(|row| row.len() != states.len()) {
         return None;
     }
@@ -126,11 +128,6 @@ pub fn repartition(
 }
 
 fn decode(data: &Payload, mapping: &Mapping) -> Option<Vec<Value>> {
-    let stored = decode_row(data)?;
+    let stored = decode_row(data.bytes())?;
     (stored.len() == mapping.stored_cells()).then(|| mapping.apply(&stored))
-}
-
-fn decode_row(data: &Payload) -> Option<Vec<Value>> {
-    let mut bytes = data.bytes();
-    decode_values(&mut bytes).filter(|_| bytes.is_empty())
 }

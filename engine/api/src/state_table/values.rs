@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::payload::Payload;
 
-use crate::value::{Value, encode_at, skip_encoded};
+use crate::value::{Value, append_encoded, encode_at, skip_encoded};
 
 /// Wraps the encoding of a key group or of a delta with its fingerprint. That is the sum of the
 /// checksums of its rows, or one checksum if it has anything else.
@@ -42,10 +42,7 @@ pub(super) fn count_and_sum(mut rest: &[u8]) -> Option<(u32, u64)> {
 /// Appends a row: the number of values as `u16`, then each one.
 #[inline(always)]
 pub fn encode_values(values: &[Value], out: &mut Vec<u8>) {
-    out.extend_from_slice(&(values.len() as u16).to_le_bytes());
-    for value in values {
-        value.encode(out);
-    }
+    append_encoded((values.len() as u16).to_le_bytes(), values, out);
 }
 
 /// As [`encode_values`], in the manner of [`encode_at`].
