@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use self::ddmin::ddmin;
+pub use self::ddmin::ddmin;
 use crate::parallel::{Next, find_first};
 use crate::trial::Failure;
 

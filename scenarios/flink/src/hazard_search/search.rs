@@ -3,6 +3,7 @@
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
 use stormglass_generated_rows::user_data::FlawKind;
+use stormglass_runner::shrink::ddmin;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
@@ -369,7 +370,7 @@ impl Subject<'_> {
         own.ok().is_none_or(|own| own.changes.iter().flatten().any(|(_, rows)| !rows.is_empty()))
     }
 
-    /// Removes crashes, then one or two events, while the rows stay wrong and `has_time` holds.
+    /// Removes crashes, then events, while the rows stay wrong and `has_time` holds.
     pub(super) fn shrink(
         &self,
         mut case: Case,
@@ -377,34 +378,39 @@ impl Subject<'_> {
         has_time: &dyn Fn() -> bool,
     ) -> (Case, Comparison) {
         let blame = self.blame(&case, &comparison);
+        let mut stays_wrong = |smaller: &Case| {
+            if !has_time() {
+                return false;
+            }
+            // A case in which the job fails shows something else.
+            let Some(wrong) = self.compare(smaller).ok().filter(Comparison::is_wrong) else {
+                return false;
+            };
+            let smaller_blame = self.blame(smaller, &wrong);
+            // A hazard may turn out to be anything but a warning, and any case to be a function's
+            // value.
+            let is_alike = [blame, Blame::OtherValue].contains(&smaller_blame)
+                || matches!(blame, Blame::Hazard(_))
+                    && smaller_blame != Blame::Hazard(HazardKind::RankTie);
+            if is_alike {
+                comparison = wrong;
+            }
+            is_alike
+        };
         loop {
-            let count = case.events.len();
-            let without = |(first, second): (usize, usize)| {
-                let kept = (0..count).filter(|at| ![first, second].contains(at));
+            case = case.single_attempts().into_iter().find(&mut stays_wrong).unwrap_or(case);
+            let all = 0..case.events.len();
+            let (required, removable): (Vec<_>, _) =
+                all.clone().partition(|at| self.source.requires(&case.events[*at].0));
+            let with = |kept: &[usize]| {
+                let kept = all.clone().filter(|at| required.contains(at) || kept.contains(at));
                 Case { events: kept.map(|at| case.events[at].clone()).collect(), ..case }
             };
-            let removable = (0..count).filter(|at| !self.source.requires(&case.events[*at].0));
-            let pairs = removable.clone().flat_map(|first| {
-                removable
-                    .clone()
-                    .take_while(move |second| *second < first)
-                    .map(move |second| (first, second))
-            });
-            let smaller = removable.clone().rev().map(|at| (at, at)).chain(pairs).map(without);
-            let smaller = case.single_attempts().into_iter().chain(smaller);
-            let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
-                let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
-                let smaller_blame = self.blame(&case, &comparison);
-                // A hazard may turn out to be anything but a warning, and any case to be a
-                // function's value.
-                ([blame, Blame::OtherValue].contains(&smaller_blame)
-                    || matches!(blame, Blame::Hazard(_))
-                        && smaller_blame != Blame::Hazard(HazardKind::RankTie))
-                .then_some((case, comparison))
-            });
-            match wrong {
-                Some(wrong) => (case, comparison) = wrong,
-                None => return (case, comparison),
+            case = with(&ddmin(removable, &mut |lists| {
+                lists.iter().position(|kept| stays_wrong(&with(kept)))
+            }));
+            if case.events.len() == all.len() {
+                return (case, comparison);
             }
         }
     }

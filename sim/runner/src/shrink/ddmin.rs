@@ -6,7 +6,7 @@
 
 /// Shrinks `items`. `first_failing` receives candidate lists and returns the index of the first
 /// that fails. Once its budget is exhausted it may return `None`, which leaves the list unchanged.
-pub(super) fn ddmin<T: Clone>(
+pub fn ddmin<T: Clone>(
     mut items: Vec<T>,
     first_failing: &mut dyn FnMut(&[Vec<T>]) -> Option<usize>,
 ) -> Vec<T> {
