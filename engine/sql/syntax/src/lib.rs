@@ -22,7 +22,7 @@ pub use crate::changelog_calls::{ChangelogCall, Direction};
 pub use crate::statements::{
     Definition, InsertInto, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement,
 };
-pub use crate::tokens::spelling;
+pub use crate::tokens::{spelling, with_option_values};
 pub use crate::unsupported::{USE_FLINK, or_use_flink, unsupported};
 
 mod changelog_calls;

@@ -228,6 +228,23 @@ pub fn spelling(text: &str) -> Vec<&str> {
     spelt.collect()
 }
 
+/// Returns the script with a new value for some options, which were parsed from it.
+pub fn with_option_values(text: &str, mut changes: Vec<(crate::TableOption, &str)>) -> String {
+    changes.sort_by_key(|(option, _)| option.location.start);
+    let mut changed = text.to_string();
+    for (option, value) in changes.iter().rev() {
+        let mut parser = Parser::starting_at(text, option.location.end);
+        assert!(parser.eat_symbol("="), "a value follows the key of an option");
+        let start = parser.location().start;
+        // The value of `SET` needs no quotes.
+        if parser.eat_text().is_none() {
+            parser.skip_statement();
+        }
+        changed.replace_range(parser.range_from(start), &format!("'{value}'"));
+    }
+    changed
+}
+
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Parser<'a> {
         Parser::starting_at(text, 0)

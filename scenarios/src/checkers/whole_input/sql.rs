@@ -185,13 +185,17 @@ impl<'a> SqlCheck<'a> {
             exact_records: self.run.exact_records(sink),
             last_timers: if lacks_last_timers { self.run.waiting_keys(sink) } else { Vec::new() },
         };
-        self.add_possible_rules(oracle, &mut run);
+        let rules_are_known = self.add_possible_rules(oracle, &mut run);
         let mut plan = None;
         let control = || {
             let check = plan.insert(self.whole.check_plan(oracle, &at_any_time));
             check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
         };
         let mut deviations = self.explain(sink, oracle, meaning, &run, control);
+        // The rules explain differing rows, and show expiry in open cells.
+        if !deviations.is_empty() || oracle.hazard(HazardKind::Ttl).is_some() {
+            rules_are_known?;
+        }
         // If Flink fails to load the job without expiry, nothing shows that expiry is the cause.
         if let Some(hosted) = &self.oracle.hosted
             && self.without_expiry.get().is_some_and(|results| results.is_empty())
@@ -234,15 +238,19 @@ impl<'a> SqlCheck<'a> {
     }
 
     /// Replaces the facts from the audit, which a job on Flink lacks.
-    fn add_possible_rules(&self, oracle: &SinkOracle, run: &mut SinkRun) {
-        let Some(hosted) = self.whole.hosted() else { return };
+    fn add_possible_rules(&self, oracle: &SinkOracle, run: &mut SinkRun) -> Result<(), Skipped> {
+        let Some(hosted) = self.whole.hosted() else { return Ok(()) };
+        let possible = hosted.possible_rules(oracle, self.run.end.elapsed).map_err(|error| {
+            abstained(format!("the built-in operators fail on this input: {}", error.0))
+        })?;
         PossibleRules {
             rules: run.rules,
             late_inputs: run.late_inputs,
             last_timers: run.last_timers,
-        } = hosted.possible_rules(oracle, self.run.end.elapsed);
+        } = possible;
         run.rules.retain(|it| !(self.run.end.suspends_expiry && it.applied.rule == Rule::Expiry));
         run.is_fully_audited = false;
+        Ok(())
     }
 
     /// Returns the finding for wrong rows, if they are those of Flink.

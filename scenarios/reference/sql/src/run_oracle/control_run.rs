@@ -19,7 +19,7 @@ pub(super) const CLOCK: i64 = 1_767_225_600_000;
 /// Milliseconds after which the timers of processing time fire.
 pub(super) const TIMER_HORIZON: i64 = 366 * 86_400_000;
 /// Maximum number of times that a watermark advances.
-const MAX_STEPS: usize = 200;
+pub(super) const MAX_STEPS: usize = 200;
 
 pub(super) fn run(
     job: &Job,

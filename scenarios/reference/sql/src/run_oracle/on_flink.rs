@@ -7,12 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::Outcome;
 use stormglass_api::time::END;
 use stormglass_api::topology::ReadPartition;
 use stormglass_audit::auditor::LateInput;
 use stormglass_audit::specification::{AppliedRule, Rule};
-use stormglass_flink_host::graph::JobSpec;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_rules::options::table::STATE_TTL;
 use stormglass_sim::time::{Instant, Span};
@@ -21,10 +20,10 @@ use stormglass_sql_plan::parse_duration;
 use stormglass_sql_plan::physical::facts::{PlannedJob, StateContent};
 use stormglass_sql_plan::relation::clock_windows::ClockWindows;
 use stormglass_sql_plan::relation::determinism::unstable_columns;
-use stormglass_sql_syntax::Statement;
+use stormglass_sql_syntax::{Definition, Statement, parse, with_option_values};
 
 use super::comparison::upstream_names;
-use super::control_run::{CLOCK, TIMER_HORIZON, in_order_of_arrival};
+use super::control_run::{CLOCK, MAX_STEPS, TIMER_HORIZON, in_order_of_arrival};
 use super::disturbances::{LateInputs, WaitingKeys};
 use super::source_keys::decode;
 use super::{HostedPlan, JobOracle, SinkOracle};
@@ -35,8 +34,7 @@ use crate::schedule::{
 
 /// A time to live that no run reaches.
 const LASTING: &str = "3650 d";
-/// Maximum number of steps in which both engines read the input.
-const MAX_STEPS: usize = 200;
+const EMIT_STRATEGY: &str = "scan.watermark.emit.strategy";
 
 /// The rules that can have acted before a sink.
 #[derive(Debug, Default)]
@@ -51,39 +49,63 @@ pub struct PossibleRules {
 impl HostedPlan {
     /// Returns the job with times to live that no run reaches, if it has the same chains.
     pub fn without_expiry(&self) -> Result<Option<Arc<LoadedJob>>, String> {
-        let lasting = self.load(self.lasting_spec())?;
+        let lasting = self.load_lasting(None)?;
         let [ours, theirs] = [&self.loaded, &lasting].map(|job| {
             Vec::from_iter(job.graph.chains.iter().map(|it| (it.name.clone(), it.inputs.clone())))
         });
         Ok((ours == theirs).then_some(lasting))
     }
 
-    fn load(&self, spec: JobSpec) -> Result<Arc<LoadedJob>, String> {
-        let LoadedJob { flink, timeout, .. } = &*self.loaded;
-        LoadedJob::load(Arc::clone(flink), spec, *timeout).map_err(|failure| failure.to_string())
-    }
-
-    fn lasting_spec(&self) -> JobSpec {
-        let expires = |value: &str| parse_duration(value).is_some_and(|ttl| !ttl.is_zero());
+    /// Loads the job with times to live that no run reaches, and with `emit_strategy` in place of
+    /// the strategies of its watermarks.
+    fn load_lasting(&self, emit_strategy: Option<&str>) -> Result<Arc<LoadedJob>, String> {
         let mut spec = self.loaded.spec.clone();
-        if let Some(value) = spec.options.get_mut(STATE_TTL).filter(|value| expires(value)) {
+        if let Some(value) = spec.options.get_mut(STATE_TTL)
+            && expires(value)
+        {
             *value = LASTING.into();
         }
-        let text = &mut spec.script.as_mut().expect("the job is a script").text;
-        let mut times = Vec::new();
-        for parsed in stormglass_sql_syntax::parse(text, None, &[]) {
-            if let Ok(Statement::Set(set)) = parsed.statement {
-                times.extend(Some(set).filter(|set| set.key == STATE_TTL));
-            }
-            let hints = parsed.hints.into_iter().filter(|hint| hint.name == "STATE_TTL");
-            times.extend(hints.flat_map(|hint| hint.options).flatten());
-        }
-        for time in times.iter().rev().filter(|time| expires(&time.value)) {
-            let rest = text.split_off(time.location.end);
-            text.push_str(&rest.replacen(&time.value, LASTING, 1));
-        }
-        spec
+        let script = spec.script.as_mut().expect("the job is a script");
+        script.text = lasting_script(&script.text, emit_strategy);
+        LoadedJob::load(Arc::clone(&self.loaded.flink), spec, self.loaded.timeout)
+            .map_err(|failure| failure.to_string())
     }
+}
+
+fn expires(ttl: &str) -> bool {
+    parse_duration(ttl).is_some_and(|ttl| !ttl.is_zero())
+}
+
+/// Changes the options in the script itself, because they take precedence over those of the job.
+fn lasting_script(text: &str, emit_strategy: Option<&str>) -> String {
+    let (mut ttls, mut table_options) = (Vec::new(), Vec::new());
+    for parsed in parse(text, None, &[]) {
+        match parsed.statement {
+            Ok(Statement::Set(set)) if set.key == STATE_TTL => ttls.push(set),
+            Ok(
+                Statement::Create(.., Definition::Table { table, .. })
+                | Statement::Alter(.., table),
+            ) => table_options.extend(table.options),
+            _ => {}
+        }
+        for hint in parsed.hints {
+            match (hint.name.as_str(), hint.options) {
+                ("STATE_TTL", Ok(options)) => ttls.extend(options),
+                ("OPTIONS", Ok(options)) => table_options.extend(options),
+                _ => {}
+            }
+        }
+    }
+    ttls.retain(|ttl| expires(&ttl.value));
+    let mut changes = Vec::from_iter(ttls.into_iter().map(|ttl| (ttl, LASTING)));
+    for option in table_options {
+        if let Some(strategy) = emit_strategy
+            && option.key == EMIT_STRATEGY
+        {
+            changes.push((option, strategy));
+        }
+    }
+    with_option_values(text, changes)
 }
 
 impl JobOracle {
@@ -130,14 +152,7 @@ impl HostedJob<'_> {
         steps.extend([CLOCK, CLOCK + TIMER_HORIZON].map(|clock| self.last_step(clock)));
         let schedule = Schedule { race: None, steps };
         // A schedule decides only on periodic watermarks.
-        let mut spec = self.plan.lasting_spec();
-        let text = &mut spec.script.as_mut().expect("the job is a script").text;
-        for table in &job.tables {
-            if let Some(strategy) = table.description.option("scan.watermark.emit.strategy") {
-                *text = text.replace(&format!("'{strategy}'"), "'on-periodic'");
-            }
-        }
-        let flink = schedule.run_on_flink(job, &self.plan.load(spec)?);
+        let flink = schedule.run_on_flink(job, &self.plan.load_lasting(Some("on-periodic"))?);
         let own = schedule.run(job, &self.oracle.without_expiry(&self.plan.own));
         let mut both = [flink.map_err(|failure| failure.to_string())?, own.map_err(|why| why.0)?];
         for sink in &self.oracle.sinks {
@@ -151,13 +166,16 @@ impl HostedJob<'_> {
     }
 
     /// Returns the rules for a run whose clocks have advanced by at most `elapsed`.
-    pub fn possible_rules(self, sink: &SinkOracle, elapsed: Span) -> PossibleRules {
+    ///
+    /// # Errors
+    /// If our operators fail on the input.
+    pub fn possible_rules(self, sink: &SinkOracle, elapsed: Span) -> Outcome<PossibleRules> {
         let upstream = upstream_names(&self.plan.own, &sink.plan.name);
         let at = |bolt: &str, rule, side| BoltRule {
             bolt: bolt.into(),
             applied: AppliedRule { rule, side },
         };
-        let mut rules = self.rules_by_clock().unwrap_or_default();
+        let mut rules = self.rules_by_clock()?;
         rules.retain(|rule| upstream.contains(rule.bolt.as_str()));
         if rules.iter().all(|rule| rule.applied.rule != Rule::Expiry) {
             // A failover can make state older than it gets otherwise.
@@ -166,33 +184,34 @@ impl HostedJob<'_> {
                 at(&state.bolt, Rule::Expiry, u8::from(state.content == StateContent::JoinSide(1)))
             }));
         }
-        let late_inputs = self.late_inputs(sink, elapsed).map(|mut late| {
+        let late_inputs = self.late_inputs(sink, elapsed)?.map(|mut late| {
             late.retain(|bolt, inputs| upstream.contains(bolt.as_str()) && !inputs.is_empty());
             Vec::from_iter(late.into_iter().map(|(bolt, inputs)| LateInputs { bolt, inputs }))
         });
         if late_inputs.as_ref().is_none_or(|late| !late.is_empty()) {
             rules.push(at(&sink.plan.name, Rule::LateRow, 0));
         }
-        let last_timers = self
-            .waits_for_clock(sink)
-            .then(|| WaitingKeys { bolt: sink.plan.name.clone(), keys: Vec::new() });
-        PossibleRules { rules, late_inputs, last_timers: Vec::from_iter(last_timers) }
+        let mut last_timers = Vec::new();
+        if self.waits_for_clock(sink)? {
+            last_timers.push(WaitingKeys { bolt: sink.plan.name.clone(), keys: Vec::new() });
+        }
+        Ok(PossibleRules { rules, late_inputs, last_timers })
     }
 
     /// Whether a sink gets rows from timers in processing time.
-    fn waits_for_clock(self, sink: &SinkOracle) -> bool {
+    fn waits_for_clock(self, sink: &SinkOracle) -> Outcome<bool> {
+        if ClockWindows::period(&sink.plan.relation).is_some() {
+            return Ok(true);
+        }
         let own = self.oracle.without_expiry(&self.plan.own);
-        let all = InputStep { records: self.records(), ..self.last_step(CLOCK) };
-        let schedule =
-            Schedule { race: None, steps: vec![all, self.last_step(CLOCK + TIMER_HORIZON)] };
-        ClockWindows::period(&sink.plan.relation).is_some()
-            || schedule.run(&self.oracle.job, &own).is_ok_and(|result| {
-                result.changes[1].get(&sink.plan.name).is_some_and(|rows| !rows.is_empty())
-            })
+        let mut driver = ScheduleDriver::new(&self.oracle.job, &own);
+        driver.step(&InputStep { records: self.records(), ..self.last_step(CLOCK) })?;
+        let later = driver.step(&self.last_step(CLOCK + TIMER_HORIZON))?;
+        Ok(later.get(&sink.plan.name).is_some_and(|rows| !rows.is_empty()))
     }
 
     /// Returns the rules that act if each record is read at its arrival, and none is late.
-    fn rules_by_clock(self) -> Result<Vec<BoltRule>, ComponentError> {
+    fn rules_by_clock(self) -> Outcome<Vec<BoltRule>> {
         let mut driver = ScheduleDriver::new(&self.oracle.job, &self.plan.own);
         let mut step = InputStep { clock: CLOCK, holds_watermarks: true, ..InputStep::default() };
         let mut records = self.records();
@@ -211,33 +230,33 @@ impl HostedJob<'_> {
         self,
         sink: &SinkOracle,
         elapsed: Span,
-    ) -> Option<BTreeMap<String, Vec<LateInput>>> {
+    ) -> Outcome<Option<BTreeMap<String, Vec<LateInput>>>> {
         let job = &self.oracle.job;
         let mut timed = Vec::new();
         for at in sink.plan.relation.scanned_tables() {
             let table = &job.tables[at];
             let Some((time, _)) = table.watermark.filter(|_| job.is_streamed(at)) else { continue };
             if unstable_columns(table).contains(&time) {
-                return None;
+                return Ok(None);
             }
             let own = self.input.iter().filter(|partition| partition.spout == table.name);
             timed.extend(own.map(|partition| (table, partition)));
         }
         let mut timeouts = timed.iter().filter_map(|(table, _)| table.idle_timeout);
         if timed.len() > 1 && timeouts.any(|timeout| timeout <= elapsed) {
-            return None;
+            return Ok(None);
         }
         let mut late = BTreeMap::<_, Vec<_>>::new();
         for (table, partition) in timed {
             let mut driver = ScheduleDriver::new(job, &self.plan.own);
-            self.read_last(&mut driver, table, partition).ok()?;
+            self.read_last(&mut driver, table, partition)?;
             let auditor = driver.auditor.get();
             for bolt in self.plan.own.components() {
                 let inputs = auditor.late_inputs(bolt.id).unwrap_or_default();
                 late.entry(bolt.name.to_string()).or_default().extend_from_slice(inputs);
             }
         }
-        Some(late)
+        Ok(Some(late))
     }
 
     /// Reads a partition after all others, with a watermark after each of its records.
@@ -246,7 +265,7 @@ impl HostedJob<'_> {
         driver: &mut ScheduleDriver<'_>,
         table: &Table,
         partition: &ReadPartition<'_>,
-    ) -> Result<(), ComponentError> {
+    ) -> Outcome {
         let (column, delay) = table.watermark.expect("the table has event time");
         let (last, records): (Vec<_>, Vec<_>) = self.records().into_iter().partition(|next| {
             next.table == table.name && next.position.partition() == partition.in_topic
@@ -265,5 +284,23 @@ impl HostedJob<'_> {
             }
         }
         driver.harness.watermark(&table.name, END)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_values_of_options_change() {
+        let script = |ttl: &str, unquoted_ttl: &str, strategy: &str| {
+            format!(
+                "SET '{STATE_TTL}' = /* 1 h */ '{ttl}'; SET {STATE_TTL} = {unquoted_ttl};
+             CREATE TABLE t (k STRING, f AS own(k)) WITH ('{EMIT_STRATEGY}' = '{strategy}');
+             SELECT /*+ STATE_TTL('t' = '{ttl}', 'u' = '0') */ 'on-event', '1 h' FROM t"
+            )
+        };
+        let changed = lasting_script(&script("1 h", "2 h", "on-event"), Some("on-periodic"));
+        assert_eq!(changed, script(LASTING, &format!("'{LASTING}'"), "on-periodic"));
     }
 }
