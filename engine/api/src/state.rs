@@ -53,6 +53,7 @@ mod single;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use collections::update_items;
 pub use collections::{BroadcastState, ListState, MapState, OperatorListState};
 pub use single::{
     Aggregate, AggregatingState, BuiltInAggregate, ReducingState, StateFactory, UserState,

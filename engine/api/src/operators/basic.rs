@@ -32,7 +32,7 @@ use smol_str::SmolStr;
 
 use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
 use crate::operators::bugs;
-use crate::operators::window::{check_aggregate_input, field_position};
+use crate::operators::window::{check_aggregate_input, field};
 use crate::state::cell::{Cell, CellKind, Ttl};
 use crate::state::{Aggregate, BroadcastState, ValueState};
 use crate::topology::stream::Declarer;
@@ -54,8 +54,7 @@ pub(crate) fn declare_stream(declarer: &mut Declarer, lists: &[&[SmolStr]]) {
 
 /// Returns the values of the named fields. Fails if the tuple lacks one of them.
 pub(crate) fn project(tuple: &Tuple<'_>, fields: &[SmolStr]) -> Result<Vec<Value>, ComponentError> {
-    let value = |name| Ok(tuple.values[field_position(tuple.fields, name)?].clone());
-    fields.iter().map(value).collect()
+    fields.iter().map(|name| field(tuple, name).cloned()).collect()
 }
 
 /// Whether the fields of a row, without its key, stand for a deletion. A table that has only a key
@@ -283,7 +282,7 @@ impl Bolt for Enrich {
         declarer.input_count = Some((min, max, "2: first the tuples, then the table"));
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let key = &tuple.values[field_position(tuple.fields, &self.key)?];
+        let key = field(tuple, &self.key)?;
         if tuple.input > 0 {
             let row = project(tuple, &self.columns)?;
             match is_tombstone(&row) {

@@ -30,15 +30,16 @@
 //! right input whose name is taken is renamed to `right_NAME`. Late tuples go to the stream `late`,
 //! unjoined. A table without fields has no deletions: each of its tuples is a row.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use alloc::{format, vec};
 
 use smol_str::SmolStr;
 
+use super::basic::project;
 use crate::component::ComponentError;
-use crate::operators::window::{LATE, Window, event_time, field_position};
+use crate::operators::window::{LATE, Window, event_time};
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
@@ -128,23 +129,37 @@ impl Join {
     /// inclusive (negative: earlier), as soon as both have arrived. A row has the later of the two
     /// times. An unmatched row has the time at which its tuple expired.
     pub fn between(self, from: i64, to: i64) -> IntervalJoin {
-        IntervalJoin::new(self, from, to)
+        IntervalJoin { join: self, from, to, retention: 0 }
     }
     /// Joins each left tuple, on arrival, with the latest right tuple. A right tuple whose fields
     /// are all null deletes the row of its key. Only inner and left joins are possible.
     pub fn look_up(self) -> TableJoin {
-        TableJoin::new(self, false)
+        TableJoin { join: self, is_table_table: false }
     }
     /// Joins two tables into a table. Each change emits the new row, with the later of the two
     /// times. A deletion is emitted as a row whose fields are all null.
     pub fn tables(self) -> TableJoin {
-        TableJoin::new(self, true)
+        TableJoin { join: self, is_table_table: true }
     }
     /// Joins each left tuple with the right tuple that was the latest at its time, once the
     /// watermark has reached that time. Among right tuples with the same time, the one with the
     /// greater fields wins. Only inner and left joins are possible.
     pub fn as_of(self) -> VersionJoin {
-        VersionJoin::new(self)
+        VersionJoin { join: self }
+    }
+
+    fn read(&self, tuple: &Tuple<'_>, side: usize) -> Result<JoinTuple, ComponentError> {
+        let JoinInput { keys, time, fields } = &self.inputs[side];
+        let fields = Value::List(Arc::new(project(tuple, fields)?));
+        Ok(JoinTuple { key: project(tuple, keys)?, time: event_time(tuple, time)?, fields })
+    }
+
+    /// Declares the inputs, and streams for joined and late rows.
+    fn declare(&self, declarer: &mut Declarer) {
+        let names = self.output_fields(&["time"]);
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        declarer.stream(&names).named_stream(LATE, &names);
+        self.declare_inputs(declarer);
     }
 
     fn declare_inputs(&self, declarer: &mut Declarer) {
@@ -204,42 +219,6 @@ struct JoinTuple {
     time: i64,
     /// A `Value::List` of the fields that are copied to the output row.
     fields: Value,
-}
-
-/// Extracts key, time and fields from the tuples of both inputs.
-#[derive(Clone, Debug)]
-struct InputReader {
-    join: Join,
-    /// Positions of key, time and fields, per side; resolved at the first tuple.
-    positions: [Vec<usize>; 2],
-}
-
-impl InputReader {
-    fn new(join: Join) -> InputReader {
-        InputReader { join, positions: [vec![], vec![]] }
-    }
-
-    fn read(&mut self, tuple: &Tuple<'_>, side: usize) -> Result<JoinTuple, ComponentError> {
-        let JoinInput { keys, time, fields } = &self.join.inputs[side];
-        let positions = &mut self.positions[side];
-        if positions.is_empty() {
-            let names = keys.iter().chain([time]).chain(fields);
-            *positions =
-                names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
-        }
-        let values = |places: &[usize]| places.iter().map(|at| tuple.values[*at].clone()).collect();
-        let (key, rest) = positions.split_at(keys.len());
-        let (time_position, copied) = (rest[0], &rest[1..]);
-        let time = event_time(&tuple.values[time_position], time)?;
-        Ok(JoinTuple { key: values(key), time, fields: Value::List(Arc::new(values(copied))) })
-    }
-
-    fn declare(&self, declarer: &mut Declarer) {
-        let names = self.join.output_fields(&["time"]);
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        declarer.stream(&names).named_stream(LATE, &names);
-        self.join.declare_inputs(declarer);
-    }
 }
 
 impl JoinTuple {

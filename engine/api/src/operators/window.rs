@@ -41,12 +41,14 @@ use core::any::Any;
 use smol_str::SmolStr;
 use stormglass_sim::time::Span;
 
+use super::basic::{owned_names, project};
 use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
 use crate::operators::bugs;
 use crate::state::Aggregate;
 use crate::state::cell::{Cell, CellKind};
+use crate::state::update_items;
 use crate::time::{BEGINNING, END, TimeDomain, Timer};
-use crate::topology::stream::{Declarer, Fields};
+use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
 
@@ -202,15 +204,8 @@ impl Window {
         time: &str,
         (field, aggregate): (&str, &'static dyn Aggregate),
     ) -> WindowBolt {
-        let keys = keys.iter().map(SmolStr::new).collect();
-        let (time, field, positions) = (SmolStr::new(time), SmolStr::new(field), Vec::new());
-        WindowBolt {
-            windows: WindowOperator { window: self, aggregate },
-            keys,
-            time,
-            field,
-            positions,
-        }
+        let windows = WindowOperator { window: self, aggregate };
+        WindowBolt { windows, keys: owned_names(keys), time: time.into(), field: field.into() }
     }
 
     /// Returns start and end of each window of a tuple, newest first. Arithmetic wraps as in Java.
@@ -234,7 +229,7 @@ impl Window {
         Ok(match &self.assigner {
             Assigner::Session(SessionGap::Fixed(gap)) => gap.as_millis(),
             Assigner::Session(SessionGap::Field(name, unit)) => {
-                let value = &tuple.values[field_position(tuple.fields, name)?];
+                let value = field(tuple, name)?;
                 let type_error = || wrong_value(name, value, "the gap of a session is an integer");
                 value.as_int().ok_or_else(type_error)?.saturating_mul(unit.as_millis())
             }
@@ -280,16 +275,6 @@ pub struct WindowBolt {
     pub keys: Vec<SmolStr>,
     pub time: SmolStr,
     pub field: SmolStr,
-    /// Field positions per input; resolved at the input's first tuple.
-    positions: Vec<Option<Arc<FieldPositions>>>,
-}
-
-/// Positions of the key, time and aggregated fields in the tuples of an input.
-#[derive(Debug)]
-struct FieldPositions {
-    keys: Vec<usize>,
-    time: usize,
-    field: Option<usize>,
 }
 
 /// Open windows of a key, in the order in which they were opened. Each has its start, its contents,
@@ -566,17 +551,17 @@ impl WindowOperator {
         };
     }
 
-    /// Returns the time of a tuple, and the watermark or its equivalent in processing time. `value`
-    /// is the tuple's event-time field, called `name`.
+    /// Returns the time of a tuple, and the watermark or its equivalent in processing time. `name`
+    /// is the field with the event time.
     #[inline]
     pub(crate) fn time_and_watermark(
         &self,
-        value: &Value,
+        tuple: &Tuple<'_>,
         name: &str,
         cx: &mut dyn BoltContext,
     ) -> Result<(i64, i64), ComponentError> {
         match self.window.domain {
-            TimeDomain::Event => Ok((event_time(value, name)?, cx.watermark())),
+            TimeDomain::Event => Ok((event_time(tuple, name)?, cx.watermark())),
             // In processing time, the previous millisecond acts as the watermark.
             TimeDomain::Processing => {
                 let now = cx.stamp() / 1_000_000;
@@ -596,17 +581,8 @@ impl WindowOperator {
         cx: &mut dyn BoltContext,
     ) -> (bool, WindowEffects) {
         let (mut effects, mut accepted) = (WindowEffects::default(), false);
-        cx.update(&OPEN_WINDOWS, &mut |cell| {
-            let mut open = core::mem::replace(cell, Value::Null);
-            if open == Value::Null {
-                open = Value::List(Arc::default());
-            }
-            let Value::List(windows) = &mut open else { return };
-            accepted =
-                self.add_to_windows(Arc::make_mut(windows), time, item, gap, now, &mut effects);
-            if !windows.is_empty() {
-                *cell = open;
-            }
+        update_items(&OPEN_WINDOWS, cx, &mut |open| {
+            accepted = self.add_to_windows(open, time, item, gap, now, &mut effects);
         });
         if accepted
             && self.window.domain == TimeDomain::Event
@@ -626,9 +602,7 @@ impl WindowOperator {
     /// Fires the windows that are due at `at`, and deletes the expired ones.
     pub(crate) fn on_timer(&self, at: i64, cx: &mut dyn BoltContext) -> WindowEffects {
         let mut effects = WindowEffects::default();
-        cx.update(&OPEN_WINDOWS, &mut |cell| {
-            let Value::List(windows) = cell else { return };
-            let open = Arc::make_mut(windows);
+        update_items(&OPEN_WINDOWS, cx, &mut |open| {
             let (mut offset, stride) = (0, self.stride());
             while offset < open.len() {
                 let window = &mut open[offset..offset + stride];
@@ -640,9 +614,6 @@ impl WindowOperator {
                     true => drop(open.drain(offset..offset + stride)),
                     false => offset += stride,
                 }
-            }
-            if open.is_empty() {
-                *cell = Value::Null;
             }
         });
         effects
@@ -669,7 +640,8 @@ impl WindowOperator {
 
 /// Returns the event time in the field `name`. Fails if the value is not an integer.
 #[inline]
-pub(crate) fn event_time(value: &Value, name: &str) -> Result<i64, ComponentError> {
+pub(crate) fn event_time(tuple: &Tuple<'_>, name: &str) -> Outcome<i64> {
+    let value = field(tuple, name)?;
     let rule = "an event time is an integer, in milliseconds since 1970";
     value.as_int().ok_or_else(|| wrong_value(name, value, rule))
 }
@@ -690,39 +662,15 @@ pub(crate) fn wrong_value(name: &str, value: &Value, rule: &str) -> ComponentErr
     ComponentError(format!("field `{name}` is {value}, but {rule}: convert it where it is emitted"))
 }
 
-/// Returns the position of a field in the tuples of an input. Fails if it is missing.
-pub(crate) fn field_position(fields: &Fields, name: &SmolStr) -> Result<usize, ComponentError> {
-    let missing = || ComponentError(format!("its input has no field `{name}`"));
-    fields.index_of(name).ok_or_else(missing)
+/// Returns the value of a field. Fails if it is missing.
+pub(crate) fn field<'a>(tuple: &'a Tuple<'_>, name: &str) -> Outcome<&'a Value> {
+    tuple.get(name).ok_or_else(|| ComponentError(format!("its input has no field `{name}`")))
 }
 
 /// Appends the result to `row` and emits it.
 fn emit_result(mut row: Vec<Value>, result: Value, cx: &mut dyn BoltContext) {
     row.push(result);
     cx.emit(&row);
-}
-
-impl WindowBolt {
-    /// Returns the field positions of the tuple's input, resolving them on first use.
-    fn resolve_positions(
-        &mut self,
-        tuple: &Tuple<'_>,
-    ) -> Result<Arc<FieldPositions>, ComponentError> {
-        let Tuple { fields, input, .. } = *tuple;
-        if let Some(Some(positions)) = self.positions.get(input) {
-            return Ok(Arc::clone(positions));
-        }
-        let find = |name: &SmolStr| field_position(fields, name);
-        let keys = self.keys.iter().map(find).collect::<Result<Vec<usize>, _>>()?;
-        let time = match self.windows.window.domain {
-            TimeDomain::Event => find(&self.time)?,
-            // Unused in processing time.
-            TimeDomain::Processing => 0,
-        };
-        let field = fields.index_of(&self.field);
-        self.positions.resize(self.positions.len().max(input + 1), None);
-        Ok(Arc::clone(self.positions[input].insert(Arc::new(FieldPositions { keys, time, field }))))
-    }
 }
 
 /// Returns time and value of a tuple stored for an evictor.
@@ -770,10 +718,8 @@ impl Bolt for WindowBolt {
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let positions = self.resolve_positions(tuple)?;
-        let FieldPositions { keys, time, field } = &*positions;
-        let (time, now) = self.windows.time_and_watermark(&tuple.values[*time], &self.time, cx)?;
-        let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
+        let (time, now) = self.windows.time_and_watermark(tuple, &self.time, cx)?;
+        let item = tuple.get(&self.field).unwrap_or(&Value::Null);
         check_aggregate_input(item, &self.field, self.windows.aggregate)?;
         let gap = self.windows.window.gap(tuple)?;
         let time = time.saturating_sub(cx.bug(bugs::WINDOW_END_INCLUSIVE).into());
@@ -785,7 +731,7 @@ impl Bolt for WindowBolt {
         if accepted && effects.is_empty() {
             return Ok(());
         }
-        let key: Vec<Value> = keys.iter().map(|at| tuple.values[*at].clone()).collect();
+        let key = project(tuple, &self.keys)?;
         if !accepted && time.saturating_add(self.windows.window.lateness) <= now {
             cx.emit_to(LATE, &[&key[..], &[Value::Int(time), item.clone()]].concat());
         }

@@ -121,7 +121,11 @@ fn stored_items<'a>(cell: &Cell, cx: &'a dyn BoltContext) -> &'a [Value] {
 }
 
 /// Changes the stored list of a cell in place. An empty list is stored as null.
-fn update_items(cell: &Cell, cx: &mut dyn BoltContext, modify: &mut dyn FnMut(&mut Vec<Value>)) {
+pub(crate) fn update_items(
+    cell: &Cell,
+    cx: &mut dyn BoltContext,
+    modify: &mut dyn FnMut(&mut Vec<Value>),
+) {
     cx.update(cell, &mut |contents| {
         if !matches!(contents, Value::List(_)) {
             *contents = Value::List(Arc::default());

@@ -6,7 +6,7 @@ use core::any::Any;
 
 use stormglass_sim::time::Span;
 
-use super::{InputReader, Join, drain_while, insert_sorted};
+use super::{Join, drain_while, insert_sorted};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
 use crate::operators::window::LATE;
@@ -19,7 +19,7 @@ use crate::value::Value;
 /// Joins tuples whose times are within an interval of each other, see [`Join::between`].
 #[derive(Clone, Debug)]
 pub struct IntervalJoin {
-    reader: InputReader,
+    pub join: Join,
     /// Minimum of the right tuple's time minus the left one's, in milliseconds.
     pub from: i64,
     /// Maximum of that difference.
@@ -33,14 +33,6 @@ const BUFFERS: [Cell; 2] =
     [Cell::new(0, "left", CellKind::Value), Cell::new(1, "right", CellKind::Value)];
 
 impl IntervalJoin {
-    pub(super) fn new(join: Join, from: i64, to: i64) -> IntervalJoin {
-        IntervalJoin { reader: InputReader::new(join), from, to, retention: 0 }
-    }
-
-    pub fn join(&self) -> &Join {
-        &self.reader.join
-    }
-
     /// Extends the time for which tuples are buffered. By default, as in Flink, a tuple is dropped
     /// when the watermark reaches the time of its last possible match, although a tuple with
     /// exactly that time is not late yet. With one extra millisecond, rows do not depend on the
@@ -70,7 +62,7 @@ impl Bolt for IntervalJoin {
     }
 
     fn declare(&self, declarer: &mut Declarer) {
-        self.reader.declare(declarer);
+        self.join.declare(declarer);
         BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers().clears_by_timer();
         let IntervalJoin { from, to, .. } = self;
@@ -82,11 +74,11 @@ impl Bolt for IntervalJoin {
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.join().sides(tuple) {
-            let input = self.reader.read(tuple, side)?;
+        for side in self.join.sides(tuple) {
+            let input = self.join.read(tuple, side)?;
             if input.time < cx.watermark() {
                 let sides = input.unmatched(side);
-                cx.emit_to(LATE, &self.join().output_row(&input.key, &[input.time], sides));
+                cx.emit_to(LATE, &self.join.output_row(&input.key, &[input.time], sides));
                 continue;
             }
             let (from, to) = self.bounds(side);
@@ -117,7 +109,7 @@ impl Bolt for IntervalJoin {
             for [time, other] in &partners {
                 let sides = if side == 0 { [&input.fields, other] } else { [other, &input.fields] };
                 let time = input.time.max(time.as_int().unwrap_or(input.time));
-                let row = self.join().output_row(&input.key, &[time], sides.map(Some));
+                let row = self.join.output_row(&input.key, &[time], sides.map(Some));
                 cx.emit(&row);
             }
         }
@@ -134,9 +126,9 @@ impl Bolt for IntervalJoin {
             let mut expired = Vec::new();
             cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
             for [_, fields, matched] in expired.as_chunks::<3>().0 {
-                if *matched == Value::Bool(false) && self.join().kind.is_outer(side) {
+                if *matched == Value::Bool(false) && self.join.kind.is_outer(side) {
                     let sides = if side == 0 { [Some(fields), None] } else { [None, Some(fields)] };
-                    cx.emit(&self.join().output_row(timer.key, &[timer.at], sides));
+                    cx.emit(&self.join.output_row(timer.key, &[timer.at], sides));
                 }
             }
         }

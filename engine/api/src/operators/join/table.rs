@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::any::Any;
 
-use super::{InputReader, Join, JoinKind};
+use super::{Join, JoinKind};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::basic::is_tombstone;
 use crate::operators::bugs;
@@ -17,7 +17,7 @@ use crate::value::Value;
 /// Joins with the latest row of a table, see [`Join::look_up`] and [`Join::tables`].
 #[derive(Clone, Debug)]
 pub struct TableJoin {
-    reader: InputReader,
+    pub join: Join,
     /// Whether the left input is a table too.
     pub is_table_table: bool,
 }
@@ -26,19 +26,11 @@ pub struct TableJoin {
 const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "right")];
 
 impl TableJoin {
-    pub(super) fn new(join: Join, is_table_table: bool) -> TableJoin {
-        TableJoin { reader: InputReader::new(join), is_table_table }
-    }
-
-    pub fn join(&self) -> &Join {
-        &self.reader.join
-    }
-
     /// Whether this left and right row produce an output row, given the join type.
     fn is_joined(&self, rows: &[Option<Value>; 2]) -> bool {
         match rows.each_ref().map(Option::is_some) {
-            [true, false] => self.join().kind.is_outer(0),
-            [false, true] => self.join().kind.is_outer(1),
+            [true, false] => self.join.kind.is_outer(0),
+            [false, true] => self.join.kind.is_outer(1),
             [true, true] => true,
             [false, false] => false,
         }
@@ -51,18 +43,18 @@ impl Bolt for TableJoin {
     }
 
     fn declare(&self, declarer: &mut Declarer) {
-        let names = self.join().output_fields(&["time"]);
+        let names = self.join.output_fields(&["time"]);
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.join().declare_inputs(declarer);
+        self.join.declare_inputs(declarer);
         declarer.state(ROWS[0]).state(ROWS[1]);
-        if !self.is_table_table && self.join().kind.is_outer(1) {
-            reject_join_kind(self.join().kind, declarer);
+        if !self.is_table_table && self.join.kind.is_outer(1) {
+            reject_join_kind(self.join.kind, declarer);
         }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.join().sides(tuple) {
-            let input = self.reader.read(tuple, side)?;
+        for side in self.join.sides(tuple) {
+            let input = self.join.read(tuple, side)?;
             let mut rows = ROWS.map(|cell| cx.get(cell).cloned());
             let was_joined = self.is_joined(&rows);
             let has_values = !is_tombstone(input.fields.items());
@@ -80,9 +72,9 @@ impl Bolt for TableJoin {
                 if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
             if self.is_joined(&rows) && (self.is_table_table || side == 0) {
                 let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &row.items()[1]));
-                cx.emit(&self.join().output_row(&input.key, &[time], sides));
+                cx.emit(&self.join.output_row(&input.key, &[time], sides));
             } else if was_joined && self.is_table_table {
-                cx.emit(&self.join().output_row(&input.key, &[time], [None, None]));
+                cx.emit(&self.join.output_row(&input.key, &[time], [None, None]));
             }
         }
         Ok(())

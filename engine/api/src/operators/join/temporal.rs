@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use super::table::reject_join_kind;
-use super::{InputReader, Join, drain_while, insert_sorted};
+use super::{Join, drain_while, insert_sorted};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::basic::is_tombstone;
 use crate::operators::bugs;
@@ -19,7 +19,7 @@ use crate::value::Value;
 /// Joins with the version of a row at a time, see [`Join::as_of`].
 #[derive(Clone, Debug)]
 pub struct VersionJoin {
-    reader: InputReader,
+    pub join: Join,
 }
 
 /// Buffers of time and fields, sorted by time. Left: tuples that wait for the watermark. Right:
@@ -27,36 +27,26 @@ pub struct VersionJoin {
 const BUFFERS: [Cell; 2] =
     [Cell::new(0, "waiting", CellKind::Value), Cell::new(1, "versions", CellKind::Value)];
 
-impl VersionJoin {
-    pub(super) fn new(join: Join) -> VersionJoin {
-        VersionJoin { reader: InputReader::new(join) }
-    }
-
-    pub fn join(&self) -> &Join {
-        &self.reader.join
-    }
-}
-
 impl Bolt for VersionJoin {
     fn definition(&self) -> Option<&dyn Any> {
         Some(self)
     }
 
     fn declare(&self, declarer: &mut Declarer) {
-        self.reader.declare(declarer);
+        self.join.declare(declarer);
         BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers();
-        if self.join().kind.is_outer(1) {
-            reject_join_kind(self.join().kind, declarer);
+        if self.join.kind.is_outer(1) {
+            reject_join_kind(self.join.kind, declarer);
         }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.join().sides(tuple) {
-            let input = self.reader.read(tuple, side)?;
+        for side in self.join.sides(tuple) {
+            let input = self.join.read(tuple, side)?;
             if input.time <= cx.watermark() {
                 let sides = input.unmatched(side);
-                cx.emit_to(LATE, &self.join().output_row(&input.key, &[input.time], sides));
+                cx.emit_to(LATE, &self.join.output_row(&input.key, &[input.time], sides));
                 continue;
             }
             let entry = [Value::Int(input.time), input.fields];
@@ -82,9 +72,9 @@ impl Bolt for VersionJoin {
         });
         for [_time, fields] in due.as_chunks::<2>().0 {
             let version = version.as_ref().map(|version| &version[1]);
-            if version.is_some() || self.join().kind.is_outer(0) {
+            if version.is_some() || self.join.kind.is_outer(0) {
                 let sides = [Some(fields), version];
-                cx.emit(&self.join().output_row(timer.key, &[timer.at], sides));
+                cx.emit(&self.join.output_row(timer.key, &[timer.at], sides));
             }
         }
         Ok(())

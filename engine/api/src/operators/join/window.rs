@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::any::Any;
 
-use super::{InputReader, Join};
+use super::Join;
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
 use crate::operators::window::{COLLECT, Window, WindowOperator};
@@ -17,7 +17,7 @@ use crate::value::Value;
 /// Joins tuples in windows, see [`Join::in_window`] and [`Join::co_group`].
 #[derive(Clone, Debug)]
 pub struct WindowJoin {
-    reader: InputReader,
+    pub join: Join,
     /// Windows that collect `(side, fields)` pairs.
     pub windows: WindowOperator,
     pub is_co_group: bool,
@@ -28,16 +28,12 @@ const TIME_FIELDS: [&str; 3] = ["window_start", "window_end", "window_time"];
 impl WindowJoin {
     pub(super) fn new(join: Join, window: Window, is_co_group: bool) -> WindowJoin {
         let windows = WindowOperator { window, aggregate: COLLECT };
-        WindowJoin { reader: InputReader::new(join), windows, is_co_group }
-    }
-
-    pub fn join(&self) -> &Join {
-        &self.reader.join
+        WindowJoin { join, windows, is_co_group }
     }
 
     /// Emits the rows of a window. `prefix` holds the window's key and bounds.
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
-        let join = self.join();
+        let join = &self.join;
         let tuples_on = |wanted: i64| {
             let on_side = tuples.items().iter().filter_map(|entry| match entry.items() {
                 [side, fields] if *side == Value::Int(wanted) => Some(fields),
@@ -78,22 +74,21 @@ impl Bolt for WindowJoin {
     }
 
     fn declare(&self, declarer: &mut Declarer) {
-        let mut names = self.join().output_fields(&TIME_FIELDS);
+        let mut names = self.join.output_fields(&TIME_FIELDS);
         if self.is_co_group {
-            names.truncate(self.join().inputs[0].keys.len() + TIME_FIELDS.len());
+            names.truncate(self.join.inputs[0].keys.len() + TIME_FIELDS.len());
             names.extend(["left".into(), "right".into()]);
         }
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.join().declare_inputs(declarer);
+        self.join.declare_inputs(declarer);
         self.windows.declare(declarer);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.join().sides(tuple) {
-            let input = self.reader.read(tuple, side)?;
-            let time_field = &self.join().inputs[side].time;
-            let (time, now) =
-                self.windows.time_and_watermark(&Value::Int(input.time), time_field, cx)?;
+        for side in self.join.sides(tuple) {
+            let input = self.join.read(tuple, side)?;
+            let time_field = &self.join.inputs[side].time;
+            let (time, now) = self.windows.time_and_watermark(tuple, time_field, cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));
             let gap = self.windows.window.gap(tuple)?;
             let (accepted, effects) = self.windows.insert(time, &item, gap, now, cx);

@@ -11,8 +11,9 @@ use super::matcher::{MatchResult, Matcher};
 use super::{CompiledPattern, Contiguity, TIMED_OUT};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
-use crate::operators::window::{LATE, event_time, field_position};
+use crate::operators::window::{LATE, event_time};
 use crate::state::cell::{Cell, CellKind};
+use crate::state::update_items;
 use crate::time::{TimeDomain, Timer};
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
@@ -119,15 +120,16 @@ impl Bolt for PatternBolt {
         let positions = &mut self.positions[tuple.input];
         if positions.is_empty() {
             let names = self.keys.iter().chain([&self.time]).chain(&self.plan.fields);
-            *positions =
-                names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *positions = names
+                .map(|name| tuple.fields.index_of(name).expect("the topology has checked it"))
+                .collect();
         }
         let value = |at: &usize| tuple.values[*at].clone();
         let (keys, rest) = positions.split_at(self.keys.len());
         let (time_position, stored) = (rest[0], &rest[1..]);
         let is_event_time = self.domain == TimeDomain::Event;
         let time = match is_event_time {
-            true => event_time(&tuple.values[time_position], &self.time)?,
+            true => event_time(tuple, &self.time)?,
             false => cx.stamp() / 1_000_000,
         };
         if is_event_time && time <= cx.watermark() {
@@ -138,11 +140,7 @@ impl Bolt for PatternBolt {
         let field = |at: &usize| if *at == time_position { time.into() } else { value(at) };
         let row = Value::List(Arc::new(stored.iter().map(field).collect()));
         let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
-        cx.update(&WAITING, &mut |cell| {
-            if *cell == Value::Null {
-                *cell = Value::List(Arc::default());
-            }
-            let Value::List(buffer) = cell else { return };
+        update_items(&WAITING, cx, &mut |buffer| {
             let comes_before = |other: &[Value]| {
                 let (other_time, other_row) = (&other[0], &other[1]);
                 match self.plan.sorted {
@@ -153,7 +151,7 @@ impl Bolt for PatternBolt {
             };
             let after = buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
             let at = buffer.len() - 2 * after;
-            Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
+            buffer.splice(at..at, [Value::Int(time), row.clone()]);
         });
         cx.change_timer(self.domain, time, true);
         Ok(())

@@ -92,7 +92,7 @@ impl BuiltIn for WindowJoin {
         "API window join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
-        "time behind the watermark" => time_of(new.bolt.join(), new.tuple) < new.step.watermark;
+        "time behind the watermark" => time_of(&new.bolt.join, new.tuple) < new.step.watermark;
         "several open windows" => new.kept.len() > 1;
     }
 }
@@ -103,8 +103,8 @@ impl BoltModel for WindowJoin {
 
     fn on_tuple(&self, open: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
         let windows = Windows::new(&self.windows);
-        for SideTuple { side, fields, .. } in read(self.join(), tuple) {
-            let arrival = windows.arrival(tuple, &self.join().inputs[side].time, out);
+        for SideTuple { side, fields, .. } in read(&self.join, tuple) {
+            let arrival = windows.arrival(tuple, &self.join.inputs[side].time, out);
             let value = list([Value::Int(side as i64)].into_iter().chain(fields));
             let insertion = windows.insert(open, &arrival, &value);
             if insertion.missed > 0 {
@@ -149,7 +149,7 @@ fn join_window(bolt: &WindowJoin, firing: &Firing, out: &mut ExpectedStep<'_>) {
     }
     for left in (0..left.len().max(1)).map(|index| left.get(index).copied()) {
         for right in (0..right.len().max(1)).map(|index| right.get(index).copied()) {
-            Pair { left, right }.emit_if_result(bolt.join(), &times, out);
+            Pair { left, right }.emit_if_result(&bolt.join, &times, out);
         }
     }
 }
@@ -177,7 +177,7 @@ impl BuiltIn for IntervalJoin {
 
 impl Incoming<'_, IntervalJoin> {
     fn time(&self) -> i64 {
-        time_of(self.bolt.join(), self.tuple)
+        time_of(&self.bolt.join, self.tuple)
     }
 
     /// Whether the tuple is a right one, and this much later than a kept left one.
@@ -193,10 +193,10 @@ impl BoltModel for IntervalJoin {
     type Inputs = Vec<IntervalTuple>;
 
     fn on_tuple(&self, kept: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
-        for tuple in read(self.join(), tuple) {
+        for tuple in read(&self.join, tuple) {
             let SideTuple { side, time, .. } = tuple;
             if time < out.step.watermark {
-                emit_late(self.join(), &tuple, out);
+                emit_late(&self.join, &tuple, out);
                 continue;
             }
             let partner_times = match side {
@@ -209,7 +209,7 @@ impl BoltModel for IntervalJoin {
                 if old.tuple.side != side && partner_times.contains(&old.tuple.time) {
                     (old.has_partner, new.has_partner) = (true, true);
                     let later = time.max(old.tuple.time).into();
-                    Pair::new([&old.tuple, &new.tuple]).emit_if_result(self.join(), &[later], out);
+                    Pair::new([&old.tuple, &new.tuple]).emit_if_result(&self.join, &[later], out);
                 }
             }
             kept.insert(kept.partition_point(|old| *old <= new), new);
@@ -218,7 +218,7 @@ impl BoltModel for IntervalJoin {
 
     fn on_time(&self, kept: &mut Self::Inputs, now: i64, out: &mut ExpectedStep<'_>) {
         for alone in kept.extract_if(.., |old| old.expiry <= now).filter(|old| !old.has_partner) {
-            Pair::new([&alone.tuple]).emit_if_result(self.join(), &[alone.expiry.into()], out);
+            Pair::new([&alone.tuple]).emit_if_result(&self.join, &[alone.expiry.into()], out);
         }
     }
 
@@ -237,9 +237,9 @@ impl BuiltIn for TableJoin {
         "null key" => new.has_null_key();
         "left tuple without a partner" => new.tuple.input == LEFT && new.kept[RIGHT].is_none();
         "delete of a joined row" =>
-            deletes_right(new.bolt.join(), new.tuple) && new.kept.iter().all(Option::is_some);
+            deletes_right(&new.bolt.join, new.tuple) && new.kept.iter().all(Option::is_some);
         "delete without a row" =>
-            deletes_right(new.bolt.join(), new.tuple) && new.kept[RIGHT].is_none();
+            deletes_right(&new.bolt.join, new.tuple) && new.kept[RIGHT].is_none();
     }
 }
 
@@ -249,7 +249,7 @@ impl BoltModel for TableJoin {
     const RELEASES_STATE: bool = true;
 
     fn on_tuple(&self, rows: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
-        let join = self.join();
+        let join = &self.join;
         for tuple in read(join, tuple) {
             let SideTuple { side, time, .. } = tuple;
             if side == LEFT && !self.is_table_table {
@@ -288,7 +288,7 @@ impl BuiltIn for VersionJoin {
         "null key" => new.has_null_key();
         "time behind the watermark" => new.time() < new.step.watermark;
         "time at the watermark" => new.time() == new.step.watermark;
-        "delete of a version" => deletes_right(new.bolt.join(), new.tuple);
+        "delete of a version" => deletes_right(&new.bolt.join, new.tuple);
         "tuple at the time of a version" => new.tuple.input == LEFT && new.ties_with_version();
         "versions with equal times" => new.tuple.input == RIGHT && new.ties_with_version();
     }
@@ -296,7 +296,7 @@ impl BuiltIn for VersionJoin {
 
 impl Incoming<'_, VersionJoin> {
     fn time(&self) -> i64 {
-        time_of(self.bolt.join(), self.tuple)
+        time_of(&self.bolt.join, self.tuple)
     }
 
     fn ties_with_version(&self) -> bool {
@@ -315,9 +315,9 @@ impl BoltModel for VersionJoin {
         tuple: &Tuple<'_>,
         out: &mut ExpectedStep<'_>,
     ) {
-        for tuple in read(self.join(), tuple) {
+        for tuple in read(&self.join, tuple) {
             if tuple.time <= out.step.watermark {
-                emit_late(self.join(), &tuple, out);
+                emit_late(&self.join, &tuple, out);
             } else {
                 let place = inputs.waiting.partition_point(|other| other.time <= tuple.time);
                 inputs.waiting.insert(place, tuple);
@@ -336,7 +336,7 @@ impl BoltModel for VersionJoin {
             let valid = latest.filter(|version| upserted(version.fields.clone()).is_some());
             for left in tuples.iter().filter(|tuple| tuple.side == LEFT) {
                 Pair::new(valid.iter().chain([left])).emit_if_result(
-                    self.join(),
+                    &self.join,
                     &[time.into()],
                     out,
                 );

@@ -257,15 +257,15 @@ impl UsedOptions {
     fn add_join_operator(&mut self, bolt: &dyn Any) {
         if let Some(bolt) = bolt.downcast_ref::<WindowJoin>() {
             let method = if bolt.is_co_group { "Join::co_group" } else { "Join::in_window" };
-            self.add_join(method, bolt.join());
+            self.add_join(method, &bolt.join);
         } else if let Some(bolt) = bolt.downcast_ref::<IntervalJoin>() {
-            self.add_join("Join::between", bolt.join());
+            self.add_join("Join::between", &bolt.join);
             self.add_if("IntervalJoin::retention", bolt.retention > 0);
         } else if let Some(bolt) = bolt.downcast_ref::<TableJoin>() {
             let method = if bolt.is_table_table { "Join::tables" } else { "Join::look_up" };
-            self.add_join(method, bolt.join());
+            self.add_join(method, &bolt.join);
         } else if let Some(bolt) = bolt.downcast_ref::<VersionJoin>() {
-            self.add_join("Join::as_of", bolt.join());
+            self.add_join("Join::as_of", &bolt.join);
         }
     }
 
