@@ -157,7 +157,7 @@ fn describe(name: &str, case: &Json, comparison: &CaseComparison) -> String {
 
 fn words(agreement: Agreement) -> &'static str {
     match agreement {
-        Agreement::EqualRecords => "equal record by record",
+        Agreement::EqualRecords => "same records in each step",
         Agreement::BothRefuse => "both refuse",
         Agreement::BothFail => "both fail",
         Agreement::EqualTable => "same final table, other records",

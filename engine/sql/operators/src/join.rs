@@ -135,14 +135,6 @@ impl JoinSide {
         if is_ordered { bucket(row_hash(row, &self.hashed), count) } else { 0 }
     }
 
-    /// Returns the place of a new row in the order of insertion, given those of the stored rows.
-    pub fn next_arrival(&self, stored: impl Iterator<Item = u8>) -> u8 {
-        let limit = if self.hashed.is_empty() { 0 } else { MAX_ORDERED };
-        let (count, last) =
-            stored.take(limit).fold((0, 0_u8), |(count, last), own| (count + 1, own.max(last)));
-        if count < limit { last.saturating_add(1) } else { 0 }
-    }
-
     /// Whether rows expire together with their twins, and a retraction can remove a twin.
     pub fn has_twins(&self) -> bool {
         (self.ttl().is_some() || self.is_unstable) && self.is_keyless && self.row_key.is_none()
@@ -166,9 +158,6 @@ impl JoinSide {
 /// The numbers that a join stores with a row, in one integer.
 #[derive(Clone, Copy)]
 struct RowCounts {
-    /// Place in the order of insertion, which decides within a bucket. Has the upper 8 bits.
-    arrival: u8,
-    /// Has 24 bits.
     copies: i64,
     matches: i64,
 }
@@ -176,16 +165,12 @@ struct RowCounts {
 impl RowCounts {
     fn unpack(stored: &Value) -> RowCounts {
         let bits = stored.as_int().unwrap_or(0);
-        RowCounts {
-            arrival: (bits >> 56) as u8,
-            copies: bits >> 32 & 0xff_ffff,
-            matches: (bits as i32).into(),
-        }
+        RowCounts { copies: bits >> 32, matches: (bits as i32).into() }
     }
 
     fn pack(self) -> Value {
-        assert!(self.copies < 1 << 24, "a join has fewer than 2^24 copies of a row");
-        (i64::from(self.arrival) << 56 | self.copies << 32 | self.matches & 0xffff_ffff).into()
+        assert!(self.copies < 1 << 31, "a join has fewer than 2^31 copies of a row");
+        (self.copies << 32 | self.matches & 0xffff_ffff).into()
     }
 }
 
@@ -213,9 +198,7 @@ fn find_matches(
             matches.push(MatchedRow { row: candidate.clone(), counts: RowCounts::unpack(counts) });
         }
     }
-    matches.sort_by_cached_key(|matched| {
-        (sides[1 - side].bucket(unpack_row(&matched.row), count), matched.counts.arrival)
-    });
+    matches.sort_by_cached_key(|matched| sides[1 - side].bucket(unpack_row(&matched.row), count));
     Ok(matches)
 }
 
@@ -249,19 +232,8 @@ fn update_state(
         }
         (Some(_), true) if cx.bolt.bug(bugs::EQUAL_ROWS_STORED_ONCE) => {}
         (known, true) => {
-            let (arrival, copies) = match known {
-                Some(counts) => (counts.arrival, counts.copies + 1),
-                None => {
-                    let stored = side.rows.entries(cx.bolt);
-                    (
-                        side.next_arrival(
-                            stored.map(|(_, counts)| RowCounts::unpack(counts).arrival),
-                        ),
-                        1,
-                    )
-                }
-            };
-            side.rows.put(cx.bolt, key, RowCounts { arrival, copies, matches: match_count }.pack());
+            let copies = known.map_or(1, |counts| counts.copies + 1);
+            side.rows.put(cx.bolt, key, RowCounts { copies, matches: match_count }.pack());
         }
     }
 }

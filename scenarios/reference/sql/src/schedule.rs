@@ -18,7 +18,7 @@ use stormglass_audit::specification::AppliedRule;
 use stormglass_audit_sql::specification;
 use stormglass_sim::time::Instant;
 use stormglass_sql_operators::bolt::pack_row;
-use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
+use stormglass_sql_operators::definition::BoltDefinition;
 use stormglass_sql_operators::join::lookup::CACHE;
 use stormglass_sql_plan::job::{Insert, Job};
 
@@ -214,24 +214,19 @@ impl<'a> ScheduleDriver<'a> {
         Ok(changes)
     }
 
-    /// Clears the caches of look-ups, which Flink's checkpoints lack, and rebuilds maps and heaps.
+    /// Clears the caches of look-ups, which Flink's checkpoints lack, and rebuilds heaps of timers.
     fn rewrite_restored_state(&mut self) {
         for bolt in self.topology.components() {
             if let Some(fields) = bolt.timing.timer_slot.and_then(|_| key_fields(bolt)) {
                 self.harness.regroup_timers(bolt.id, &|key| key_group(key, &fields));
             }
-            let cache = bolt.cells.iter().position(|cell| cell.name == CACHE.name);
-            let definition = bolt.definition().and_then(|any| any.downcast_ref::<BoltDefinition>());
-            let rewrite: &dyn Fn(&mut [Value]) =
-                match (definition.map(|definition| &definition.operator.kind), cache) {
-                    (Some(SqlOperator::IntervalJoin(join)), _) => &move |cells| join.rehash(cells),
-                    (_, Some(slot)) => &move |cells| cells[slot] = pack_row(&[]),
-                    _ => continue,
-                };
+            let Some(cache) = bolt.cells.iter().position(|cell| cell.name == CACHE.name) else {
+                continue;
+            };
             let (_, mut states) = self.harness.export_state(bolt.id);
             for (key, cells) in &mut states {
                 let saved = cells.clone();
-                rewrite(cells);
+                cells[cache] = pack_row(&[]);
                 self.auditor.get().equate_states(bolt.id, key, &saved, cells);
             }
             self.harness.import_state(bolt.id, i64::MIN, &states);

@@ -6,13 +6,11 @@ use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_new, push_row, truncate_row};
-use stormglass_sim::sorted::ColdSort;
 
 use super::{JoinSpec, JoinType};
-use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::bugs;
 use crate::state::SqlCell;
-use crate::state::hash_order::{INITIAL_BUCKETS, MAX_ORDERED, bucket_among, buckets_for};
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
 /// values.
@@ -25,18 +23,6 @@ pub const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
 const CLEANUP_TIMERS: &[ValueState; 2] =
     &[ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
-/// Number of buckets of Flink's map of each side's rows by their time; null unless it is restored.
-const BUCKETS: &[ValueState; 2] =
-    &[ValueState::new(4, "left-buckets"), ValueState::new(5, "right-buckets")];
-
-fn bucket_count(cell: Option<&Value>) -> usize {
-    cell.and_then(Value::as_int).map_or(INITIAL_BUCKETS, |count| count as usize)
-}
-
-fn time_bucket(time: &Value, buckets: usize) -> usize {
-    let time = time.as_int().unwrap_or(0);
-    bucket_among((time ^ time >> 32) as u32, buckets)
-}
 
 /// Joins rows with equal keys whose times are within given bounds.
 #[derive(Clone, PartialEq, Debug)]
@@ -50,29 +36,6 @@ pub struct IntervalJoin {
 }
 
 impl IntervalJoin {
-    /// Changes the cells of a key as Flink's restore does: it copies the rows in the order of their
-    /// buckets to a map of minimum size. That affects only the order of matches.
-    pub fn rehash(&self, cells: &mut [Value]) {
-        for side in 0..2 {
-            let [list, size] = [ROWS[side].slot, BUCKETS[side].slot].map(usize::from);
-            let mut rows =
-                Vec::from_iter(cells[list].items().chunks(PREFIX + self.spec.widths[side]));
-            if !rows.is_empty() {
-                rows.cold_sort_by_key(|row| time_bucket(&row[0], bucket_count(cells.get(size))));
-                let rows = rows.concat();
-                cells[size] = (self.needed_buckets(side, &rows) as i64).into();
-                cells[list] = pack_row(&rows);
-            }
-        }
-    }
-
-    fn needed_buckets(&self, side: usize, buffered: &[Value]) -> usize {
-        let times = buffered.iter().step_by(PREFIX + self.spec.widths[side]).take(MAX_ORDERED);
-        let is_new =
-            |(at, time): &(usize, &Value)| times.clone().take(*at).all(|other| other != *time);
-        buckets_for(times.clone().enumerate().filter(is_new).count())
-    }
-
     /// Returns the watermark. In processing time, that is the previous millisecond.
     fn watermark(&self, cx: &mut OperatorContext<'_>) -> i64 {
         if self.times.is_some() { cx.watermark() } else { cx.processing_time() - 1 }
@@ -109,8 +72,7 @@ impl IntervalJoin {
         cx: &mut OperatorContext<'_>,
         mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Outcome<bool>,
     ) -> Outcome<Option<i64>> {
-        let len = cx.list(&ROWS[side]).len();
-        if len == 0 {
+        if cx.list(&ROWS[side]).is_empty() {
             return Ok(None);
         }
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
@@ -138,22 +100,7 @@ impl IntervalJoin {
                 truncate_row(buffered, kept_end);
                 Ok(())
             })?;
-            let width = self.spec.widths[0] + self.spec.widths[1];
-            let Some(times) =
-                self.times.filter(|_| output.len() > width && len <= MAX_ORDERED * stride)
-            else {
-                return cx.insert_all(output, width);
-            };
-            // Flink keeps the rows in a map by their time.
-            let mut rows = Vec::from_iter(output.chunks(width));
-            let column = side * self.spec.widths[0] + times[side];
-            let buckets = bucket_count(cx.bolt.cell(&BUCKETS[side]));
-            rows.cold_sort_by_key(|row| {
-                let first = output.chunks(width).position(|other| other[column] == row[column]);
-                // Small maps keep their first size, because many rows share their time.
-                (time_bucket(&row[column], buckets), first)
-            });
-            rows.into_iter().try_for_each(|row| cx.emit(RowKind::Insert, row))
+            cx.insert_all(output, self.spec.widths[0] + self.spec.widths[1])
         })?;
         Ok(earliest)
     }
@@ -162,7 +109,6 @@ impl IntervalJoin {
 impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS[0]).state(CLEANUP_TIMERS[1]);
-        declarer.state(BUCKETS[0]).state(BUCKETS[1]);
         if self.times.is_some() {
             declarer.delay_watermarks(self.upper_bounds.into_iter().fold(0, i64::max));
         }
@@ -210,10 +156,6 @@ impl StreamOperator for IntervalJoin {
                 push_row(buffered, row);
                 buffered.len() == PREFIX + row.len()
             });
-            if let Some(&Value::Int(buckets)) = cx.bolt.cell(&BUCKETS[side]) {
-                let needed = self.needed_buckets(side, cx.list(&ROWS[side]));
-                cx.bolt.put(BUCKETS[side], buckets.max(needed as i64).into());
-            }
             if is_first {
                 self.schedule_cleanup(side, time, cx);
             }
@@ -231,12 +173,7 @@ impl StreamOperator for IntervalJoin {
             let expired = self.expired_until(side, self.watermark(cx));
             match self.sweep(side, expired, cx, |_, _, _| Ok(false))? {
                 Some(earliest) => self.schedule_cleanup(side, earliest, cx),
-                None => {
-                    cx.unset(timer);
-                    if cx.bolt.cell(&BUCKETS[side]).is_some() {
-                        cx.unset(&BUCKETS[side]);
-                    }
-                }
+                None => cx.unset(timer),
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The order in which Flink's heap state returns the entries of a small map: that of a `HashMap`.
 //!
-//! It decides ties further down, and the changes on the way. A map that has shrunk keeps its size
-//! in Flink, which is not imitated. Only the interval join follows the size of a restored map.
+//! It decides ties further down, and with them final tables. The order within a bucket is not
+//! imitated, nor the size of a map that has shrunk or was restored.
 
 use stormglass_api::grouping::java::murmur_words;
 use stormglass_api::value::Value;
@@ -12,21 +12,12 @@ use stormglass_sql_functions::types::SqlType;
 pub const MAX_ORDERED: usize = 24;
 
 /// Number of buckets of a new map.
-pub const INITIAL_BUCKETS: usize = 16;
-
-/// Returns the minimum number of buckets for a number of entries. A restored map has no more.
-pub fn buckets_for(entries: usize) -> usize {
-    (entries * 4).div_ceil(3).next_power_of_two()
-}
-
-/// Returns the bucket of a hash code in a map with this number of buckets.
-pub fn bucket_among(hash: u32, buckets: usize) -> usize {
-    (hash ^ hash >> 16) as usize % buckets
-}
+const INITIAL_BUCKETS: usize = 16;
 
 /// Returns the bucket of a hash code in a map that has grown to this number of entries.
 pub fn bucket(hash: u32, entries: usize) -> usize {
-    bucket_among(hash, buckets_for(entries).max(INITIAL_BUCKETS))
+    let buckets = (entries * 4).div_ceil(3).next_power_of_two().max(INITIAL_BUCKETS);
+    (hash ^ hash >> 16) as usize % buckets
 }
 
 /// Returns the hash code of a `BinaryRowData` with these columns of a row. Collections count as 0.

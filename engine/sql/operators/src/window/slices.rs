@@ -29,9 +29,6 @@ const MERGED: ValueState = ValueState::new(2, "merged");
 const ROW_COUNT: usize = 1;
 const ACCUMULATORS: usize = 2;
 
-/// Maximum number of timers that a new slice sets. They affect only the order of keys.
-const MAX_TIMERS_AHEAD: i64 = 16;
-
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SliceAggregate {
@@ -194,19 +191,6 @@ impl SliceAggregate {
         }
     }
 
-    /// For `GROUP BY HOP`, Flink sets the timers of all open windows of a slice, the last first.
-    #[inline(never)]
-    fn set_timers_ahead(&self, slice: i64, first_end: i64, cx: &mut OperatorContext<'_>) {
-        if time_of(self.last(self.until(cx.list(&SLICES), slice))) == Some(slice) {
-            return;
-        }
-        let step = self.slicing.windows.step;
-        let count = (self.slicing.last_end(slice) - first_end) / step + 1;
-        for index in (0..count.min(MAX_TIMERS_AHEAD)).rev() {
-            cx.set_timer(self.slicing.deadline(first_end + index * step));
-        }
-    }
-
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
         cx.bolt.update(&NEXT_END, &mut |next| next.set(end.map_or(Value::Null, Value::Int)));
         if let Some(end) = end {
@@ -235,9 +219,6 @@ impl StreamOperator for SliceAggregate {
         cx.feeds_timers(|| {
             [first_end, self.slicing.last_end(slice)].map(|end| self.slicing.deadline(end))
         });
-        if self.slicing.windows.in_group_by && self.slicing.is_shared() {
-            self.set_timers_ahead(slice, first_end, cx);
-        }
         if next_end(cx).is_none_or(|next| first_end < next) {
             self.drop_finished_slices(cx);
             self.schedule(Some(first_end), cx);
@@ -245,22 +226,15 @@ impl StreamOperator for SliceAggregate {
         if self.slicing.is_shared() {
             self.update_merged(slice, input, cx)?;
         }
-        let mut is_further_slice = false;
         cx.try_update_list(&SLICES, |slices| {
             let mut end = self.until(slices, slice).len();
             if time_of(self.last(&slices[..end])) != Some(slice) {
-                is_further_slice = !slices.is_empty();
                 self.push_empty(slice, slices);
                 slices[end..].rotate_right(self.width());
                 end += self.width();
             }
             self.add(&mut slices[end - self.width()..], row, change.adds())
-        })?;
-        // With the timers that Flink has, the keys of a window are emitted in Flink's order.
-        if is_further_slice {
-            cx.set_timer(self.slicing.deadline(first_end));
-        }
-        Ok(())
+        })
     }
 
     fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
@@ -294,13 +268,6 @@ impl StreamOperator for SliceAggregate {
                 next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| remove_values(slices, 0..count));
                 cx.unset(&MERGED);
-                if slicing.is_shared()
-                    && !slicing.windows.is_cumulative
-                    && !slicing.windows.in_group_by
-                {
-                    // Flink fires one empty window, too.
-                    cx.set_timer(slicing.deadline(end + slicing.windows.step));
-                }
             }
         }
         self.schedule(next, cx);

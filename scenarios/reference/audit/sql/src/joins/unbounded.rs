@@ -17,8 +17,6 @@ use crate::model::{Expectation, Incoming, Model, OutputOrder};
 #[derive(Clone, Debug)]
 struct Stored {
     row: Row,
-    /// Place in the order of insertion.
-    arrival: u8,
     copies: usize,
     /// Number of partners that were added and not retracted. As in Flink, expired ones still count.
     partners: i64,
@@ -109,14 +107,11 @@ impl Tables {
         }
         let old = table.remove(&key);
         if input.change.adds() {
-            let next = || sides[input.side].next_arrival(table.values().map(|other| other.arrival));
-            let equal = old.as_ref().filter(|_| upsert_key.is_none());
-            let arrival = equal.map_or_else(next, |equal| equal.arrival);
             let (row, copies) = match upsert_key {
                 Some(_) => (input.row.into(), 1),
                 None => (key.clone(), old.map_or(1, |old| old.copies + 1)),
             };
-            table.insert(key, Stored { row, arrival, copies, partners, written });
+            table.insert(key, Stored { row, copies, partners, written });
             return;
         }
         match old.filter(|old| *old.row == *input.row) {
@@ -184,7 +179,7 @@ impl Model for Regular {
         let (other, stored) = (&join.sides[1 - input.side], self.0.0[1 - input.side].len());
         let mut partners = self.0.partners(&join.spec, input)?;
         partners.sort_by_cached_key(|partner| {
-            (other.bucket(&partner.row, stored), partner.arrival, partner.row.clone())
+            (other.bucket(&partner.row, stored), partner.row.clone())
         });
         let kind = output_kind(join, input);
         if join.join_type.keeps(input.side) && partners.is_empty() {
