@@ -1,7 +1,7 @@
 //! The specifications of the operators of SQL.
 //!
-//! They read the settings of an operator, and share scalar expressions with its code, and the
-//! rules by which a join orders and identifies its stored rows.
+//! They read the settings of an operator, and share scalar expressions with its code, the last
+//! step of a few aggregates, and the rules by which a join orders and identifies its stored rows.
 //! Where a model follows a mechanism of Flink, the recordings in `tests/golden` judge it: the
 //! conformance tests run audited.
 //!
