@@ -2,7 +2,8 @@
 //!
 //! A file and its overrides are merged into one tree of [`TreeNode`]s, which is then deserialized.
 //! Each error has the position of its key or value. [`settings`](macro@settings) derives the traits
-//! of both libraries, and lets a field declare its default beside its documentation.
+//! of both libraries, and lets a field declare its default and its [range](Ranges) beside its
+//! documentation.
 //!
 //! ```
 //! use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode, settings};
@@ -44,6 +45,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 mod deserializer;
+mod ranges;
 mod spelling;
 #[cfg(test)]
 mod tests;
@@ -51,6 +53,7 @@ mod tree;
 mod tree_serde;
 
 pub use deserializer::{read_beside, read_strictly};
+pub use ranges::{InvalidValue, NestedField, POSITIVE, PlainField, Ranges, check_range, invalid};
 pub use schemars::{self, JsonSchema, Schema, SchemaGenerator};
 #[doc(hidden)]
 pub use serde;

@@ -83,6 +83,12 @@ impl<T: Copy> Between<T> {
 impl Between<u32> {
     pub const ANY: Self = Between { min: 0, max: u32::MAX };
 }
+impl<T: Copy> From<T> for Between<T> {
+    fn from(value: T) -> Self {
+        Between::just(value)
+    }
+}
+
 impl<T> From<core::ops::RangeInclusive<T>> for Between<T> {
     fn from(range: core::ops::RangeInclusive<T>) -> Self {
         let (min, max) = range.into_inner();
@@ -400,6 +406,18 @@ macro_rules! whole {
     )*};
 }
 whole!(u16 u32 u64);
+
+impl Text for f64 {
+    const WHAT: &'static str = "a number";
+    const EXAMPLE: &'static str = "1.5";
+    const PATTERN: &'static str = "";
+    fn parse(text: &str) -> Result<Self, UnitError> {
+        text.parse().map_err(|_| UnitError::new(format!("`{text}` is not a number"), ""))
+    }
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
 
 /// Any string without control characters, except newline and tab.
 impl Text for String {

@@ -10,6 +10,7 @@ use stormglass_api::operators::audit::KeySample;
 use stormglass_api::storage_engine::StorageEngine;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
@@ -38,6 +39,9 @@ pub mod deployments;
 pub mod regions;
 pub mod topics_between_jobs;
 pub mod wire;
+
+/// Minimum period of heartbeats, polls and checkpoints. Below it, a run would do nothing else.
+pub const MIN_PERIOD: Span = Span::micros(100);
 
 /// A cluster's members and settings. Immutable; shared by all processes.
 #[derive(Clone, Debug)]
@@ -134,14 +138,14 @@ pub struct AckingSettings {
     /// this time at the latest (Storm's `topology.message.timeout.secs`). With stateful bolts,
     /// trees are acked when state is committed: this must be longer than the checkpoint
     /// interval.
-    #[setting(default = Span::secs(30))]
+    #[setting(default = Span::secs(30), range = POSITIVE)]
     pub message_timeout: Span,
     /// Maximum number of records of one source task whose trees are not complete (Storm's
     /// `topology.max.spout.pending`).
-    #[setting(default = 10_000, draw = "20|60")]
+    #[setting(default = 10_000, draw = "20|60", range = 1..)]
     pub max_pending: u32,
     /// Time between two offset commits of a source.
-    #[setting(default = Span::secs(1), draw = "'200ms'|'2s'")]
+    #[setting(default = Span::secs(1), draw = "'200ms'|'2s'", range = POSITIVE)]
     pub commit_interval: Span,
 }
 
@@ -170,7 +174,7 @@ pub struct ChangelogSettings {
     pub commit_interval: Span,
     /// Number of other workers that follow the changelog of each task, so that they can take over
     /// the task with its state (Kafka Streams' `num.standby.replicas`).
-    #[setting(default = 0)]
+    #[setting(default = 0, range = 0..=100)]
     pub standby_replicas: u16,
     /// Time for which a new assignment blocks the tasks that stay on their worker. Their
     /// transactions remain open. A task whose transaction outlasts `sink.transaction-timeout` loses
@@ -195,7 +199,7 @@ pub struct ReplicationSettings {
 pub struct ReplaySettings {
     /// Length of the input that sources replay after a failure, measured back from their committed
     /// offset by the arrival times of records. State is rebuilt from this window only.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), range = POSITIVE)]
     pub window: Span,
 }
 
@@ -384,7 +388,7 @@ pub struct CheckpointSettings {
     #[setting(default)]
     pub adaptive: Option<Adaptive>,
     /// A checkpoint that is not complete after this time is aborted.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), range = POSITIVE)]
     pub timeout: Span,
     /// Minimum time between the end of a checkpoint and the next trigger.
     #[setting(default = Span::ZERO)]
@@ -397,10 +401,10 @@ pub struct CheckpointSettings {
     pub timer: CheckpointTimer,
     /// Number of complete checkpoints that are kept, at least 1.
     #[setting(default = 1)]
-    #[setting(draw = "2|3", when = "recovery=checkpoints|micro-batches")]
+    #[setting(draw = "2|3", when = "recovery=checkpoints|micro-batches", range = 1..)]
     pub retained: u16,
     /// Maximum number of checkpoints in progress at the same time, at least 1.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..)]
     pub max_concurrent: u16,
     /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
     /// absent, there is no limit.
@@ -460,16 +464,16 @@ pub struct StateSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StoreSettings {
     /// Number of stores that keep a copy of each file, at least 1.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..)]
     pub replication: u16,
     /// Maximum size of one message when a file is transferred. A connection has at most 256KiB
     /// in flight: with much larger packets the link is idle between them.
     #[setting(default = Size(32 << 10))]
-    #[setting(draw = "'256B'|'1KiB'", when = "!state.bytes-per-key")]
+    #[setting(draw = "'256B'|'1KiB'", when = "!state.bytes-per-key", range = Size(1)..)]
     pub packet: Size,
     /// Time after which an unreachable store counts as lost and its files are copied to other
     /// stores. Also the interval at which the replicas on the other stores are verified.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), range = POSITIVE)]
     pub lost_after: Span,
     /// Makes the store an object store like S3: a single service with whole objects, which are
     /// uploaded in parts of the size `packet`. If absent, stores keep files as HDFS does.
@@ -489,7 +493,7 @@ pub struct ObjectSettings {
     #[setting(default = Rate::per_second(3_500))]
     pub requests: Rate,
     /// Time without a request after which an incomplete upload is removed.
-    #[setting(default = Span::secs(60))]
+    #[setting(default = Span::secs(60), range = POSITIVE)]
     pub abandoned_after: Span,
 }
 
@@ -501,7 +505,7 @@ pub struct ReceiverSettings {
     /// A transaction that is not committed this long after it began is discarded. 15min is the
     /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
     /// a longer default.
-    #[setting(default = Span::secs(900))]
+    #[setting(default = Span::secs(900), range = POSITIVE)]
     pub transaction_timeout: Span,
     /// CPU time to accept one record.
     #[setting(default = Span::ZERO, draw = "'200us'", when = "!topology.services")]
@@ -526,20 +530,20 @@ pub struct ReceiverSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FlowSettings {
     /// A batch that is not full is sent after this time.
-    #[setting(default = Span::millis(100), draw = "'1ms'|'20ms'")]
+    #[setting(default = Span::millis(100), draw = "'1ms'|'20ms'", range = POSITIVE)]
     pub flush: Span,
     /// Number of tuples in a full batch.
-    #[setting(default = 100, draw = "1|3|7")]
+    #[setting(default = 100, draw = "1|3|7", range = 1..)]
     pub batch: u32,
     /// Maximum number of tuples in flight on a channel.
-    #[setting(default = 1_024, draw = "16|40")]
+    #[setting(default = 1_024, draw = "16|40", range = 1..)]
     pub credits: u32,
     /// A source that found no new records asks the broker again after this time.
-    #[setting(default = Span::millis(100), draw = "'40ms'|'250ms'")]
+    #[setting(default = Span::millis(100), draw = "'40ms'|'250ms'", range = MIN_PERIOD..)]
     pub poll: Span,
     /// Maximum number of records that a source fetches at once. With checkpoints or micro-batches
     /// it fetches at most 4 times `credits`.
-    #[setting(default = 500, draw = "7|25")]
+    #[setting(default = 500, draw = "7|25", range = 1..)]
     pub fetch: u32,
     /// Limits channels by bytes. If absent, `credits` limits them, unless a vertex has a
     /// `record-size`.

@@ -2,7 +2,6 @@
 //! and the look-ups of a task. They exchange the datagrams of `message`.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
@@ -12,6 +11,8 @@ use stormglass_cluster::connector::lookup::{AsyncLookup, LookupSetup};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::node::IoStep;
+use stormglass_sim::settings::Ranges;
+use stormglass_sim::settings::check_range;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -35,7 +36,8 @@ impl Connector for TableSettings {
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {
-        self.validate(nodes).map_err(|(key, rule, remedy)| format!("`{key}`: {rule}; {remedy}"))
+        check_range("nodes", nodes, 1..=model::settings::MAX_NODES)?;
+        Ok(self.check_ranges()?)
     }
 
     fn checker(&self, _: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {

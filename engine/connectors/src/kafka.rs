@@ -5,7 +5,6 @@
 //! [`joined`]). Jobs with `recovery = "changelog"` also keep their changelogs here.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
@@ -15,6 +14,8 @@ use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::node::{IoStep, NodeId};
+use stormglass_sim::settings::Ranges;
+use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::settings;
 
 pub mod broker;
@@ -37,7 +38,7 @@ const MAX_BROKERS: u16 = 15;
 pub struct KafkaSettings {
     /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
     /// that share a partition hold up each other's records until their transactions end.
-    #[setting(default)]
+    #[setting(default, range = 1..)]
     pub partitions: Option<u16>,
     /// Makes the tasks of each spout members of a consumer group. If absent, each task has fixed
     /// partitions, as in Flink.
@@ -60,14 +61,9 @@ impl Connector for KafkaSettings {
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {
-        if self.partitions == Some(0) {
-            return Err("a topic cannot have 0 partitions: write at least 1".into());
-        }
-        self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)?;
-        match nodes {
-            ..=MAX_BROKERS => Ok(()),
-            _ => Err(format!("{nodes} brokers are too many: write at most {MAX_BROKERS} `nodes`")),
-        }
+        check_range("nodes", nodes, 1..=MAX_BROKERS)?;
+        self.check_ranges()?;
+        self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)
     }
 
     fn is_fenced(&self) -> bool {

@@ -16,7 +16,7 @@ use std::fmt;
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use stormglass_sim::time::Span;
+pub(crate) use stormglass_sim::settings::{InvalidValue, invalid};
 
 pub mod source_map;
 #[cfg(test)]
@@ -90,38 +90,6 @@ impl Diagnostic {
         self.help = Some(help.into()).filter(|help| !help.is_empty());
         self
     }
-}
-
-/// A validation error: the key path of the value, a message and a remedy.
-#[derive(Debug)]
-pub(crate) struct InvalidValue {
-    pub(crate) path: String,
-    pub(crate) message: String,
-    pub(crate) help: String,
-}
-
-impl InvalidValue {
-    /// Prefixes the path with the key of the enclosing table.
-    pub(crate) fn under(mut self, key: &str) -> InvalidValue {
-        self.path = format!("{key}.{}", self.path).trim_end_matches('.').to_string();
-        self
-    }
-}
-
-pub(crate) fn invalid<T>(
-    path: impl Into<String>,
-    message: impl Into<String>,
-    help: impl Into<String>,
-) -> Result<T, InvalidValue> {
-    Err(InvalidValue { path: path.into(), message: message.into(), help: help.into() })
-}
-
-/// Checks that each `(key path, duration)` has a duration above zero.
-pub(crate) fn require_positive(spans: &[(&str, Span)], example: &str) -> Result<(), InvalidValue> {
-    let Some((path, _)) = spans.iter().find(|(_, span)| span.is_zero()) else { return Ok(()) };
-    let name = path.rsplit_once('.').map_or(*path, |(_, name)| name);
-    let help = format!("write a duration such as \"{example}\"");
-    invalid(*path, format!("`{name}` must be greater than 0"), help)
 }
 
 impl fmt::Display for Diagnostic {

@@ -1,19 +1,25 @@
 //! Parses a scenario and validates the constraints between its values.
 //!
-//! Suggested reading order: this file (counts, sizes and durations), `control` (Raft, clocks,
-//! failure detector), `recovery` (mechanism, barriers, guarantee), `restart`, `input`, `service`,
+//! The range of a single value is declared at its key.
+//!
+//! Suggested reading order: this file (job, topics, stores and timeouts), `control` (Raft, clocks,
+//! failure detector), `recovery` (mechanism, barriers, guarantee), `input`, `service`,
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings). `sample` adds the
 //! keys that input files imply.
 
+use stormglass_cluster::cluster::MIN_PERIOD;
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
 use stormglass_flink_rules::{DefectKind, HazardKind};
+use stormglass_sim::settings::Ranges;
+use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 use stormglass_topologies::Registry;
 
-use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
+use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, RecoveryMechanism,
     Scenario, SourceText, StateBackend,
@@ -33,7 +39,6 @@ mod operation;
 mod plan;
 mod queue;
 mod recovery;
-mod restart;
 pub(crate) mod sample;
 mod service;
 mod source;
@@ -193,20 +198,19 @@ impl Scenario {
     }
 }
 
-const MAX_BROKERS: u16 = 7;
 /// Partitions are numbered with 16 bits, and sums of their numbers must fit, too.
 const MAX_PARTITIONS: u32 = 30_000;
 
 fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
-    check_counts(scenario)?;
+    scenario.check_ranges()?;
+    check_job_kind(scenario)?;
     jar::check(scenario)?;
     check_script(scenario)?;
     check_allowed(scenario)?;
     check_rescaled_from(scenario)?;
-    check_stores(scenario)?;
+    check_machines(scenario)?;
     check_timing(scenario)?;
     check_checkpoints(scenario)?;
-    check_buffers(scenario)?;
     check_backlog(scenario)?;
     check_scale(scenario)?;
     vertices::check(scenario)?;
@@ -220,7 +224,10 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     files::check(scenario)?;
     database::check(scenario)?;
     wire::check(scenario)?;
-    check_brokers(scenario)?;
+    if scenario.cluster.brokers > 1 {
+        let message = "this fault needs the input on a single broker";
+        queue::reject_offset_faults(scenario, message, "cluster.brokers")?;
+    }
     if scenario.state.incremental && scenario.state.backend == StateBackend::Memory {
         let message = "the backend `memory` does not support incremental checkpoints";
         return invalid("state.incremental", message, "choose `file`, `log` or `embedded`");
@@ -228,7 +235,6 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_remote_state(scenario)?;
     control::check(scenario)?;
     recovery::check(scenario)?;
-    scenario.restart_strategy.as_ref().map_or(Ok(()), restart::check)?;
     let storm = scenario.phases.storm;
     if storm.max > Share::percent(100) || storm.min >= storm.max {
         let message = "faults must stop after they start, and at 100% at the latest";
@@ -256,31 +262,13 @@ fn check_backlog(Scenario { input, .. }: &Scenario) -> Result<(), InvalidValue> 
     }
 }
 
-fn check_buffers(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Some(buffers) = scenario.buffers() else { return Ok(()) };
-    let of_vertices = scenario.topology.vertices.iter().filter_map(|(name, vertex)| {
-        Some((format!("topology.vertices.{name}.record-size"), vertex.record_size?))
-    });
-    let own = [("size", buffers.size), ("record-size", buffers.record_size)];
-    let mut sizes = of_vertices.chain(own.map(|(key, size)| (format!("flow.buffers.{key}"), size)));
-    sizes.find(|(_, size)| !(1..=1 << 30).contains(&size.0)).map_or(Ok(()), |(path, size)| {
-        invalid(path, format!("{} bytes are out of range", size.0), "write 1B to 1GiB")
-    })
-}
-
 fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
     const MAX_SCALE: u64 = 1_000_000_000;
-    match scenario.scale.unwrap_or(scenario.effective_scale()) {
-        scale if !(1..=MAX_SCALE).contains(&scale) => invalid(
-            "scale",
-            format!("a scale of {scale} is out of range"),
-            format!("write 1 to {MAX_SCALE}, or shorten the input"),
-        ),
-        2.. if matches!(scenario.input.source, InputSource::Topic { .. }) => {
-            invalid("scale", "the records of another job cannot be scaled", "remove it")
-        }
-        _ => Ok(()),
+    let scale = scenario.scale.unwrap_or(scenario.effective_scale());
+    if scale > 1 && matches!(scenario.input.source, InputSource::Topic { .. }) {
+        return invalid("scale", "the records of another job cannot be scaled", "remove it");
     }
+    check_range("scale", scale, 1..=MAX_SCALE)
 }
 
 /// Checks the names in `allow-hazards`. The job need not have a key with dots, so that one list
@@ -320,38 +308,46 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-/// Checks the keys that need a script, and those that exclude one.
-fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
+/// Checks that a single key defines the job.
+fn check_job_kind(scenario: &Scenario) -> Result<(), InvalidValue> {
     let choice = &scenario.topology;
-    let has_script = scenario.origin.script().is_some();
+    let mut keys = vec![
+        ("topology.jar", scenario.has_jar()),
+        ("topology.script", choice.script.is_some()),
+        ("topology.vertices", !choice.vertices.is_empty()),
+        ("topology.sql", choice.sql.is_some()),
+        ("topology.query", choice.query.is_some() && choice.sql.is_none()),
+        ("topology.components", !choice.components.is_empty()),
+        ("topology.settings", !choice.settings.is_absent() && choice.components.is_empty()),
+    ];
+    keys.retain(|(_, is_set)| *is_set);
+    let [(first, _), (second, _), ..] = keys[..] else { return Ok(()) };
+    invalid(second, format!("`{second}` does not go with `{first}`"), "remove it")
+}
+
+/// Checks the keys that need a script.
+fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
+    if scenario.origin.script().is_some() {
+        return Ok(());
+    }
+    let choice = &scenario.topology;
     let has_script_options =
         choice.flink_options.iter().any(|(key, value)| !can_bear_on_result(key, value));
     let keys = [
-        ("topology.sql", has_script && choice.sql.is_some()),
-        ("topology.query", has_script && choice.query.is_some()),
-        ("topology.settings", has_script && !choice.settings.is_absent()),
-        ("topology.vertices", has_script && !choice.vertices.is_empty()),
-        ("topology.flink-options", !has_script && has_script_options),
-        ("topology.functions", !has_script && !choice.functions.is_empty()),
-        ("topology.script", !has_script && choice.script.is_some()),
-        ("topology.engine", !has_script && choice.engine.is_some()),
-        ("topology.flink-version", !has_script && choice.flink_version.is_some()),
+        ("topology.flink-options", has_script_options),
+        ("topology.functions", !choice.functions.is_empty()),
+        ("topology.script", choice.script.is_some()),
+        ("topology.engine", choice.engine.is_some()),
+        ("topology.flink-version", choice.flink_version.is_some()),
     ];
-    let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };
-    match has_script {
-        true => invalid(*key, format!("`{key}` does not go with `topology.script`"), "remove it"),
-        false => invalid(*key, format!("`{key}` needs a script"), "name a .sql file, or remove it"),
-    }
+    let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    invalid(*key, format!("`{key}` needs a script"), "name a .sql file, or remove it")
 }
 
 /// Checks the cache and request limits of keyed state against the state backend.
 fn check_remote_state(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (state, default) = (&scenario.state, KeyedStateSettings::default());
     let is_remote = state.backend == StateBackend::Remote;
-    if state.cache == Some(0) || state.in_flight == 0 {
-        let path = if state.in_flight == 0 { "state.in-flight" } else { "state.cache" };
-        return invalid(path, "a task needs room for at least 1 key", "");
-    }
     if is_remote && state.incremental {
         let message = "with the backend `remote` every checkpoint is incremental";
         return invalid("state.incremental", message, "remove it");
@@ -364,20 +360,6 @@ fn check_remote_state(scenario: &Scenario) -> Result<(), InvalidValue> {
     };
     let message = format!("no effect with the backend `{}`", state.backend.name());
     invalid(path, message, "set state.backend = \"remote\", or remove it")
-}
-
-/// Rejects features that need a single broker if the cluster has several.
-fn check_brokers(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let brokers = scenario.cluster.brokers;
-    if brokers == 1 {
-        return Ok(());
-    }
-    if brokers > MAX_BROKERS {
-        let help = format!("write at most {MAX_BROKERS}: each has a copy of the input");
-        return invalid("cluster.brokers", format!("{brokers} brokers are too many"), help);
-    }
-    let message = "this fault needs the input on a single broker";
-    queue::reject_offset_faults(scenario, message, "cluster.brokers")
 }
 
 /// Checks the additional topics, which inherit some settings from `input`.
@@ -421,74 +403,6 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
     source::check_places(scenario)
 }
 
-fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { cluster, checkpoint, store, flow, .. } = scenario;
-    let key_groups = scenario.topology.max_parallelism.unwrap_or(1);
-    let (retained, concurrent) = (checkpoint.retained, checkpoint.max_concurrent);
-    let counts: [(&str, u64, &str); 16] = [
-        ("topology.max-parallelism", key_groups.into(), "a topology needs at least 1 key group"),
-        ("cluster.workers", cluster.workers.into(), "a cluster needs at least 1 worker"),
-        ("cluster.slots", cluster.slots.into(), "a machine needs at least 1 slot"),
-        ("cluster.cores", cluster.cores.into(), "a machine needs at least 1 core"),
-        ("cluster.racks", cluster.racks.into(), "`cluster.racks` must be at least 1"),
-        ("cluster.zones", cluster.zones.into(), "`cluster.zones` must be at least 1"),
-        (
-            "checkpoint.retained",
-            retained.into(),
-            "at least 1 checkpoint must be kept to restore from",
-        ),
-        (
-            "checkpoint.max-concurrent",
-            concurrent.into(),
-            "at least 1 checkpoint must be allowed to be under way",
-        ),
-        ("cluster.stores", cluster.stores.into(), "a cluster needs at least 1 store"),
-        ("cluster.brokers", cluster.brokers.into(), "a cluster needs at least 1 broker"),
-        ("store.replication", store.replication.into(), "a file needs at least 1 store"),
-        ("store.packet", store.packet.0, "a packet needs at least 1 byte"),
-        ("flow.batch", flow.batch.into(), "a batch needs room for at least 1 tuple"),
-        ("flow.credits", flow.credits.into(), "a channel needs at least 1 credit"),
-        ("flow.fetch", flow.fetch.into(), "a source must fetch at least 1 record"),
-        ("disk.bandwidth", scenario.disk.bandwidth.0, "a disk needs some bandwidth"),
-    ];
-    if let Some((path, _, message)) = counts.iter().find(|(_, count, _)| *count == 0) {
-        return invalid(*path, *message, "");
-    }
-    let limits: [(&str, u64, u64); 5] = [
-        ("changelog.standby-replicas", scenario.changelog.standby_replicas.into(), 100),
-        ("cluster.workers", cluster.workers.into(), 10_000),
-        ("cluster.clients", cluster.clients.into(), 10_000),
-        ("cluster.slots", cluster.slots.into(), 1_000),
-        ("cluster.cores", cluster.cores.into(), 1_000),
-    ];
-    if let Some((path, count, most)) = limits.iter().find(|(_, count, most)| count > most) {
-        return invalid(*path, format!("{count} are too many"), format!("write at most {most}"));
-    }
-    if let Some(size) = scenario.state.bytes_per_key.filter(|size| size.0 > 1_000_000_000_000) {
-        let message = format!("{} bytes are too many for one key", size.0);
-        return invalid("state.bytes-per-key", message, "write at most 1TB");
-    }
-    let (racks, zones) = (cluster.racks, cluster.zones);
-    if zones > racks {
-        let message = format!("{zones} zones need at least {zones} racks; there are {racks}");
-        return invalid("cluster.zones", message, "raise `cluster.racks`");
-    }
-    let network = &scenario.network;
-    for (path, bandwidth) in [
-        ("network.bandwidth", network.bandwidth),
-        ("network.worker-bandwidth", network.worker_bandwidth),
-    ] {
-        if bandwidth == Some(Bandwidth(0)) {
-            let message = "a link needs some bandwidth";
-            return invalid(path, message, "remove it for unlimited bandwidth");
-        }
-    }
-    Ok(())
-}
-
-/// Maximum number of stores. Each is one bit in the set of a file's holders.
-const MAX_STORES: u16 = 64;
-
 /// Checks that `rescaled-from` is only used with checkpoints, since rescaling needs a savepoint.
 fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
     if scenario.rescaled_from.is_empty() {
@@ -510,70 +424,34 @@ fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
     invalid("rescaled-from", message, "remove it, or write recovery = \"checkpoints\"")
 }
 
-fn check_stores(scenario: &Scenario) -> Result<(), InvalidValue> {
+fn check_machines(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (stores, replication) = (scenario.cluster.stores, scenario.store.replication);
-    if stores > MAX_STORES {
-        let help = format!("at most {MAX_STORES} stores are supported");
-        return invalid("cluster.stores", format!("{stores} stores are too many"), help);
-    }
     if replication > stores {
         let message = format!("replication {replication} exceeds the number of stores ({stores})");
         return invalid("store.replication", message, "raise `cluster.stores`");
     }
-    let Some(objects) = &scenario.store.objects else { return Ok(()) };
-    if stores > 1 {
+    if scenario.store.objects.is_some() && stores > 1 {
         let message = "an object store is a single service";
         return invalid("cluster.stores", message, "write 1, or remove `store.objects`");
     }
-    require_positive(&[("store.objects.abandoned-after", objects.abandoned_after)], "60s")
+    let (racks, zones) = (scenario.cluster.racks, scenario.cluster.zones);
+    if zones > racks {
+        let message = format!("{zones} zones need at least {zones} racks; there are {racks}");
+        return invalid("cluster.zones", message, "raise `cluster.racks`");
+    }
+    Ok(())
 }
 
-/// Minimum of `network.patience`. Opening a connection takes several round trips.
-const MIN_PATIENCE: Span = Span::millis(100);
-/// Minimum send buffer size. Control messages that do not fit are dropped.
-const MIN_SEND_BUFFER: Size = Size(4 << 10);
-/// Maximum baseline packet loss of the network.
-const MAX_LOSS: Share = Share::percent(30);
-/// Minimum period of heartbeats, polls and other recurring activities.
-const MIN_PERIOD: Span = Span::micros(100);
-
 fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { cluster, checkpoint, network, .. } = scenario;
-    let spans = [
-        ("cluster.heartbeat-interval", cluster.heartbeat_interval),
-        ("cluster.heartbeat-timeout", cluster.heartbeat_timeout),
-        ("cluster.monitor-interval", cluster.monitor_interval),
-        ("cluster.worker-start-timeout", cluster.worker_start_timeout),
-        ("cluster.deploy-timeout", cluster.deploy_timeout),
-        ("checkpoint.timeout", checkpoint.timeout),
-        ("store.lost-after", scenario.store.lost_after),
-        ("flow.flush", scenario.flow.flush),
-        ("flow.poll", scenario.flow.poll),
-        ("network.patience", network.patience),
-        ("network.keepalive", network.keepalive),
-    ];
-    require_positive(&spans, "1s")?;
-    let periods = [
-        ("cluster.heartbeat-interval", cluster.heartbeat_interval),
-        ("cluster.monitor-interval", cluster.monitor_interval),
-        ("raft.heartbeat", scenario.raft.heartbeat),
-        ("checkpoint.interval", checkpoint.interval),
-        ("flow.poll", scenario.flow.poll),
-    ];
-    if let Some((path, period)) =
-        periods.iter().find(|(_, period)| !period.is_zero() && *period < MIN_PERIOD)
+    let Scenario { cluster, checkpoint, .. } = scenario;
+    if !checkpoint.are_off() {
+        check_range("checkpoint.interval", checkpoint.interval, MIN_PERIOD..)?;
+    }
+    if let Some(RestartStrategy::ExponentialDelay { initial_backoff, max_backoff, .. }) =
+        scenario.restart_strategy
     {
-        let message = format!("{period} is too short: the run would do nothing else");
-        return invalid(*path, message, format!("write at least {MIN_PERIOD}"));
-    }
-    if network.send_buffer < MIN_SEND_BUFFER {
-        let message = "coordinators and workers need room for a few messages of their own";
-        let help = format!("write at least {}", MIN_SEND_BUFFER.print());
-        return invalid("network.send-buffer", message, help);
-    }
-    if network.patience < MIN_PATIENCE {
-        let message = format!("a connection that waits {} ends by itself", network.patience);
-        return invalid("network.patience", message, format!("write at least {MIN_PATIENCE}"));
+        check_range("max-backoff", max_backoff, initial_backoff..)
+            .map_err(|wrong| wrong.under("restart-strategy.exponential-delay"))?;
     }
     // A state file takes several disk operations, and a restore reads several files.
     let max_latency = checkpoint.timeout.min(cluster.deploy_timeout).scale(1, 40);
@@ -596,16 +474,6 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = "write the time of several heartbeats";
         return invalid("cluster.heartbeat-timeout", message, help);
     }
-    if network.latency.min > network.latency.max {
-        return invalid("network.latency", "the range ends before it begins", "");
-    }
-    if network.loss > MAX_LOSS {
-        let message = format!("no connection lives with a loss of {}", network.loss.print());
-        return invalid("network.loss", message, format!("write at most {}", MAX_LOSS.print()));
-    }
-    if network.duplicate > Share::percent(100) {
-        return invalid("network.duplicate", "a share is at most 100%", "");
-    }
     Ok(())
 }
 
@@ -613,7 +481,6 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
 /// interval.
 fn check_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (interval, timeout) = (scenario.checkpoint.interval, scenario.sink.transaction_timeout);
-    require_positive(&[("sink.transaction-timeout", timeout)], "15min")?;
     if scenario.recovery.takes_checkpoints() && timeout < interval {
         let message = format!(
             "transactions time out after {timeout}, before a checkpoint can commit them: \
@@ -639,14 +506,5 @@ fn check_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = "an interval of 0 turns checkpoints off, so it cannot adapt";
         return invalid("checkpoint.interval", message, "write the interval to start with");
     }
-    require_positive(&[("checkpoint.adaptive.min", adaptive.min)], "1s")?;
-    if adaptive.min > adaptive.max {
-        let message = format!("`max` must be at least `min` ({})", adaptive.min);
-        return invalid("checkpoint.adaptive.max", message, "");
-    }
-    if adaptive.hysteresis.0 > 1_000_000 {
-        let path = "checkpoint.adaptive.hysteresis";
-        return invalid(path, "a share is at most 100%", "10% is common");
-    }
-    Ok(())
+    check_range("checkpoint.adaptive.max", adaptive.max, adaptive.min..)
 }

@@ -85,6 +85,8 @@ pub fn names(input: TokenStream) -> TokenStream {
 /// * `default = expression`, or `default` for that of the type. A field without one is required.
 ///   An optional `Option`, `Vec` or `BTreeMap` is not written if it is empty.
 /// * `key = "for"` replaces its name, or that of a variant.
+/// * `range = 1..=7`, or `1..`: the values that `Ranges::check_ranges` accepts. A scenario checks
+///   its own keys; a connector or a topology calls that method itself.
 /// * `skip`: it has no key, and starts with its default.
 ///
 /// Further options tell the generator of jobs how to draw a key of a scenario. The schema has them

@@ -10,8 +10,8 @@ use syn::{
 
 use crate::input::kebab_case;
 
-const USAGE: &str =
-    "options are `key`, `default`, `skip`, `draw`, `when`, `structural`, `not_drawn` and `values`";
+const USAGE: &str = "options are `key`, `default`, `range`, `skip`, `draw`, `when`, \
+    `structural`, `not_drawn` and `values`";
 
 /// Contents of `#[setting(..)]`.
 #[derive(Default)]
@@ -19,6 +19,7 @@ struct Options {
     key: Option<String>,
     default: Option<Expr>,
     has_default: bool,
+    range: Option<Expr>,
     skip: bool,
     /// Options for the generator of jobs, as entries of a JSON object.
     drawing: Vec<TokenStream>,
@@ -36,6 +37,7 @@ impl Options {
                         options.default = Some(option.value()?.parse()?);
                     }
                     "default" => options.has_default = true,
+                    "range" => options.range = Some(option.value()?.parse()?),
                     "skip" => options.skip = true,
                     "structural" => options.drawing.push(quote!("structural": true)),
                     name @ ("draw" | "when" | "not_drawn" | "values") => {
@@ -63,16 +65,26 @@ fn absence_test(ty: &Type) -> Option<&'static str> {
 }
 
 /// The keys of one type's fields, and the functions that return their defaults.
+#[derive(Default)]
 struct Fields {
     owner: String,
     keys: Vec<String>,
     functions: Vec<TokenStream>,
+    /// Statements that check the ranges of the fields.
+    checks: Vec<TokenStream>,
 }
 
 impl Fields {
     /// Gives a field the attributes of serde. Returns its default; `None` if it is required.
-    fn translate(&mut self, field: &mut Field) -> Result<Option<Expr>> {
-        let Options { key, default, has_default, skip, drawing } = Options::take(&mut field.attrs)?;
+    /// `variant` is `Self` or the path of a variant, whose key is `table`.
+    fn translate(
+        &mut self,
+        field: &mut Field,
+        variant: &TokenStream,
+        table: &str,
+    ) -> Result<Option<Expr>> {
+        let Options { key, default, has_default, range, skip, drawing } =
+            Options::take(&mut field.attrs)?;
         let is_type_default = default.is_none();
         let type_default = (has_default || skip).then(|| parse_quote!(Default::default()));
         let default: Option<Expr> = default.or(type_default);
@@ -96,6 +108,21 @@ impl Fields {
         if !drawing.is_empty() {
             field.attrs.push(parse_quote!(#[schemars(extend("x-drawing" = { #(#drawing),* }))]));
         }
+        // The keys of a skipped field stand beside the others.
+        let path = if skip { "" } else { &key };
+        let mut check = quote!(stormglass_sim::settings::NestedField(value).check(#path));
+        let mut value = quote!(value);
+        if let Some(range) = range {
+            check.extend(quote!(.and(stormglass_sim::settings::check_range(#key, *value, #range))));
+            if absence_test(&field.ty).is_some() {
+                value = quote!(Some(value));
+            }
+        }
+        self.checks.push(quote! {
+            if let #variant { #ident: #value, .. } = self && let Err(wrong) = #check {
+                return Err(wrong.under(#table));
+            }
+        });
         self.keys.extend((!skip).then_some(key));
         Ok(default)
     }
@@ -104,7 +131,7 @@ impl Fields {
 pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<TokenStream> {
     let name = input.ident.clone();
     let (parameters, arguments, bounds) = input.generics.split_for_impl();
-    let mut fields = Fields { owner: name.to_string(), keys: Vec::new(), functions: Vec::new() };
+    let mut fields = Fields { owner: name.to_string(), ..Fields::default() };
     let mut default = None;
     let vis = &input.vis;
     let methods = match &mut input.data {
@@ -112,7 +139,11 @@ pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<
             let mut values = Vec::new();
             for field in &mut data.fields {
                 let member = field.ident.clone();
-                values.push(fields.translate(field)?.map(|value| quote!(#member: #value)));
+                values.push(
+                    fields
+                        .translate(field, &quote!(Self), "")?
+                        .map(|value| quote!(#member: #value)),
+                );
             }
             default = values.into_iter().collect::<Option<Vec<_>>>().map(|values| {
                 quote!(impl #parameters Default for #name #arguments #bounds {
@@ -131,10 +162,11 @@ pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<
                 let key = Options::take(&mut variant.attrs)?.key;
                 let key = key.unwrap_or_else(|| kebab_case(&variant.ident));
                 variant.attrs.push(parse_quote!(#[serde(rename = #key)]));
-                keys.push(key);
+                let ident = &variant.ident;
                 for field in &mut variant.fields {
-                    fields.translate(field)?;
+                    fields.translate(field, &quote!(Self::#ident), &key)?;
                 }
+                keys.push(key);
             }
             let variants = data.variants.iter().map(|variant| &variant.ident);
             quote! {
@@ -161,7 +193,7 @@ pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<
             #owner
         }),
     };
-    let functions = fields.functions;
+    let Fields { functions, checks, .. } = fields;
     Ok(quote! {
         #[derive(#settings::serde::Serialize, #settings::serde::Deserialize)]
         #[serde(crate = "stormglass_sim::settings::serde", deny_unknown_fields)]
@@ -169,6 +201,16 @@ pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<
         #input
         #[allow(dead_code)]
         impl #parameters #name #arguments #bounds { #methods #(#functions)* }
+
+        #[allow(irrefutable_let_patterns, unused_imports)]
+        impl #parameters #settings::Ranges for #name #arguments #bounds {
+            #[inline]
+            fn check_ranges(&self) -> ::core::result::Result<(), #settings::InvalidValue> {
+                use #settings::PlainField as _;
+                #(#checks)*
+                Ok(())
+            }
+        }
         #default
     })
 }

@@ -11,7 +11,7 @@ use stormglass_sim::units::Size;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BufferSettings {
     /// Size of a buffer.
-    #[setting(default = Size(32 << 10))]
+    #[setting(default = Size(32 << 10), range = Size(1)..=Size(1 << 30))]
     pub size: Size,
     /// Number of buffers at each end of a channel.
     #[setting(default = 2)]
@@ -20,7 +20,7 @@ pub struct BufferSettings {
     #[setting(default = 8)]
     pub floating: u16,
     /// Mean size of a serialized record, unless its vertex has a `record-size`.
-    #[setting(default = Size(100))]
+    #[setting(default = Size(100), range = Size(1)..=Size(1 << 30))]
     pub record_size: Size,
     /// Whether buffers shrink until a channel holds only the records that its receiver takes in
     /// `debloat-target`. They keep at least 256B.

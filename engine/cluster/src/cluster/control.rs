@@ -1,6 +1,9 @@
 //! Settings of the coordinator's decisions: scheduling, failure detection, rebalancing, the
 //! checkpoint interval and restarts.
 
+use core::ops::RangeInclusive;
+
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Share};
@@ -111,13 +114,18 @@ pub struct RebalanceSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Adaptive {
     /// Shortest interval.
+    #[setting(range = POSITIVE)]
     pub min: Span,
     /// Longest interval.
     pub max: Span,
     /// Minimum relative change of the interval. Changes up to this share are ignored.
     #[setting(default = Share::percent(10), draw = "'0%'|'50%'")]
+    #[setting(range = Share(0)..=Share::percent(100))]
     pub hysteresis: Share,
 }
+
+/// The delays of a restart. After a longer one, a run would not see its job again.
+const DELAYS: RangeInclusive<Span> = Span::ZERO..=Span::secs(3_600);
 
 /// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
 /// one of these keys.
@@ -130,42 +138,42 @@ pub enum RestartStrategy {
         #[setting(default = 1)]
         attempts: u32,
         /// Time from a failure until the job restarts.
-        #[setting(default = Span::secs(1))]
+        #[setting(default = Span::secs(1), range = DELAYS)]
         delay: Span,
     },
     /// The delay grows with each failure, and is reset once the job has run without failures for a
     /// while.
     ExponentialDelay {
         /// Delay after the first failure.
-        #[setting(default = Span::secs(1))]
+        #[setting(default = Span::secs(1), range = POSITIVE)]
         initial_backoff: Span,
         /// Longest delay.
-        #[setting(default = Span::secs(60))]
+        #[setting(default = Span::secs(60), range = DELAYS)]
         max_backoff: Span,
         /// Factor by which the delay grows with each failure.
-        #[setting(default = 1.5, draw = "1.1|4.0")]
+        #[setting(default = 1.5, draw = "1.1|4.0", range = 1.001..=1_000.0)]
         backoff_multiplier: f64,
         /// Maximum random change of a delay, as a fraction of the delay: 0.1 is 10%.
-        #[setting(default = 0.1, draw = "0.0|0.5")]
+        #[setting(default = 0.1, draw = "0.0|0.5", range = 0.0..=1.0)]
         jitter_factor: f64,
         /// Time without a failure after a restart that resets the delay to its initial value.
-        #[setting(default = Span::secs(3_600), draw = "'500ms'|'2s'")]
+        #[setting(default = Span::secs(3_600), draw = "'500ms'|'2s'", range = POSITIVE)]
         reset_backoff_threshold: Span,
         /// Maximum number of restarts before the delay is reset. The next failure ends the job. If
         /// absent, there is no limit.
-        #[setting(default, draw = "100")]
+        #[setting(default, draw = "100", range = 1..)]
         attempts_before_reset_backoff: Option<u32>,
     },
     /// The job restarts unless it fails too often.
     FailureRate {
         /// Number of failures in one interval that the job survives.
-        #[setting(default = 1)]
+        #[setting(default = 1, range = 1..=1_000)]
         max_failures_per_interval: u32,
         /// Length of the interval in which failures are counted.
-        #[setting(default = Span::secs(60))]
+        #[setting(default = Span::secs(60), range = POSITIVE)]
         failure_rate_interval: Span,
         /// Time from a failure until the job restarts.
-        #[setting(default = Span::secs(1))]
+        #[setting(default = Span::secs(1), range = DELAYS)]
         delay: Span,
     },
     /// The first failure ends the job.

@@ -38,6 +38,7 @@ use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, IoStep, Lane};
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -61,14 +62,14 @@ const FREE_TIMER: u64 = 1;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GrowingFileSettings {
     /// Time between two blocks that a writer appends to a file.
-    #[setting(default = Span::millis(500), draw = "'100ms'|'300ms'")]
+    #[setting(default = Span::millis(500), draw = "'100ms'|'300ms'", range = POSITIVE)]
     pub flush: Span,
     /// Duration of a lease. A writer that is inactive for this time can lose its files to another
     /// writer.
     #[setting(default = Span::secs(5), draw = "'2s'")]
     pub lease: Span,
     /// Number of records after which a writer begins a new file.
-    #[setting(default = 1_000, draw = "10|30")]
+    #[setting(default = 1_000, draw = "10|30", range = 1..)]
     pub records: u32,
     /// Whether writers write under a temporary name, and rename a file when it is complete:
     /// when it has its full length, or when no new records have arrived. Readers see complete

@@ -33,7 +33,7 @@ pub struct ConsumerGroupSettings {
     #[setting(default = Span::secs(6), draw = "'2s'")]
     pub session_timeout: Span,
     /// Time between two heartbeats: `heartbeat.interval.ms`.
-    #[setting(default = Span::millis(250), draw = "'100ms'|'500ms'")]
+    #[setting(default = Span::millis(250), draw = "'100ms'|'500ms'", range = Span::millis(1)..)]
     pub heartbeat_interval: Span,
     /// Rebalance protocol. "classic": all members join again after each change. "consumer": only
     /// members whose partitions move notice it (KIP-848).
@@ -48,9 +48,6 @@ pub struct ConsumerGroupSettings {
 impl ConsumerGroupSettings {
     pub(super) fn check(&self) -> Result<(), String> {
         let heartbeat = self.heartbeat_interval;
-        if heartbeat < Span::millis(1) {
-            return Err(format!("group.heartbeat-interval is {heartbeat}: write at least 1ms"));
-        }
         let timeouts = [
             ("session-timeout", self.session_timeout),
             ("max-poll-interval", self.max_poll_interval),

@@ -3,12 +3,23 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::cluster::MIN_PERIOD;
 use stormglass_cluster::cluster::control::{RestartStrategy, Scheduler};
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
 use super::{DetectorKind, Role, ServiceSpec, Target, Time};
+
+/// Maximum number of stores. Each is one bit in the set of a file's holders.
+const MAX_STORES: u16 = 64;
+
+/// Minimum of `network.patience`. Opening a connection takes several round trips.
+const MIN_PATIENCE: Span = Span::millis(100);
+
+/// Minimum send buffer size. Control messages that do not fit are dropped.
+const MIN_SEND_BUFFER: Size = Size(4 << 10);
 
 /// A set of defaults for [`ClusterSettings`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -43,25 +54,25 @@ pub struct ClusterSettings {
     #[setting(default = Profile::Catalog, structural)]
     pub profile: Profile,
     /// Number of worker machines, each with one supervisor.
-    #[setting(default = 4)]
+    #[setting(default = 4, range = 1..=10_000)]
     pub workers: u16,
     /// Number of worker processes on each worker machine.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..=1_000)]
     pub slots: u16,
     /// Number of coordinators, at most 7. Each seed draws one number from a range such as
     /// "1..7".
-    #[setting(default = Between::just(1))]
+    #[setting(default = Between::just(1), range = 1..=Self::MAX_COORDINATORS)]
     pub coordinators: Between<u16>,
     /// Number of clients that read and write the replicated metadata all the time, each on a
     /// machine of its own. They test whether it is linearizable. Every third one only reads.
-    #[setting(default = 0)]
+    #[setting(default = 0, range = 0..=10_000)]
     pub clients: u16,
     /// Number of brokers, each on a machine of its own and with a copy of the whole input. A
     /// record can be read when all brokers that are in sync have it.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..=7)]
     pub brokers: u16,
     /// Number of stores that keep checkpoints, each on a machine of its own.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..=MAX_STORES)]
     pub stores: u16,
     /// Number of nodes of a distributed table, each on a machine of its own and with a replica
     /// of all rows. If there are any, idempotent sinks write to the table, and bolts can look
@@ -73,29 +84,29 @@ pub struct ClusterSettings {
     #[setting(default = 0)]
     pub writers: u16,
     /// Number of CPU cores of each machine.
-    #[setting(default = 2, draw = "1|4")]
+    #[setting(default = 2, draw = "1|4", range = 1..=1_000)]
     pub cores: u16,
     /// Number of racks. The machines of each role are distributed over them in turn, beginning
     /// with the first rack.
-    #[setting(default = 1, draw = "2|3")]
+    #[setting(default = 1, draw = "2|3", range = 1..)]
     pub racks: u16,
     /// Number of zones. The racks are distributed over them in turn.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..)]
     pub zones: u16,
     /// Time between two heartbeats of a worker.
-    #[setting(default = Span::secs(1))]
+    #[setting(default = Span::secs(1), range = MIN_PERIOD..)]
     pub heartbeat_interval: Span,
     /// A worker is suspected after this time without a heartbeat.
     #[setting(default = Span::secs(5))]
     pub heartbeat_timeout: Span,
     /// Time between two checks of the coordinator for failed or new processes.
-    #[setting(default = Span::millis(500), draw = "'100ms'|'2s'")]
+    #[setting(default = Span::millis(500), draw = "'100ms'|'2s'", range = MIN_PERIOD..)]
     pub monitor_interval: Span,
     /// Failure detector: "fixed" uses `heartbeat-timeout`, "phi" uses `phi-threshold`.
     #[setting(default = DetectorKind::Fixed, structural)]
     pub detector: DetectorKind,
     /// Value of phi at which the phi-accrual detector suspects a worker, 0.1 to 100.
-    #[setting(default = 8.0, draw = "3.0|16.0", when = "detector=phi")]
+    #[setting(default = 8.0, draw = "3.0|16.0", when = "detector=phi", range = 0.1..=100.0)]
     pub phi_threshold: f64,
     /// Number of spare workers, which get no tasks until others are lost. A spare replaces a lost
     /// worker immediately; without one, the job waits for the worker's process to restart.
@@ -121,11 +132,11 @@ pub struct ClusterSettings {
     #[setting(default = Span::secs(1), draw = "'10ms'|'3s'", when = "fault")]
     pub restart_delay: Span,
     /// Maximum time for a worker process to start.
-    #[setting(default = Span::secs(10), draw = "'2s'", when = "fault")]
+    #[setting(default = Span::secs(10), draw = "'2s'", when = "fault", range = POSITIVE)]
     pub worker_start_timeout: Span,
     /// Maximum time for a worker to deploy its tasks. Each heartbeat during a state restore resets
     /// the timeout.
-    #[setting(default = Span::secs(10))]
+    #[setting(default = Span::secs(10), range = POSITIVE)]
     pub deploy_timeout: Span,
     /// CPU time that each worker needs to deploy its tasks, without restoring their state.
     #[setting(default = Span::ZERO, draw = "'200ms'")]
@@ -139,7 +150,7 @@ pub struct ClusterSettings {
     pub init_time: Span,
     /// Speed at which a task restores its state, concurrently with the download. If absent, only
     /// the transfer takes time.
-    #[setting(default)]
+    #[setting(default, range = Bandwidth(1)..)]
     pub restore_bandwidth: Option<Bandwidth>,
     /// Services by name. Their keys are in the scenario's `services` table.
     #[setting(skip)]
@@ -163,7 +174,7 @@ pub struct CalibrationFacts {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuerySettings {
     /// Number of clients. Each has a machine of its own and one query at a time.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..)]
     pub clients: u16,
     /// The component whose state is queried. It must be keyed by one field.
     pub component: String,
@@ -186,28 +197,29 @@ pub struct NetworkSettings {
     #[setting(default = Span::ZERO, draw = "'2ms'|'10ms'", when = "cluster.zones")]
     pub between_zones: Span,
     /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
-    #[setting(default, draw = "'2MB/s'", when = "!state.bytes-per-key")]
+    #[setting(default, draw = "'2MB/s'", when = "!state.bytes-per-key", range = Bandwidth(1)..)]
     pub bandwidth: Option<Bandwidth>,
     /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
-    #[setting(default)]
+    #[setting(default, range = Bandwidth(1)..)]
     pub worker_bandwidth: Option<Bandwidth>,
     /// Share of datagrams that are lost. Connections retransmit, so for them a loss is only a
     /// delay.
     #[setting(default = Share(0), draw = "'1%'", when = "fault")]
+    #[setting(range = Share(0)..=Share::percent(30))]
     pub loss: Share,
     /// Share of datagrams that are duplicated.
-    #[setting(default = Share(0), draw = "'2%'|'10%'")]
+    #[setting(default = Share(0), draw = "'2%'|'10%'", range = Share(0)..=Share::percent(100))]
     pub duplicate: Share,
     /// Time after which a connection is reset if its sent data is not acknowledged.
-    #[setting(default = Span::secs(10), draw = "'3s'|'5s'", when = "fault")]
+    #[setting(default = Span::secs(10), draw = "'3s'|'5s'", when = "fault", range = MIN_PATIENCE..)]
     pub patience: Span,
     /// An idle connection is reset when the other end could not be reached for this time.
-    #[setting(default = Span::secs(30), draw = "'3s'")]
+    #[setting(default = Span::secs(30), draw = "'3s'", range = POSITIVE)]
     pub keepalive: Span,
     /// Number of bytes that a connection accepts in each direction before they are acknowledged
     /// (`SO_SNDBUF`); one message always fits. A process keeps the rest and writes it later.
     #[setting(default = Size(256 << 10))]
-    #[setting(draw = "'4KiB'", when = "!state.bytes-per-key")]
+    #[setting(draw = "'4KiB'", when = "!state.bytes-per-key", range = MIN_SEND_BUFFER..)]
     pub send_buffer: Size,
 }
 
@@ -222,7 +234,7 @@ pub struct DiskSettings {
     #[setting(default = Span::millis(5))]
     pub sync: Span,
     /// Read and write bandwidth.
-    #[setting(default = Bandwidth(200_000_000), draw = "'20MB/s'")]
+    #[setting(default = Bandwidth(200_000_000), draw = "'20MB/s'", range = Bandwidth(1)..)]
     pub bandwidth: Bandwidth,
 }
 

@@ -27,7 +27,7 @@ pub const MAX_RECORDS: u64 = 50_000_000;
 #[serde(remote = "Self")]
 pub struct InputSettings {
     /// Number of partitions of the input log.
-    #[setting(default = DEFAULT_PARTITIONS)]
+    #[setting(default = DEFAULT_PARTITIONS, range = 1..)]
     pub partitions: u16,
     /// Rate at which records arrive in virtual time.
     pub rate: Rate,
@@ -51,7 +51,7 @@ pub struct InputSettings {
     pub repeats: Option<Between<Share>>,
     /// How long the broker keeps a record. If absent, forever. Only `input` can set it, for all
     /// topics of the broker.
-    #[setting(default)]
+    #[setting(default, range = MIN_DURATION..)]
     pub retention: Option<Between<Span>>,
     /// Relative numbers of records for the partitions in turn, such as [4, 1, 0]; with 0 a
     /// partition stays empty. If empty, all partitions get as many.
@@ -59,11 +59,11 @@ pub struct InputSettings {
     pub shares: Vec<u32>,
     /// Records arrive for this long; the others are left out. If absent, all arrive. Without a
     /// source, all records are one word, which suits `topology.vertices`.
-    #[setting(default, key = "for")]
+    #[setting(default, key = "for", range = MIN_DURATION..)]
     pub lasting: Option<Span>,
     /// The records of this first part of the input's duration are there when the job starts. Their
     /// latency counts from the start. Only `input` can set it, for all topics. If absent, none.
-    #[setting(default)]
+    #[setting(default, range = MIN_DURATION..)]
     pub backlog: Option<Span>,
     /// Whether more could follow the last record. Spouts then never learn of an end, and windows
     /// that event time has not closed stay open. Only `input` can set it, for all topics.
@@ -82,6 +82,7 @@ pub struct InputSettings {
     pub service: Option<String>,
 }
 
+const MIN_DURATION: Span = Span::millis(1);
 const DEFAULT_PARTITIONS: u16 = 4;
 
 /// System that stores records until a spout reads them.
@@ -137,7 +138,7 @@ pub enum InputSource {
         /// The file, relative to the scenario.
         file: String,
         /// Maximum number of rows. If absent, all.
-        #[setting(default)]
+        #[setting(default, range = 1..)]
         limit: Option<u64>,
         /// The column that is the key of each record. Records with the same key go to the same
         /// partition. If absent, records have no key.
@@ -157,7 +158,7 @@ pub enum InputSource {
         /// The file, relative to the scenario.
         file: String,
         /// Maximum number of records. If absent, all.
-        #[setting(default)]
+        #[setting(default, range = 1..)]
         limit: Option<u64>,
         /// The field that is the key of each record. Records with the same key go to the same
         /// partition. If absent, records have no key.
@@ -178,7 +179,7 @@ pub enum InputSource {
         #[setting(default = GENERATED_ROWS)]
         count: u64,
         /// Number of these records after which the input ends. If absent, all arrive.
-        #[setting(default)]
+        #[setting(default, range = 1..)]
         limit: Option<u64>,
     },
     /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
@@ -189,11 +190,11 @@ pub enum InputSource {
         #[setting(default = 5_000)]
         vocabulary: u32,
         /// Exponent of the Zipf law, 0 to 8. With 0 all words are equally frequent.
-        #[setting(default = 1.0, draw = "0.0|2.0", when = "count")]
+        #[setting(default = 1.0, draw = "0.0|2.0", when = "count", range = 0.0..=8.0)]
         skew: f64,
         /// Interval at which other words become the frequent ones. If absent, the ranks never
         /// change.
-        #[setting(default, draw = "'1s..2s'", when = "count")]
+        #[setting(default, draw = "'1s..2s'", when = "count", range = MIN_DURATION..)]
         shift: Option<Between<Span>>,
     },
     /// Records from a generator function that is registered with the topologies.
@@ -201,7 +202,7 @@ pub enum InputSource {
         /// Name under which the generator is registered.
         name: String,
         /// Maximum number of records. If absent, there is no limit.
-        #[setting(default)]
+        #[setting(default, range = 1..)]
         limit: Option<u64>,
     },
     /// The records that a sink of another scenario publishes with the same seed. Both jobs run
@@ -220,7 +221,7 @@ pub enum InputSource {
         #[setting(default)]
         settings: Vec<String>,
         /// Maximum number of records. If absent, there is no limit.
-        #[setting(default)]
+        #[setting(default, range = 1..)]
         limit: Option<u64>,
         /// Compacts the topic: it keeps the last record of each key (the first value of a record).
         /// The job starts after this share of the input's duration, and reads the topic from its
@@ -235,11 +236,13 @@ pub enum InputSource {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Burst {
     /// Factor by which the rate rises.
+    #[setting(range = 1..=1_000)]
     pub times: Between<u32>,
     /// Time from the start of the input, or from the end of a burst, to the next burst.
+    #[setting(range = MIN_DURATION..)]
     pub every: Between<Span>,
     /// Duration of a burst.
-    #[setting(key = "for")]
+    #[setting(key = "for", range = MIN_DURATION..)]
     pub lasting: Between<Span>,
 }
 

@@ -41,15 +41,15 @@ pub struct KeyedStateSettings {
     pub local_recovery: bool,
     /// Simulated size of each key's state, such as "1MB". It counts in checkpoints, on disks and on
     /// the network, but uses no real memory. If absent, the size that the topology declares.
-    #[setting(default)]
+    #[setting(default, range = Size(0)..=Size(1_000_000_000_000))]
     pub bytes_per_key: Option<Size>,
     /// With `remote` and `log`: the maximum number of keys whose rows a task has in memory. Other
     /// rows are read from the stores or the local disk on demand. With `remote`, rows that are in
     /// no completed checkpoint yet also stay in memory. If absent, there is no limit.
-    #[setting(default)]
+    #[setting(default, range = 1..)]
     pub cache: Option<u32>,
     /// With `remote`: the maximum number of keys that a task fetches from the stores at a time. A
     /// batch waits until its rows have arrived.
-    #[setting(default = 64, draw = "1|2", when = "backend=remote")]
+    #[setting(default = 64, draw = "1|2", when = "backend=remote", range = 1..)]
     pub in_flight: u32,
 }

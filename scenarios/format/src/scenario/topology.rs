@@ -46,7 +46,7 @@ pub struct TopologyChoice {
     #[setting(default)]
     pub services: BTreeMap<String, String>,
     /// Number of key groups. If absent, the number that the topology sets.
-    #[setting(default)]
+    #[setting(default, range = 1..)]
     pub max_parallelism: Option<u16>,
     /// SQL script that declares tables and ends with a query, which becomes the topology. Each
     /// table is a spout that reads lines of comma-separated values, and the sink is called

@@ -367,11 +367,6 @@ impl ComponentInput {
 
 pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (choice, mut children) = (&scenario.topology, 0);
-    let has_other = choice.sql.is_some() || choice.script.is_some() || !choice.vertices.is_empty();
-    if has_other && !choice.components.is_empty() {
-        let message = "components do not go with SQL or vertices";
-        return invalid("topology.components", message, "remove them");
-    }
     for (name, spec) in &choice.components {
         let path = |key: &str| format!("topology.components.{name}.{key}");
         if spec.kind.is_program() && spec.command.is_empty() {

@@ -1,5 +1,7 @@
 //! Checks actions: their targets and quantities.
 
+use stormglass_sim::settings::POSITIVE;
+use stormglass_sim::settings::check_range;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Drift, SignedSpan};
 
@@ -123,28 +125,18 @@ fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
         return invalid(key, format!("`{key}` must be {bound}"), help);
     }
     match action {
-        Action::HeavyTail { extra, most, .. } if most.min < extra.max => {
-            let help = format!("write \"{}\" or more", extra.max);
-            invalid("most", "`most` must be at least `extra`", help)
-        }
-        Action::SlowCpu { factor, .. } | Action::SlowDisk { factor, .. }
-            if factor.max > MAX_SLOWDOWN =>
-        {
-            let message = format!("{} times as slow is as good as stopped", factor.max);
-            invalid("factor", message, format!("write at most {MAX_SLOWDOWN}"))
+        Action::HeavyTail { extra, most, .. } => check_range("most", *most, extra.max..),
+        Action::SlowCpu { factor, .. } | Action::SlowDisk { factor, .. } => {
+            check_range("factor", *factor, 1..=MAX_SLOWDOWN)
         }
         Action::RollingRestart { down, every, .. } if every.min <= down.max => {
             let help = format!("write more than \"{}\"", down.max);
             invalid("every", "`every` must be longer than `down`", help)
         }
-        Action::DriftClock { by, .. } if by.min.0 < -MAX_SLOWDOWN_PPM => invalid(
-            "by",
-            "a clock may run at no less than half its rate",
-            "write at least \"-50%\"",
-        ),
         Action::DriftClock { by, .. } if *by == Between::just(Drift(0)) => {
             invalid("by", "`by` must not be 0%", "write such as \"10%\"")
         }
+        Action::DriftClock { by, .. } => check_range("by", *by, Drift(-MAX_SLOWDOWN_PPM)..),
         Action::StepClock { by } | Action::SmearClock { by, .. }
             if *by == Between::just(SignedSpan(0)) =>
         {
@@ -156,13 +148,9 @@ fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
             let help = "take longer, or write a smaller step";
             invalid("by", "the clock would run backwards: a smear must be shorter than `for`", help)
         }
-        Action::StrobeClock { by, .. } if by.min.is_zero() => {
-            invalid("by", "`by` must not be 0s", "write such as \"200ms\"")
-        }
-        Action::StrobeClock { period, lasting, .. }
-            if period.min < Span::millis(1) || period.max > lasting.min =>
-        {
-            invalid("period", "`period` must be at least 1ms and at most `for`", "")
+        Action::StrobeClock { by, period, lasting } => {
+            check_range("by", *by, POSITIVE)?;
+            check_range("period", *period, Span::millis(1)..=lasting.min)
         }
         _ => Ok(()),
     }

@@ -4,26 +4,12 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Share, Text};
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{Action, ClusterSettings, Role, Scenario, Target};
+use crate::scenario::{Action, Role, Scenario, Target};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let phi = scenario.cluster.phi_threshold;
-    if !(0.1..=100.0).contains(&phi) {
-        let help = "write a number from 0.1 to 100; 8 is common";
-        return invalid("cluster.phi-threshold", format!("a phi of {phi} is out of range"), help);
-    }
-    let (path, coordinators) = ("cluster.coordinators", scenario.cluster.coordinators);
-    if coordinators.min == 0 || coordinators.min > coordinators.max {
-        return invalid(path, "a cluster needs at least 1 coordinator", "");
-    }
-    let max = ClusterSettings::MAX_COORDINATORS;
-    if coordinators.max > max {
-        let message = format!("{} coordinators are too many", coordinators.max);
-        return invalid(path, message, format!("write at most {max}, which survive the loss of 3"));
-    }
     check_worker_replacement(scenario)?;
     check_raft(scenario)?;
-    if coordinators.max > 1 {
+    if scenario.cluster.coordinators.max > 1 {
         check_elections(scenario)?;
     }
     check_clocks(scenario)
@@ -52,40 +38,18 @@ fn check_worker_replacement(scenario: &Scenario) -> Result<(), InvalidValue> {
         );
         return invalid("cluster.deploy-time", message, help);
     }
-    if cluster.restore_bandwidth.is_some_and(|bandwidth| bandwidth.0 == 0) {
-        let message = "`cluster.restore-bandwidth` must be greater than 0";
-        return invalid("cluster.restore-bandwidth", message, "write a speed such as \"170MB/s\"");
-    }
     Ok(())
 }
 
 fn check_raft(scenario: &Scenario) -> Result<(), InvalidValue> {
     let raft = &scenario.raft;
     let (heartbeat, timeout) = (raft.heartbeat, raft.election_timeout);
-    if heartbeat.is_zero() {
-        let help = "write a duration such as \"50ms\"";
-        return invalid("raft.heartbeat", "`raft.heartbeat` must be greater than 0", help);
-    }
     if timeout.min < heartbeat * 2 {
         let message = format!(
             "an election timeout of {} is too short: a leader sends heartbeats every {heartbeat}",
             timeout.min
         );
         return invalid("raft.election-timeout", message, "write the time of several heartbeats");
-    }
-    let sizes = [
-        ("raft.append", raft.append.0),
-        ("raft.inflight", raft.inflight.0),
-        ("raft.chunk", raft.chunk.0),
-        ("raft.snapshot-after", raft.snapshot_after.into()),
-    ];
-    for (path, size) in sizes {
-        if size == 0 {
-            return invalid(path, format!("`{path}` must be greater than 0"), "");
-        }
-        if u32::try_from(size).is_err() {
-            return invalid(path, format!("`{path}` is too large"), "write less than \"4GiB\"");
-        }
     }
     Ok(())
 }
@@ -124,11 +88,6 @@ fn drift_range(scenario: &Scenario) -> (i64, i64) {
 
 fn check_clocks(scenario: &Scenario) -> Result<(), InvalidValue> {
     const MILLION: i64 = 1_000_000;
-    let half = Share::percent(50);
-    if scenario.clock.drift.0 > half.0 {
-        let message = "a clock may run at no less than half its rate";
-        return invalid("clock.drift", message, format!("write at most \"{}\"", half.print()));
-    }
     let raft = &scenario.raft;
     if !raft.lease {
         return Ok(());

@@ -2,6 +2,7 @@
 
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
+use stormglass_sim::settings::check_range;
 
 use super::target::{check_target, check_time};
 use super::{action, control, trigger};
@@ -37,7 +38,6 @@ pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), Invali
 
 /// Checks the number of faults and the time between them.
 fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
-    let max_times = FaultSpec::MAX_TIMES;
     let gap = fault.poisson.map(|mean| ("poisson", mean));
     let gap = gap.or(fault.every.map(|every| ("every", every.min)));
     if fault.times.min == 0 || fault.times.min > fault.times.max {
@@ -56,18 +56,12 @@ fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
         return invalid("poisson", message, "remove one of them");
     }
     match gap {
-        None if fault.times.max > max_times => {
-            invalid("times", format!("`times` must be at most {max_times}"), "")
-        }
-        Some((key, gap)) if gap < FaultSpec::MIN_GAP => {
-            let min_gap = FaultSpec::MIN_GAP;
-            invalid(key, format!("the time between two faults must be at least {min_gap}"), "")
-        }
+        None => check_range("times", fault.times, 1..=FaultSpec::MAX_TIMES),
         Some((key, _)) if matches!(fault.when, TriggerSpec::On(_)) => {
             let help = "remove it: each time waits for an event of its own";
             invalid(key, "`every` cannot be combined with `on`", help)
         }
-        _ => Ok(()),
+        Some((key, gap)) => check_range(key, gap, FaultSpec::MIN_GAP..),
     }
 }
 

@@ -3,7 +3,7 @@
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 
 use super::queue::reject_offset_faults;
-use crate::problem::{InvalidValue, invalid, require_positive};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Medium, Scenario};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
@@ -27,14 +27,10 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         return invalid("cluster.brokers", message, "write 1, or remove `input.medium`");
     }
     reject_offset_faults(scenario, "a file system has no offsets", "input.medium")?;
-    require_positive(&[("files.flush", files.flush), ("files.lease", files.lease)], "1s")?;
     if files.lease < files.flush * 3 {
         let message = "a writer renews its leases when it flushes, and would lose them";
         let help = format!("write at least {}", files.flush * 3);
         return invalid("files.lease", message, help);
-    }
-    if files.records == 0 {
-        return invalid("files.records", "a file needs at least 1 record", "");
     }
     Ok(())
 }

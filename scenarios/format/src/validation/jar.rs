@@ -1,7 +1,7 @@
 //! Refuses the settings with which the operators of a jar cannot be hosted.
 
 use super::queue::reject_offset_faults;
-use crate::problem::{InvalidValue, invalid, require_positive};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
     Alignment, Guarantee, InputSource, Medium, RecoveryMechanism, Scenario, StateBackend,
     TopicPlace,
@@ -9,18 +9,13 @@ use crate::scenario::{
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { topology, barriers, .. } = scenario;
-    let Some(jar) = &topology.jar else { return Ok(()) };
-    require_positive(&[("topology.jar.timeout", jar.timeout)], "60s")?;
+    if topology.jar.is_none() {
+        return Ok(());
+    }
     let has_jar = scenario.has_jar();
     let functions = [("topology.functions", !topology.functions.is_empty())];
     refuse("", &functions, "it takes Java functions from `--class-path`")?;
     let other_jobs = [
-        ("topology.script", topology.script.is_some() && has_jar),
-        ("topology.sql", topology.sql.is_some()),
-        ("topology.query", topology.query.is_some()),
-        ("topology.settings", !topology.settings.is_absent()),
-        ("topology.vertices", !topology.vertices.is_empty()),
-        ("topology.components", !topology.components.is_empty()),
         ("topology.max-parallelism", topology.max_parallelism.is_some()),
         ("topology.services", !topology.services.is_empty() && has_jar),
         ("sink.queue", scenario.sink.queue.is_some()),

@@ -1,20 +1,17 @@
 //! Checks operations, and that their order is the same in every seed.
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target, Time};
+use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target};
+use stormglass_sim::settings::Ranges;
+use stormglass_sim::settings::check_range;
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     for (number, spec) in (1..).zip(&scenario.operations) {
         let OperationSpec { at, operation, .. } = spec;
         let path = format!("operation.{number}");
-        let is_reversed = match at {
-            Time::At(time) => time.min > time.max,
-            Time::Share(share) => share.min > share.max,
-            Time::Storm => false,
-        };
-        if is_reversed {
-            return invalid(format!("{path}.at"), "the range ends before it begins", "");
-        }
+        at.ordering_range(scenario.phases.storm)
+            .check_ranges()
+            .map_err(|wrong| wrong.under("at").under(&path))?;
         let locate = |wrong: InvalidValue| wrong.under(operation.name()).under(&path);
         check_request(scenario, spec).map_err(locate)?;
     }
@@ -28,22 +25,12 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
         Operation::Rebalance { workers: None, executors } if executors.is_empty() => {
             invalid("", "the rebalance changes nothing", "write `workers = 8`")
         }
-        Operation::Rebalance { workers: Some(workers), .. }
-            if *workers == 0 || u32::from(*workers) > cluster.members(Role::Worker) =>
-        {
-            let slots = cluster.members(Role::Worker);
-            let message = format!(
-                "{workers} workers are out of range: the cluster has slots for 1 to {slots}"
-            );
-            invalid("workers", message, "")
-        }
-        Operation::Rebalance { executors, .. } => {
-            let Some((component, _)) = executors.iter().find(|(_, executors)| **executors == 0)
-            else {
-                return Ok(());
-            };
-            let message = format!("`{component}` needs at least 1 executor");
-            invalid(format!("executors.{component}"), message, "")
+        Operation::Rebalance { workers, executors } => {
+            for (component, count) in executors {
+                check_range(&format!("executors.{component}"), *count, 1..)?;
+            }
+            let Some(workers) = *workers else { return Ok(()) };
+            check_range("workers", u32::from(workers), 1..=cluster.members(Role::Worker))
         }
         Operation::Leave { who } | Operation::Join { who } => {
             let supervisors = cluster.members(Role::Supervisor);

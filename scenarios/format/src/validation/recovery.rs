@@ -4,7 +4,7 @@ use stormglass_cluster::cluster::ReplaySettings;
 use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_sim::time::Span;
 
-use crate::problem::{InvalidValue, invalid, require_positive};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
     Alignment, BarrierSettings, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
@@ -114,14 +114,6 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_acking(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (acking, interval) = (&scenario.acking, scenario.checkpoint.interval);
     let commits_state = scenario.recovery == RecoveryMechanism::StatefulBolts;
-    if acking.max_pending == 0 {
-        return invalid("acking.max-pending", "`max-pending` must be at least 1", "");
-    }
-    let spans = [
-        ("acking.commit-interval", acking.commit_interval),
-        ("acking.message-timeout", acking.message_timeout),
-    ];
-    require_positive(&spans, "1s")?;
     if commits_state && acking.message_timeout <= interval {
         let message = format!(
             "a timeout of {} is too short: trees are acked every {interval}, with the state",
@@ -149,10 +141,6 @@ fn check_acking(scenario: &Scenario) -> Result<(), InvalidValue> {
 
 fn check_replay(scenario: &Scenario) -> Result<(), InvalidValue> {
     let ReplaySettings { window } = scenario.replay;
-    if window.is_zero() {
-        let help = "set recovery = \"acking\" if no state need come back";
-        return invalid("replay.window", "a window of 0 gives no state back", help);
-    }
     match scenario.input.retention {
         Some(retention) if retention.min <= window => {
             let message = format!("the broker drops records before a window of {window} is over");

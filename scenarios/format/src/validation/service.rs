@@ -14,6 +14,7 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
+use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
@@ -85,10 +86,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             let message = format!("`{name}` cannot be the name of a service");
             return invalid(format!("services.{name}"), message, help);
         }
-        if service.nodes == 0 {
-            let path = format!("services.{name}.nodes");
-            return invalid(path, "a service needs at least 1 process", "");
-        }
+        check_range(&format!("services.{name}.nodes"), service.nodes, 1..)?;
     }
     match scenario.cluster.members(Role::Service) {
         0..=MAX_PROCESSES => Ok(()),

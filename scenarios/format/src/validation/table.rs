@@ -3,7 +3,9 @@
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_cluster::connector::BoundConnector;
+use stormglass_connectors::cassandra::model::settings::MAX_NODES;
 use stormglass_connectors::cassandra::model::settings::{TableSettings, TimestampSource};
+use stormglass_sim::settings::check_range;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{RecoveryMechanism, Role, Scenario};
@@ -18,11 +20,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             false => invalid("table", message, help),
         };
     }
-    match table.validate(cluster.table_nodes) {
-        Err(("nodes", message, help)) => invalid("cluster.table-nodes", message, help),
-        Err((key, message, help)) => invalid(format!("table.{key}"), message, help),
-        Ok(()) => check_timestamps(scenario, table, "table"),
-    }
+    check_range("cluster.table-nodes", cluster.table_nodes, 1..=MAX_NODES)?;
+    check_timestamps(scenario, table, "table")
 }
 
 fn check_timestamps(

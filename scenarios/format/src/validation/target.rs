@@ -1,5 +1,6 @@
 //! Checks the targets and times of faults.
 
+use stormglass_sim::settings::Ranges;
 use stormglass_sim::units::{Between, Text};
 
 use crate::problem::{InvalidValue, invalid};
@@ -10,7 +11,7 @@ use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec, unknown
 pub(super) fn check_time(phases: &Phases, time: &Time) -> Result<(), InvalidValue> {
     let Between { min, max } = phases.storm;
     match time {
-        Time::At(span) if span.min > span.max => invalid("", "the range ends before it begins", ""),
+        Time::At(span) => span.check_ranges(),
         Time::Share(share) if !(min <= share.min && share.min <= share.max && share.max <= max) => {
             let (from, to) = (min.print(), max.print());
             let message =

@@ -465,10 +465,6 @@ fn check_sink_guarantee(scenario: &Scenario, topology: &Topology) -> Result<(), 
 /// Checks that state queries target a component that is keyed by one field.
 fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let Some(queries) = &scenario.queries else { return Ok(()) };
-    if queries.clients == 0 {
-        let help = "to have no queries, remove `queries`";
-        return invalid("queries.clients", "`clients` must be at least 1", help);
-    }
     let keyed = topology.components().iter().filter(|component| {
         let has_single_key =
             |input: &Input| matches!(&input.grouping, Grouping::Fields(at) if at.len() == 1);

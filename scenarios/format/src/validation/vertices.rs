@@ -7,14 +7,9 @@ use crate::scenario::{Exchange, RecoveryMechanism, Scenario, Vertex};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (choice, flows) = (&scenario.topology, scenario.vertex_flows());
-    let others = [
-        ("topology.sql", choice.sql.is_some()),
-        ("topology.settings", !choice.settings.0.entries().is_empty()),
-        ("state.bytes-per-key", scenario.state.bytes_per_key.is_some()),
-    ];
-    if let Some((key, _)) = others.iter().find(|(_, is_set)| *is_set && !choice.vertices.is_empty())
-    {
-        return invalid(*key, format!("`{key}` does not go with `topology.vertices`"), "remove it");
+    if scenario.state.bytes_per_key.is_some() && !choice.vertices.is_empty() {
+        let message = "`state.bytes-per-key` does not go with `topology.vertices`";
+        return invalid("state.bytes-per-key", message, "remove it");
     }
     for (name, vertex) in &choice.vertices {
         let path = |key: &str| format!("topology.vertices.{name}.{key}");
@@ -22,24 +17,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             let help = suggest(from, choice.vertices.keys().map(String::as_str), "vertices");
             return invalid(path("inputs"), format!("there is no vertex `{from}`"), help);
         }
-        let ranges = [
-            ("tasks", vertex.tasks.into(), 1.0, 32_768.0),
-            ("calls", vertex.calls.unwrap_or(1).into(), 1.0, 1e6),
-            ("selectivity", vertex.selectivity, 0.0, 1e9),
-            ("intake", vertex.intake, 0.0, 1e9),
-            ("skew", vertex.skew, 1.0, 32_768.0),
-        ];
-        if let Some((key, value, min, max)) =
-            ranges.iter().find(|(_, value, min, max)| !(min..=max).contains(&value))
-        {
-            let message = format!("`{key}` is {value}");
-            return invalid(path(key), message, format!("write a number from {min} to {max}"));
-        }
         check_calls(vertex, scenario.recovery)
             .map_err(|wrong| wrong.under(&format!("topology.vertices.{name}")))?;
-        if vertex.state.0 > 1_000_000_000_000_000 {
-            return invalid(path("state"), "the state is too large", "write at most 1000TB");
-        }
         if vertex.inputs.is_empty() && vertex.state.0 > 0 {
             let message = "a source keeps only its offsets";
             return invalid(path("state"), message, "move `state` to a vertex behind it");

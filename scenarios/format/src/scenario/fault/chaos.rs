@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_sim::serde_as_tree;
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::{
     SettingsError, SettingsValue, TreeForm, TreeNode, read_beside, settings,
 };
@@ -43,9 +44,10 @@ pub enum Generator {
         leave: u32,
         /// Downtime of each machine.
         #[setting(default = Between { min: Span::millis(500), max: Span::secs(3) })]
+        #[setting(range = POSITIVE)]
         down: Between<Span>,
         /// Mean time from one failure to the next.
-        #[setting(default = Span::secs(2))]
+        #[setting(default = Span::secs(2), range = ChaosSpec::MIN_MEAN_GAP..)]
         live: Span,
         /// Share by which the mean time between failures grows with each failure.
         #[setting(default = Share::percent(50))]
@@ -54,24 +56,26 @@ pub enum Generator {
     /// Several faults at nearly the same time on one process and its machine.
     Burst {
         /// Mean time between two bursts.
+        #[setting(range = ChaosSpec::MIN_MEAN_GAP..)]
         mean: Span,
         /// Number of faults in a burst: a number or a range.
-        #[setting(default = Between { min: 2, max: 4 })]
+        #[setting(default = Between { min: 2, max: 4 }, range = 1..=ChaosSpec::MAX_FAULTS)]
         faults: Between<u32>,
         /// Duration of a burst.
-        #[setting(default = Span::millis(500))]
+        #[setting(default = Span::millis(500), range = POSITIVE)]
         within: Span,
     },
     /// A fault makes another one likely on a process of the same role, such as the one that
     /// takes over.
     Cascade {
         /// Mean time between the starts of two cascades.
+        #[setting(range = ChaosSpec::MIN_MEAN_GAP..)]
         mean: Span,
         /// Probability that a fault is followed by another.
         #[setting(default = Share::percent(60))]
         spread: Share,
         /// Maximum time from a fault to the one that follows it.
-        #[setting(default = Span::secs(2))]
+        #[setting(default = Span::secs(2), range = POSITIVE)]
         within: Span,
     },
     /// Machines are cut off one by one in the first half of a window and healed one by one in
@@ -81,6 +85,7 @@ pub enum Generator {
         #[setting(default = Share::percent(50))]
         share: Share,
         /// Length of the window: a duration or a range.
+        #[setting(range = POSITIVE)]
         window: Between<Span>,
     },
     /// Every process of a role restarts, one after the other, in random order.
@@ -89,9 +94,11 @@ pub enum Generator {
         who: Role,
         /// Downtime of each process. A worker is restarted by its supervisor instead.
         #[setting(default = Between { min: Span::millis(200), max: Span::secs(1) })]
+        #[setting(range = POSITIVE)]
         down: Between<Span>,
         /// Time from one restart to the next.
         #[setting(default = Between { min: Span::secs(1), max: Span::secs(3) })]
+        #[setting(range = ChaosSpec::MIN_MEAN_GAP..)]
         every: Between<Span>,
     },
     /// Faults between a decision and its effect: a process becomes unavailable at some point of a
@@ -99,7 +106,7 @@ pub enum Generator {
     /// afterwards. For a recovery or an election, the crash that causes it is injected too.
     Handover {
         /// Number of occurrences: a number or a range.
-        #[setting(default = Between { min: 1, max: 3 })]
+        #[setting(default = Between { min: 1, max: 3 }, range = 1..=ChaosSpec::MAX_FAULTS)]
         times: Between<u32>,
     },
     /// Each seed uses a different selection of fault kinds, strengths and frequencies (Groce's
@@ -109,7 +116,7 @@ pub enum Generator {
         #[setting(default = Between { min: Share::percent(10), max: Share::percent(60) })]
         kinds: Between<Share>,
         /// Number of faults of each kind: a number or a range.
-        #[setting(default = Between { min: 1, max: 4 })]
+        #[setting(default = Between { min: 1, max: 4 }, range = 1..=ChaosSpec::MAX_FAULTS)]
         each: Between<u32>,
         /// Share of the kinds whose second and later faults wait for an event instead of a
         /// time.

@@ -74,7 +74,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         }
         ActionKind::HeavyTail => (
             "{ who = 'worker', share = '2%', extra = '2s', most = '1s', for = '1s' }",
-            "`most` must be at least `extra`",
+            "1s is out of range for `most`",
         ),
         ActionKind::BreakConnections => {
             ("{ who = 'worker', how = 'loudly' }", "`loudly` is not a way to break")
@@ -123,10 +123,9 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         ActionKind::ForgetfulSyncs => ("{ who = 'store', count = -1 }", "is not a whole number"),
         ActionKind::LyingSyncs => ("{ who = 'stroe' }", "there is no role `stroe`"),
         ActionKind::PhantomWrites => ("{ who = 'store', cuont = 1 }", "unknown key `cuont`"),
-        ActionKind::DriftClock => (
-            "{ who = 'worker', by = '-60%', for = '1s' }",
-            "a clock may run at no less than half its rate",
-        ),
+        ActionKind::DriftClock => {
+            ("{ who = 'worker', by = '-60%', for = '1s' }", "-60% is out of range for `by`")
+        }
         ActionKind::StepClock => ("{ who = 'worker', by = '0s' }", "`by` must not be 0s"),
         ActionKind::SetClock => ("{ who = 'worker', by = 'noon' }", "`noon` is not a duration"),
         ActionKind::FreezeClock => {
@@ -137,7 +136,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         }
         ActionKind::StrobeClock => (
             "{ who = 'worker', by = '1s', period = '5s', for = '2s' }",
-            "`period` must be at least 1ms",
+            "5s is out of range for `period`",
         ),
         ActionKind::LimitMemory => {
             ("{ who = 'worker', size = '0B', for = '2s' }", "`size` must be greater than 0")

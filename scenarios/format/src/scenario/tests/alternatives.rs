@@ -57,7 +57,7 @@ fn a_choice_that_makes_no_sense_is_refused_when_it_is_read() {
     assert!(unknown.contains("unknown key `retaned`"), "{unknown}");
     assert!(unknown.contains("did you mean `retained`?"), "{unknown}");
     let zero = wrong("cluster.workers = 5", "cluster.workers = 0");
-    assert!(zero.contains("drawing 1s, wide: a cluster needs at least 1 worker"), "{zero}");
+    assert!(zero.contains("drawing 1s, wide: 0 is out of range for `workers`"), "{zero}");
     let all = TEXT.find("one-of = [{").zip(TEXT.find("} }]\n")).map(|(a, b)| &TEXT[a..b + 4]);
     let empty = wrong(all.unwrap(), "one-of = []");
     assert!(empty.contains("`one-of` is empty"), "{empty}");

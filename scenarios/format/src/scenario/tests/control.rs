@@ -44,17 +44,18 @@ fn a_seed_draws_what_each_wall_clock_shows_at_first() {
 #[test]
 fn invalid_coordinator_counts() {
     insta::assert_snapshot!(wrong("cluster.coordinators = 9"), @r#"
-    mine.toml:4:24: 9 coordinators are too many
+    mine.toml:4:24: 9 is out of range for `coordinators`
       |
     4 | cluster.coordinators = 9
       |                        ^
-    help: write at most 7, which survive the loss of 3
+    help: write 1 to 7
     "#);
     insta::assert_snapshot!(wrong("cluster.coordinators = 0"), @r#"
-    mine.toml:4:24: a cluster needs at least 1 coordinator
+    mine.toml:4:24: 0 is out of range for `coordinators`
       |
     4 | cluster.coordinators = 0
       |                        ^
+    help: write 1 to 7
     "#);
     insta::assert_snapshot!(wrong("cluster.coordinators = \"5..3\""), @r#"
     mine.toml:4:24: the range `5..3` ends before it begins
@@ -82,11 +83,11 @@ fn a_raft_that_never_elects() {
     help: write the time of several heartbeats
     "#);
     insta::assert_snapshot!(wrong("raft.heartbeat = \"0s\""), @r#"
-    mine.toml:4:18: `raft.heartbeat` must be greater than 0
+    mine.toml:4:18: 0s is out of range for `heartbeat`
       |
     4 | raft.heartbeat = "0s"
       |                  ^^^^
-    help: write a duration such as "50ms"
+    help: write at least 100us
     "#);
     let three = |line: &str| wrong(&format!("cluster.coordinators = 3\n{line}"));
     insta::assert_snapshot!(three("raft.election-timeout = \"200ms\""), @r#"
@@ -102,30 +103,32 @@ fn a_raft_that_never_elects() {
     "#);
     assert!(with("network.latency = \"50ms..100ms\"").is_ok(), "one needs no vote of another");
     insta::assert_snapshot!(wrong("raft.append = \"0B\""), @r#"
-    mine.toml:4:15: `raft.append` must be greater than 0
+    mine.toml:4:15: 0B is out of range for `append`
       |
     4 | raft.append = "0B"
       |               ^^^^
+    help: write 1B to 4294967295B
     "#);
     insta::assert_snapshot!(wrong("raft.chunk = \"4GiB\""), @r#"
-    mine.toml:4:14: `raft.chunk` is too large
+    mine.toml:4:14: 4GiB is out of range for `chunk`
       |
     4 | raft.chunk = "4GiB"
       |              ^^^^^^
-    help: write less than "4GiB"
+    help: write 1B to 4294967295B
     "#);
     insta::assert_snapshot!(wrong("raft.snapshot-after = 0"), @r#"
-    mine.toml:4:23: `raft.snapshot-after` must be greater than 0
+    mine.toml:4:23: 0 is out of range for `snapshot-after`
       |
     4 | raft.snapshot-after = 0
       |                       ^
+    help: write at least 1
     "#);
     insta::assert_snapshot!(wrong("cluster.phi-threshold = 0"), @r#"
-    mine.toml:4:25: a phi of 0 is out of range
+    mine.toml:4:25: 0 is out of range for `phi-threshold`
       |
     4 | cluster.phi-threshold = 0
       |                         ^
-    help: write a number from 0.1 to 100; 8 is common
+    help: write 0.1 to 100
     "#);
     insta::assert_snapshot!(wrong("cluster.scheduler = \"evn\""), @r#"
     mine.toml:4:21: `evn` is not a scheduler
@@ -162,11 +165,11 @@ fn a_lease_needs_bounded_drift() {
     help: set `raft.drift-bound` to "13%", or `raft.lease` to false
     "#);
     insta::assert_snapshot!(wrong("clock.drift = \"60%\""), @r#"
-    mine.toml:4:15: a clock may run at no less than half its rate
+    mine.toml:4:15: 60% is out of range for `drift`
       |
     4 | clock.drift = "60%"
       |               ^^^^^
-    help: write at most "50%"
+    help: write 0% to 50%
     "#);
     let slow = "raft = { lease = true, drift-bound = \"100%\", heartbeat = \"75ms\" }";
     insta::assert_snapshot!(wrong(slow), @r#"
@@ -268,10 +271,11 @@ fn invalid_repetitions() {
     help: to have the fault in some seeds only, add a `chance`
     "#);
     insta::assert_snapshot!(often("times = 2_000"), @r#"
-    mine.toml:6:9: `times` must be at most 1000
+    mine.toml:6:9: 2000 is out of range for `times`
       |
     6 | times = 2_000
       |         ^^^^^
+    help: write 1 to 1000
     "#);
     insta::assert_snapshot!(often("chance = \"0%\""), @r#"
     mine.toml:6:10: `chance` is 0%: this fault never happens
@@ -281,10 +285,11 @@ fn invalid_repetitions() {
     help: remove the fault, or write a share such as "60%"
     "#);
     insta::assert_snapshot!(often("every = \"1ms\""), @r#"
-    mine.toml:6:9: the time between two faults must be at least 10ms
+    mine.toml:6:9: 1ms is out of range for `every`
       |
     6 | every = "1ms"
       |         ^^^^^
+    help: write at least 10ms
     "#);
     let on = "on = { event = \"cut\", nth = 3 }\nevery = \"1s\"\ncrash = { who = \"worker\" }";
     insta::assert_snapshot!(in_fault(on), @r#"
@@ -302,11 +307,11 @@ fn invalid_clock_faults() {
         aimed(&format!("drift-clock = {{ who = \"store\", by = \"{by}\", for = \"1s\" }}"))
     };
     insta::assert_snapshot!(drift("-60%"), @r#"
-    mine.toml:6:37: a clock may run at no less than half its rate
+    mine.toml:6:37: -60% is out of range for `by`
       |
     6 | drift-clock = { who = "store", by = "-60%", for = "1s" }
       |                                     ^^^^^^
-    help: write at least "-50%"
+    help: write at least -50%
     "#);
     insta::assert_snapshot!(drift("0%"), @r#"
     mine.toml:6:37: `by` must not be 0%

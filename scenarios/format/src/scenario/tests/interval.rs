@@ -6,17 +6,18 @@ use super::wrong;
 #[test]
 fn invalid_adaptive_intervals() {
     insta::assert_snapshot!(wrong("checkpoint.adaptive = { min = \"10s\", max = \"9s\" }"), @r#"
-    mine.toml:4:44: `max` must be at least `min` (10s)
+    mine.toml:4:44: 9s is out of range for `checkpoint.adaptive.max`
       |
     4 | checkpoint.adaptive = { min = "10s", max = "9s" }
       |                                            ^^^^
+    help: write at least 10s
     "#);
     insta::assert_snapshot!(wrong("checkpoint.adaptive = { min = \"0s\", max = \"9s\" }"), @r#"
-    mine.toml:4:31: `min` must be greater than 0
+    mine.toml:4:31: 0s is out of range for `min`
       |
     4 | checkpoint.adaptive = { min = "0s", max = "9s" }
       |                               ^^^^
-    help: write a duration such as "1s"
+    help: write at least 1ns
     "#);
     let wild = "checkpoint.adaptive = { min = \"1s\", max = \"9s\", hysteresis = \"200%\" }";
     assert!(wrong(wild).contains("`200%` is over 100%"), "{}", wrong(wild));
@@ -52,9 +53,10 @@ fn invalid_poisson_faults() {
     help: remove one of them
     "#);
     insta::assert_snapshot!(error("at = \"storm\"\npoisson = \"1ms\""), @r#"
-    mine.toml:6:11: the time between two faults must be at least 10ms
+    mine.toml:6:11: 1ms is out of range for `poisson`
       |
     6 | poisson = "1ms"
       |           ^^^^^
+    help: write at least 10ms
     "#);
 }

@@ -222,17 +222,18 @@ fn missing_keys() {
 #[test]
 fn invalid_values() {
     insta::assert_snapshot!(wrong("cluster.workers = 0"), @r#"
-    mine.toml:4:19: a cluster needs at least 1 worker
+    mine.toml:4:19: 0 is out of range for `workers`
       |
     4 | cluster.workers = 0
       |                   ^
+    help: write 1 to 10000
     "#);
     insta::assert_snapshot!(wrong("checkpoint.timeout = \"0s\""), @r#"
-    mine.toml:4:22: `timeout` must be greater than 0
+    mine.toml:4:22: 0s is out of range for `timeout`
       |
     4 | checkpoint.timeout = "0s"
       |                      ^^^^
-    help: write a duration such as "1s"
+    help: write at least 1ns
     "#);
     insta::assert_snapshot!(wrong("cluster.heartbeat-timeout = \"1s\""), @r#"
     mine.toml:4:29: a timeout of 1s suspects every worker: heartbeats are 1s apart

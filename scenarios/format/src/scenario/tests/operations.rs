@@ -44,10 +44,11 @@ fn invalid_operations() {
     help: write `workers = 8`
     "#);
     insta::assert_snapshot!(error(&[("50%", "rebalance = { workers = 9 }")]), @r#"
-    mine.toml:7:25: 9 workers are out of range: the cluster has slots for 1 to 4
+    mine.toml:7:25: 9 is out of range for `workers`
       |
     7 | rebalance = { workers = 9 }
       |                         ^
+    help: write 1 to 4
     "#);
     insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { cuont = 1 } }")]), @r#"
     mine.toml:7:29: topology `word-count` has no component `cuont`
@@ -57,10 +58,11 @@ fn invalid_operations() {
     help: did you mean `count`?
     "#);
     insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { count = 0 } }")]), @r#"
-    mine.toml:7:37: `count` needs at least 1 executor
+    mine.toml:7:37: 0 is out of range for `executors.count`
       |
     7 | rebalance = { executors = { count = 0 } }
       |                                     ^
+    help: write at least 1
     "#);
     insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { count = 99 } }")]), @r#"
     mine.toml:7:37: `count` has 4 tasks for 99 executors

@@ -46,55 +46,55 @@ fn invalid_strategies() {
       |                      ^^^^
     "#);
     insta::assert_snapshot!(wrong("restart-strategy.fixed-delay.delay = \"2h\""), @r#"
-    mine.toml:4:38: a job that restarts after 7200s is not seen again in a run
+    mine.toml:4:38: 7200s is out of range for `delay`
       |
     4 | restart-strategy.fixed-delay.delay = "2h"
       |                                      ^^^^
-    help: write at most 3600s
+    help: write 0s to 3600s
     "#);
     let backoff = |line: &str| wrong(&format!("restart-strategy.exponential-delay.{line}"));
     insta::assert_snapshot!(backoff("max-backoff = \"500ms\""), @r#"
-    mine.toml:4:50: the first delay is longer: 1s
+    mine.toml:4:50: 500ms is out of range for `max-backoff`
       |
     4 | restart-strategy.exponential-delay.max-backoff = "500ms"
       |                                                  ^^^^^^^
-    help: write at least as much
+    help: write at least 1s
     "#);
     insta::assert_snapshot!(backoff("backoff-multiplier = 1"), @r#"
-    mine.toml:4:57: a multiplier of 1 is out of range
+    mine.toml:4:57: 1 is out of range for `backoff-multiplier`
       |
     4 | restart-strategy.exponential-delay.backoff-multiplier = 1
       |                                                         ^
-    help: write a number from 1.001 to 1000
+    help: write 1.001 to 1000
     "#);
     insta::assert_snapshot!(backoff("jitter-factor = nan"), @r#"
-    mine.toml:4:52: a jitter of NaN is out of range
+    mine.toml:4:52: NaN is out of range for `jitter-factor`
       |
     4 | restart-strategy.exponential-delay.jitter-factor = nan
       |                                                    ^^^
-    help: write a number from 0 to 1
+    help: write 0 to 1
     "#);
     insta::assert_snapshot!(backoff("attempts-before-reset-backoff = 0"), @r#"
-    mine.toml:4:68: no restart is left
+    mine.toml:4:68: 0 is out of range for `attempts-before-reset-backoff`
       |
     4 | restart-strategy.exponential-delay.attempts-before-reset-backoff = 0
       |                                                                    ^
-    help: write at least 1, or use `restart-strategy.none`
+    help: write at least 1
     "#);
     let rate = wrong("restart-strategy.failure-rate.max-failures-per-interval = 0");
     insta::assert_snapshot!(rate, @r#"
-    mine.toml:4:59: 0 failures per interval are out of range
+    mine.toml:4:59: 0 is out of range for `max-failures-per-interval`
       |
     4 | restart-strategy.failure-rate.max-failures-per-interval = 0
       |                                                           ^
-    help: write a number from 1 to 1000
+    help: write 1 to 1000
     "#);
     let rate = wrong("restart-strategy.failure-rate.failure-rate-interval = \"0s\"");
     insta::assert_snapshot!(rate, @r#"
-    mine.toml:4:55: `failure-rate-interval` must be greater than 0
+    mine.toml:4:55: 0s is out of range for `failure-rate-interval`
       |
     4 | restart-strategy.failure-rate.failure-rate-interval = "0s"
       |                                                       ^^^^
-    help: write a duration such as "1min"
+    help: write at least 1ns
     "#);
 }

@@ -42,7 +42,7 @@ fn only_sinks_are_sinks() {
 #[test]
 fn the_receiver_has_limits_and_assumptions_have_names() {
     let error = wrong("[sink]\ntransaction-timeout = \"0s\"");
-    assert!(error.contains("`transaction-timeout` must be greater than 0"), "{error}");
+    assert!(error.contains("0s is out of range for `transaction-timeout`"), "{error}");
     let error = wrong("assume = [\"no-outage\"]");
     assert!(error.contains("`no-outage` is not an assumption"), "{error}");
     let scenario = with("assume = [\"outage-below-transaction-timeout\"]").unwrap();

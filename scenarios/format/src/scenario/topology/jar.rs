@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
@@ -43,7 +44,7 @@ pub struct JarSettings {
     #[setting(default = 1_000)]
     pub max_records: u64,
     /// Real time that `main`, or any call of an operator, may take.
-    #[setting(default = Span::secs(60))]
+    #[setting(default = Span::secs(60), range = POSITIVE)]
     pub timeout: Span,
     /// Options of Flink, as in its config.yaml.
     #[setting(default)]

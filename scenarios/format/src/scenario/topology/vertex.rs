@@ -15,7 +15,7 @@ use stormglass_sim::units::{Bandwidth, Between, Names, Size};
 #[derive(Clone, PartialEq, Debug)]
 pub struct Vertex {
     /// Number of tasks.
-    #[setting(default = 1)]
+    #[setting(default = 1, range = 1..=32_768)]
     pub tasks: u16,
     /// Highest number of tasks that can be advised. If absent, `topology.max-parallelism`.
     #[setting(default, not_drawn = "only `advise` reads it")]
@@ -37,27 +37,27 @@ pub struct Vertex {
     pub mean_wait: Option<Span>,
     /// Maximum number of asynchronous calls that a task has in flight. If absent, a call blocks
     /// its task.
-    #[setting(default, draw = "1|4", when = "wait")]
+    #[setting(default, draw = "1|4", when = "wait", range = 1..=1_000_000)]
     pub calls: Option<u32>,
     /// Whether a call counts among `calls` until all earlier ones have ended, as in Flink's
     /// `orderedWait` and by default in its lookup joins.
     #[setting(default = false, when = "wait")]
     pub ordered: bool,
     /// Mean size of the records that it receives. If absent, `flow.buffers.record-size`.
-    #[setting(default, draw = "'10kB'", when = "state")]
+    #[setting(default, draw = "'10kB'", when = "state", range = Size(1)..=Size(1 << 30))]
     pub record_size: Option<Size>,
     /// Number of records that it emits for each one that it receives.
-    #[setting(default = 1.0, draw = "0.5|1.5")]
+    #[setting(default = 1.0, draw = "0.5|1.5", range = 0.0..=1e9)]
     pub selectivity: f64,
     /// Number of records that it receives for each one that its inputs emit. It is below 1 behind
     /// a side output.
-    #[setting(default = 1.0, draw = "0.5", when = "inputs")]
+    #[setting(default = 1.0, draw = "0.5", when = "inputs", range = 0.0..=1e9)]
     pub intake: f64,
     /// With "hash": the records of the busiest task, as a multiple of the mean.
-    #[setting(default = 1.0)]
+    #[setting(default = 1.0, range = 1.0..=32_768.0)]
     pub skew: f64,
     /// Size of the state of all tasks together. A source has none.
-    #[setting(default = Size(0))]
+    #[setting(default = Size(0), range = Size(0)..=Size(1_000_000_000_000_000))]
     pub state: Size,
     /// Rate at which the state changes, for incremental checkpoints. If absent, 100B per record.
     #[setting(default, draw = "'200B/s'", when = "state")]
