@@ -14,6 +14,7 @@ use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
 use stormglass_sim::units::{Rate, Size};
 
 use crate::cluster::buffers::BufferSettings;
@@ -37,6 +38,7 @@ pub mod buffers;
 pub mod control;
 pub mod deployments;
 pub mod regions;
+pub mod state;
 pub mod topics_between_jobs;
 pub mod wire;
 
@@ -75,12 +77,14 @@ pub struct Cluster {
     /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
     pub slots: u16,
     /// Replication of the metadata.
-    pub raft: RaftSettings,
+    pub raft: control::ConsensusSettings,
     /// Failure detection and restarts.
     pub control: ControlSettings,
     pub checkpoint: CheckpointSettings,
     /// State backend and checkpointing of keyed state.
-    pub state: StateSettings,
+    pub state: state::KeyedStateSettings,
+    /// Present if the state backend is `embedded`.
+    pub storage_engine: Option<Arc<dyn StorageEngine>>,
     /// Handling of checkpoint barriers in tasks.
     pub barriers: BarrierMode,
     /// Replication and transfer of files in the durable store.
@@ -320,8 +324,6 @@ pub struct ControlSettings {
     pub replacement: ReplacementSettings,
     /// Policy for assigning tasks to workers.
     pub scheduler: Scheduler,
-    /// Load measurement and rebalancing, used by [`Scheduler::Load`].
-    pub load: LoadSettings,
 }
 
 /// Policy and cost of replacing a lost worker.
@@ -366,12 +368,27 @@ impl LoadSettings {
     };
 }
 
-/// Replication of the metadata among the coordinators.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct RaftSettings {
-    pub protocol: raft::ReplicaSettings,
-    /// Number of applied log entries after which the log is compacted into a snapshot.
-    pub snapshot_after: u32,
+/// Processing guarantee of a run or a checkpoint, from strongest to weakest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a guarantee", plural = "guarantees")]
+pub enum Guarantee {
+    /// Every record takes effect exactly once, in state and in published output.
+    ExactlyOnce,
+    /// No record is lost; after a failure some may take effect again.
+    AtLeastOnce,
+    /// No record takes effect twice; after a failure some may be lost.
+    AtMostOnce,
+}
+
+/// Whether barriers wait for the data before them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an alignment", plural = "alignments")]
+pub enum Alignment {
+    /// A task blocks each channel after its barrier until the barriers of all channels have
+    /// arrived.
+    Aligned,
+    /// Barriers overtake the data, which becomes part of the checkpoint.
+    Unaligned,
 }
 
 /// Checkpoints.
@@ -428,6 +445,17 @@ pub struct CheckpointSettings {
     /// 0, only the first checkpoint after a start is taken. If absent, `interval`.
     #[setting(default)]
     pub interval_during_backlog: Option<Span>,
+    /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
+    /// waits for the barriers of others (Flink's `CheckpointingMode`). "at-most-once" is refused.
+    #[setting(default = Guarantee::ExactlyOnce)]
+    #[setting(structural, not_drawn = "it is refused", values = "at-most-once")]
+    pub mode: Guarantee,
+    /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
+    #[setting(default = Alignment::Aligned, structural)]
+    pub alignment: Alignment,
+    /// With unaligned checkpoints: barriers wait for this time before they overtake data.
+    #[setting(default = Span::ZERO)]
+    pub aligned_timeout: Span,
 }
 
 impl CheckpointSettings {
@@ -440,23 +468,6 @@ impl CheckpointSettings {
     pub const fn period(&self) -> Span {
         if self.are_off() { Span::secs(1) } else { self.interval }
     }
-}
-
-/// State backend and checkpointing of keyed state.
-#[derive(Clone, Debug)]
-pub struct StateSettings {
-    pub backend: Backend,
-    /// Whether a checkpoint saves only the changes since the last completed one.
-    pub incremental: bool,
-    /// Maximum number of files in a chain of increments, all of which a restore must read.
-    pub max_files: u16,
-    /// Whether a task may restore from the disk of its machine.
-    pub local_recovery: bool,
-    /// Maximum number of keys that a task caches in memory when the rest is in the stores or on the
-    /// local disk. `None` means no limit.
-    pub cache: Option<u32>,
-    /// Maximum number of keys that a task requests from the stores concurrently.
-    pub in_flight: u32,
 }
 
 /// The durable store, which keeps checkpoints.
@@ -597,29 +608,4 @@ pub struct OutputQueueSettings {
     /// tuple that produced it.
     #[setting(default = false)]
     pub remove_duplicates: bool,
-}
-
-/// State backend: the place where keyed state is stored in addition to the heap.
-#[derive(Clone, Debug)]
-pub enum Backend {
-    /// Heap only. A task's snapshot is sent with its checkpoint acknowledgement and kept in the
-    /// coordinators' memory. Limited to 5 MiB per task.
-    Memory,
-    /// Heap only. Snapshots are written to the durable store.
-    File,
-    /// A log on the local disk, to which every change is appended.
-    Log,
-    /// An embedded engine on the local disk. Changes are committed to it by the next checkpoint at
-    /// the latest, and the snapshot is built from the entries that the engine reads back.
-    Embedded(Arc<dyn StorageEngine>),
-    /// The durable store. A task caches some rows on the heap and fetches others when tuples arrive
-    /// for their keys.
-    Remote,
-}
-
-impl Backend {
-    /// Whether state is also stored on the local disk.
-    pub const fn is_local(&self) -> bool {
-        matches!(self, Backend::Log | Backend::Embedded(_))
-    }
 }

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_cluster::cluster::LoadSettings;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::command::GenerationEnd;
@@ -250,7 +251,7 @@ impl WorkerPool {
         };
         let loads: Vec<Option<u32>> = ready.iter().map(load).collect();
         let (now, running_since) = (env.cx.now(), self.running_since);
-        let settings = &control.load.rebalance;
+        let settings = &LoadSettings::DEFAULT.rebalance;
         let facts = rebalance::RebalanceFacts { now, running_since, loads: &loads, settings };
         if let rebalance::RebalanceDecision::Reassign { .. } = rebalance::decide(&facts) {
             self.is_load_rebalance = true;

@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
-use stormglass_cluster::cluster::Backend;
 use stormglass_cluster::message::topics::{InboxOffset, TopicState};
 use stormglass_cluster::model::changelog::Changelog;
 use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
@@ -80,7 +79,7 @@ impl LocalChangelog {
         let (next_transaction, embedded) = (transactions, None);
         let mut local =
             LocalChangelog { task, file, frames, next_transaction, state_bytes: 0, embedded };
-        if let Backend::Embedded(engine) = env.cluster.state.backend.clone() {
+        if let Some(engine) = env.cluster.storage_engine.clone() {
             local.embedded =
                 Some(EmbeddedCopy::create(engine, task, &local.file, transactions, state, env)?);
             return Some(local);
@@ -147,10 +146,11 @@ pub(crate) fn load(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
 
 fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
     let (file, lane) = (file_name(task, env), env.lane(task));
-    match env.cluster.state.backend.clone() {
-        Backend::Log => {}
-        Backend::Embedded(engine) => return embedded::read(&*engine, task, &file, env),
-        Backend::Memory | Backend::File | Backend::Remote => return None,
+    if let Some(engine) = env.cluster.storage_engine.clone() {
+        return embedded::read(&*engine, task, &file, env);
+    }
+    if !env.cluster.state.backend.is_local() {
+        return None;
     }
     let bytes = read_file(&file, lane, env).ok()?;
     let (mut at, mut last, mut changelog) = (0, None, Changelog::default());

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::planted::RareEvent;
-use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::cluster::state::StateBackend;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
@@ -110,7 +110,7 @@ impl SnapshotUploads {
             "an increment is merged before its upload"
         );
         assert!(
-            matches!(env.cluster.state.backend, Backend::Remote)
+            matches!(env.cluster.state.backend, StateBackend::Remote)
                 || snapshot.base().len() < usize::from(env.cluster.state.max_files.max(1)),
             "a chain of increments has at most `max-files` files"
         );
@@ -149,7 +149,7 @@ impl SnapshotUploads {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
         let mut unconfirmed = None;
-        let inline = matches!(env.cluster.state.backend, Backend::Memory);
+        let inline = matches!(env.cluster.state.backend, StateBackend::Memory);
         if inline && bytes > MAX_MEMORY_STATE_BYTES {
             env.cx.probe(Probe::MemoryRefused);
             return self.decline(checkpoint, AbortReason::Declined, env);

@@ -14,8 +14,8 @@ use stormglass_api::time::BEGINNING;
 use stormglass_api::time::task_watermark::WatermarkValve;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
-use stormglass_cluster::cluster::Backend;
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::state::StateBackend;
 use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
@@ -374,7 +374,7 @@ impl States {
         let has_only_rows =
             component.operator_cells.is_empty() && component.timing.timer_slot.is_none();
         // In-flight data of unaligned checkpoints is in the files too, and must be read first.
-        let remote = matches!(env.cluster.state.backend, Backend::Remote);
+        let remote = matches!(env.cluster.state.backend, StateBackend::Remote);
         remote && component.is_keyed() && has_only_rows && !env.cluster.barriers.may_overtake()
     }
 

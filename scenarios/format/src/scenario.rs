@@ -34,8 +34,8 @@
 //! This module only holds data. `validation` parses and validates a scenario.
 //!
 //! Suggested reading order: the struct here; `topology`, `script` (keys that a SQL script implies),
-//! `input`, `service`; `cluster` (machines, links, disks), `control` (Raft, clocks, detector,
-//! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `fault`;
+//! `input`, `service`; `cluster` (machines, links, disks), `control` (clocks, detector),
+//! `recovery`, `assumption`; `fault`;
 //! `operation`; `submission` (additional topologies); `alternative` (choices that each seed makes);
 //! `threshold` (limits on metrics); `document` (source text, locations and `--set`).
 
@@ -80,7 +80,6 @@ mod overrides;
 mod recovery;
 mod script;
 mod service;
-mod state;
 mod submission;
 #[cfg(test)]
 mod tests;
@@ -94,7 +93,7 @@ pub use cluster::{
     CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
     Phases, Profile, QuerySettings,
 };
-pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
+pub use control::{ClockSettings, DetectorKind};
 pub(crate) use document::parse_shipped;
 pub use document::{FileReader, ScenarioBase, SourceText};
 pub use fault::action::{
@@ -116,13 +115,15 @@ pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
 pub use overrides::{Alternative, Override};
-pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
+pub use recovery::RecoveryMechanism;
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, default_faults, flink_version, folder_of, is_script,
     release_of,
 };
 pub use service::ServiceSpec;
-pub use state::{KeyedStateSettings, StateBackend};
+pub use stormglass_cluster::cluster::control::ConsensusSettings;
+pub use stormglass_cluster::cluster::state::{KeyedStateSettings, StateBackend};
+pub use stormglass_cluster::cluster::{Alignment, Guarantee};
 pub use submission::SubmissionSpec;
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use topology::ScriptEngine;
@@ -186,7 +187,6 @@ pub struct Scenario {
     pub restart_strategy: Option<RestartStrategy>,
     /// Checkpoints and their barriers.
     #[setting(default)]
-    #[serde(deserialize_with = "checkpoint_keys")]
     pub checkpoint: CheckpointSettings,
     #[setting(default)]
     pub state: KeyedStateSettings,
@@ -281,9 +281,6 @@ pub struct Scenario {
     /// rest of the scenario.
     #[setting(key = "draw", default, not_drawn = "it only chooses among other keys")]
     pub draws: Vec<DrawSpec>,
-    /// Barrier settings. Their keys are in the `checkpoint` table.
-    #[setting(skip)]
-    pub barriers: BarrierSettings,
     /// Label of the alternative that the seed drew, by name of the choice.
     #[setting(skip)]
     pub drew: BTreeMap<String, String>,
@@ -425,7 +422,7 @@ impl Scenario {
     /// Whether recovery may apply a record to the same state twice.
     pub fn may_repeat_updates(&self) -> bool {
         self.guarantee == Guarantee::AtLeastOnce
-            && (self.recovery.uses_acking() || self.barriers.mode == Guarantee::AtLeastOnce)
+            && (self.recovery.uses_acking() || self.checkpoint.mode == Guarantee::AtLeastOnce)
     }
 
     /// Number of checkpoints from the arrival of a record until one covers it. A transactional
@@ -465,35 +462,18 @@ impl Scenario {
 #[derive(Serialize, Deserialize)]
 struct DeclaredKeys(#[serde(with = "Scenario")] Scenario);
 
-/// Reads the table `checkpoint`, which also has the keys of the barriers.
-fn checkpoint_keys<'de, D: Deserializer<'de>>(from: D) -> Result<CheckpointSettings, D::Error> {
-    let table = TreeNode::deserialize(from)?;
-    let (settings, _) = read_beside(&table, BarrierSettings::KEYS).map_err(de::Error::custom)?;
-    Ok(settings)
-}
-
-/// Returns a copy of a table in which the table under `key` has the keys of `defaults`.
-fn with_defaults_under(table: &TreeNode, key: &str, defaults: &TreeNode) -> TreeNode {
-    let mut table = table.clone();
-    if let SettingsTree::Table(entries) = &mut table.tree
-        && let Some(entry) = entries.iter_mut().find(|entry| entry.key == key)
-    {
-        entry.value = std::mem::take(&mut entry.value).with_defaults(defaults);
-    }
-    table
-}
-
 impl TreeForm for Scenario {
     fn read_tree(from: &TreeNode) -> Result<Scenario, SettingsError> {
         let profile = from.find("cluster.profile").map(Profile::read).transpose()?;
         let layered = profile.map(|profile| {
-            with_defaults_under(from, "cluster", &ClusterSettings::for_profile(profile).write())
+            let mut layered = from.clone();
+            let cluster = layered.child("cluster");
+            *cluster =
+                cluster.clone().with_defaults(&ClusterSettings::for_profile(profile).write());
+            layered
         });
         let from = layered.as_ref().unwrap_or(from);
         let (DeclaredKeys(mut scenario), services) = read_beside(from, &["services"])?;
-        if let Some(checkpoint) = from.find("checkpoint") {
-            (scenario.barriers, _) = read_beside(checkpoint, CheckpointSettings::KEYS)?;
-        }
         if let [services] = services[..] {
             scenario.cluster.services = SettingsValue::read(&services.value)?;
         }
@@ -517,8 +497,7 @@ impl TreeForm for Scenario {
         let declared = DeclaredKeys(self.clone()).write();
         let services = Some(&self.cluster.services).filter(|services| !services.is_empty());
         let services = services.map(|services| TreeEntry::new("services", services.write()));
-        with_defaults_under(&declared, "checkpoint", &self.barriers.write())
-            .concat(TreeNode::table(Vec::from_iter(services)))
+        declared.concat(TreeNode::table(Vec::from_iter(services)))
     }
 }
 serde_as_tree!(Scenario);

@@ -8,9 +8,7 @@ use serde_json::{Value as Json, json};
 use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
-use crate::scenario::{
-    BarrierSettings, ClusterSettings, InputSource, Profile, Scenario, ServiceSpec,
-};
+use crate::scenario::{ClusterSettings, InputSource, Profile, Scenario, ServiceSpec};
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
 pub fn scenario_schema(registry: &Registry) -> Json {
@@ -38,10 +36,6 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("Stormglass scenario");
     let keys = &mut schema["properties"];
-    let barriers = BarrierSettings::json_schema(generator).to_value();
-    for (key, property) in barriers["properties"].as_object().into_iter().flatten() {
-        keys["checkpoint"]["properties"][key] = property.clone();
-    }
     // A `topic` source has no `rate`, so no key of an input is required.
     let sources = InputSource::json_schema(generator).to_value();
     for path in ["/input", "/topics/additionalProperties"] {

@@ -161,7 +161,7 @@ pub(crate) fn boot<W: Watcher<Node>>(
         world.boot(node, Node::Supervisor(supervisor));
     }
     for (index, node) in (0..).zip(layout.nodes(Role::Writer)).filter(|_| is_first) {
-        let (cluster, place) = (Arc::clone(&cluster), (index, layout.writers));
+        let (cluster, place) = (Arc::clone(&cluster), (index, scenario.cluster.writers));
         let topics =
             scenario.topic_places().filter(|place| place.medium == Some(Medium::GrowingFiles));
         let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();

@@ -311,8 +311,8 @@ impl Setup {
 
     /// Whether visible rows are compared with the whole input, because no oracle has all of them.
     pub(super) fn compares_visible_rows(&self) -> bool {
-        let Scenario { recovery, barriers, .. } = &*self.scenario;
-        let has_oracle = recovery.takes_checkpoints() && barriers.mode == Guarantee::ExactlyOnce;
+        let Scenario { recovery, checkpoint, .. } = &*self.scenario;
+        let has_oracle = recovery.takes_checkpoints() && checkpoint.mode == Guarantee::ExactlyOnce;
         // The upsert sink of a script can keep rows that a failed attempt wrote.
         let has_upserts = self.scenario.origin.script().is_some()
             && self.scenario.topology.sinks.values().any(|delivery| delivery.is_keyed());

@@ -233,11 +233,11 @@ impl Lever {
     /// Returns the settings of this change; `None` if it does not apply.
     fn settings(self, current: &TriedSettings, goals: &Goals) -> Option<Vec<Override>> {
         let scenario = &current.scenario;
-        let Scenario { state, cluster, barriers, network, topology, .. } = scenario;
+        let Scenario { state, cluster, network, topology, .. } = scenario;
         let bytes: u64 = topology.vertices.values().map(|vertex| vertex.state.0).sum();
         let is_large = bytes >= LARGE_STATE || bytes > 0 && !current.checkpoints_fit();
         let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
-        let is_aligned = barriers.alignment == Alignment::Aligned;
+        let is_aligned = scenario.checkpoint.alignment == Alignment::Aligned;
         let timeout = goals.pause + HEARTBEAT * 2;
         Some(match self {
             // The first setting drops the old parameters, which would be merged with the new.
@@ -273,11 +273,15 @@ impl Lever {
                     Override::new("cluster.heartbeat-timeout", timeout),
                 ]
             }
-            Lever::Unaligned if is_aligned && barriers.mode == Guarantee::ExactlyOnce => vec![
-                Override::new("checkpoint.alignment", "unaligned"),
-                Override::new("checkpoint.max-concurrent", 1),
-                Override::new("state.local-recovery", false),
-            ],
+            Lever::Unaligned
+                if is_aligned && scenario.checkpoint.mode == Guarantee::ExactlyOnce =>
+            {
+                vec![
+                    Override::new("checkpoint.alignment", "unaligned"),
+                    Override::new("checkpoint.max-concurrent", 1),
+                    Override::new("state.local-recovery", false),
+                ]
+            }
             Lever::Machines(factor, has_spare) if !has_spare || cluster.spares == 0 => {
                 let grown = |count: u16| libm::ceil(f64::from(count) * factor) as u16;
                 let added = u16::from(has_spare) * cluster.slots;

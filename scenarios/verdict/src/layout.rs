@@ -1,5 +1,6 @@
 //! Layout of a cluster: its machines, and the addresses and names of its processes.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::topology::{ServiceBinding, Topology};
@@ -11,34 +12,34 @@ use stormglass_sim::time::Span;
 
 /// Port of every process that its machine's init system starts. Workers use the following ports.
 const SERVICE_PORT: u16 = 1;
-const RECEIVERS: u16 = 1;
+/// The roles that have machines, in the order in which these are numbered.
+const MACHINE_ORDER: [Role; 11] = [
+    Role::Coordinator,
+    Role::Broker,
+    Role::Store,
+    Role::Receiver,
+    Role::Supervisor,
+    Role::Client,
+    Role::Operator,
+    Role::QueryClient,
+    Role::Table,
+    Role::Service,
+    Role::Writer,
+];
 
-/// Addresses of a scenario's processes. Machines are numbered in this order: coordinators, brokers,
-/// stores, the receiver, worker machines, clients, the operator, query clients, table nodes,
-/// named services and writers. Within a job, only supervisors and their workers share a machine.
+/// Addresses of a scenario's processes. Within a job, only supervisors and their workers share a
+/// machine.
 #[derive(Clone, Debug)]
 pub struct ClusterLayout {
     /// Machine of the first coordinator.
     pub first_machine: u16,
-    coordinators: u16,
-    brokers: u16,
-    stores: u16,
-    workers: u16,
-    pub slots: u16,
-    clients: u16,
-    /// 1 if the scenario has operations, otherwise 0.
-    operators: u16,
-    query_clients: u16,
-    table_nodes: u16,
     /// Name and number of processes of each named service.
     services: Arc<[(String, u16)]>,
-    service_nodes: u16,
-    pub writers: u16,
     racks: u16,
     zones: u16,
     /// Address of the first supervisor, if the workers share the machines of another topology.
     shared_supervisor: Option<NodeId>,
-    /// By role. [`ClusterLayout::with_offset`] derives it, so it must follow any change above.
+    /// By role. [`ClusterLayout::with_offset`] derives the addresses.
     members: [Members; Role::ALL.len()],
     /// `None` for the first job of a world.
     guest: Option<Arc<Guest>>,
@@ -74,31 +75,29 @@ impl ClusterLayout {
         let cluster = &scenario.cluster;
         let coordinators = cluster.coordinators;
         assert_eq!(coordinators.min, coordinators.max, "a seed has drawn the coordinators");
+        let members = std::array::from_fn(|index| {
+            let role = Role::ALL[index];
+            let count = match role {
+                Role::Operator => {
+                    u16::from(!scenario.operations.is_empty() || !scenario.rescaled_from.is_empty())
+                }
+                Role::QueryClient => scenario.queries.as_ref().map_or(0, |queries| queries.clients),
+                _ => u16::try_from(cluster.members(role)).expect("a role has at most 65,535"),
+            };
+            let per_machine = if role == Role::Worker { cluster.slots } else { 1 };
+            Members { first: NodeId::new(0, 0), count, per_machine }
+        });
         ClusterLayout {
             first_machine: 0,
-            coordinators: coordinators.min,
-            brokers: cluster.brokers,
-            stores: cluster.stores,
-            workers: cluster.workers,
-            slots: cluster.slots,
-            clients: cluster.clients,
-            operators: u16::from(
-                !scenario.operations.is_empty() || !scenario.rescaled_from.is_empty(),
-            ),
-            query_clients: scenario.queries.as_ref().map_or(0, |queries| queries.clients),
-            table_nodes: cluster.table_nodes,
             services: cluster
                 .services
                 .iter()
                 .map(|(name, service)| (name.clone(), service.nodes))
                 .collect(),
-            service_nodes: cluster.members(Role::Service) as u16,
-            writers: cluster.writers,
             racks: cluster.racks,
             zones: cluster.zones,
             shared_supervisor: None,
-            members: [Members { first: NodeId::new(0, 0), count: 0, per_machine: 0 };
-                Role::ALL.len()],
+            members,
             guest: None,
             shared_topics: SharedTopics::default(),
             topic_duration: Span::ZERO,
@@ -110,9 +109,20 @@ impl ClusterLayout {
     #[must_use]
     pub fn with_offset(mut self, machines: u16) -> Self {
         self.first_machine = machines;
-        for &role in Role::ALL {
-            self.members[role as usize] = self.count_members(role);
+        let mut next = machines;
+        for role in MACHINE_ORDER {
+            let members = &mut self.members[role as usize];
+            if role == Role::Supervisor
+                && let Some(shared) = self.shared_supervisor
+            {
+                members.first = shared;
+            } else {
+                members.first = NodeId::new(next, SERVICE_PORT);
+                next += members.count;
+            }
         }
+        let NodeId { machine, port } = self.members[Role::Supervisor as usize].first;
+        self.members[Role::Worker as usize].first = NodeId { machine, port: port + 1 };
         self
     }
 
@@ -153,11 +163,12 @@ impl ClusterLayout {
     ) -> Self {
         let mut layout = ClusterLayout::new(scenario);
         let (first, _) = earlier[0];
-        if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
-            let machine = first.first_supervisor().machine;
-            let ends = earlier
-                .iter()
-                .map(|(cluster, _)| cluster.first_supervisor().port + cluster.slots + 1);
+        let machines_of_first = first.worker_machines();
+        if usize::from(scenario.cluster.workers) <= machines_of_first.len()
+            && scenario.topic_in(Medium::LocalFiles).is_none()
+        {
+            let machine = MachineId(machines_of_first.start);
+            let ends = earlier.iter().map(|(cluster, _)| cluster.worker_ports().end);
             layout.shared_supervisor = ends.max().map(|port| NodeId { machine, port });
         }
         let (layout, mut hosts) = (layout.with_offset(machines), Vec::new());
@@ -195,9 +206,8 @@ impl ClusterLayout {
     /// Whether a process belongs to this topology.
     #[inline]
     pub fn contains(&self, node: NodeId) -> bool {
-        let first = self.members[Role::Supervisor as usize].first;
         if self.worker_machines().contains(&node.machine.0) {
-            return (first.port..=first.port + self.slots).contains(&node.port);
+            return self.worker_ports().contains(&node.port);
         }
         let own = self.numbered(node.machine);
         self.own_machines().contains(&own.0)
@@ -225,9 +235,22 @@ impl ClusterLayout {
     }
 
     #[inline]
-    pub fn worker_machines(&self) -> std::ops::Range<u16> {
-        let first = self.members[Role::Supervisor as usize].first.machine.0;
-        first..first + self.workers
+    pub fn worker_machines(&self) -> Range<u16> {
+        self.machine_range(Role::Supervisor)
+    }
+
+    /// Returns the ports of a supervisor and its workers.
+    #[inline]
+    const fn worker_ports(&self) -> Range<u16> {
+        let Members { first, per_machine, .. } = self.members[Role::Worker as usize];
+        first.port - 1..first.port + per_machine
+    }
+
+    /// Returns the machines that are numbered for a role of [`MACHINE_ORDER`].
+    #[inline]
+    const fn machine_range(&self, role: Role) -> Range<u16> {
+        let Members { first, count, .. } = self.members[role as usize];
+        first.machine.0..first.machine.0 + count
     }
 
     /// Returns the machines in order, except those shared with another topology.
@@ -236,20 +259,12 @@ impl ClusterLayout {
     }
 
     #[inline]
-    const fn own_machines(&self) -> std::ops::Range<u16> {
-        self.first_machine..self.members[Role::Writer as usize].first.machine.0 + self.writers
+    const fn own_machines(&self) -> Range<u16> {
+        self.first_machine..self.machine_range(Role::Writer).end
     }
 
-    const fn first_service(&self) -> u16 {
-        self.first_table() + self.table_nodes
-    }
-
-    const fn first_writer(&self) -> u16 {
-        self.first_service() + self.service_nodes
-    }
-
-    fn service_machines(&self) -> impl Iterator<Item = (&str, std::ops::Range<u16>)> {
-        self.services.iter().scan(self.first_service(), |next, (name, nodes)| {
+    fn service_machines(&self) -> impl Iterator<Item = (&str, Range<u16>)> {
+        self.services.iter().scan(self.machine_range(Role::Service).start, |next, (name, nodes)| {
             *next += nodes;
             Some((name.as_str(), *next - nodes..*next))
         })
@@ -268,65 +283,6 @@ impl ClusterLayout {
         topology.services().iter().map(|service| self.service_nodes(&service.name)).collect()
     }
 
-    /// Returns the machine of the first table node.
-    const fn first_table(&self) -> u16 {
-        self.first_client() + self.clients + self.operators + self.query_clients
-    }
-
-    /// Returns the first machine after the services. It runs the first supervisor, unless worker
-    /// machines are shared.
-    #[inline]
-    const fn first_worker(&self) -> u16 {
-        self.first_machine + self.coordinators + self.brokers + self.stores + RECEIVERS
-    }
-
-    #[inline]
-    const fn first_client(&self) -> u16 {
-        self.first_worker() + if self.shared_supervisor.is_some() { 0 } else { self.workers }
-    }
-
-    #[inline]
-    const fn first_supervisor(&self) -> NodeId {
-        match self.shared_supervisor {
-            Some(first) => first,
-            None => NodeId::new(self.first_worker(), SERVICE_PORT),
-        }
-    }
-
-    const fn count_members(&self, role: Role) -> Members {
-        let (worker, client) = (self.first_worker(), self.first_client());
-        let operator = client + self.clients;
-        let (first, count) = match role {
-            Role::Coordinator => (self.first_machine, self.coordinators),
-            Role::Broker => (self.first_machine + self.coordinators, self.brokers),
-            Role::Store => (worker - RECEIVERS - self.stores, self.stores),
-            Role::Receiver => (worker - RECEIVERS, RECEIVERS),
-            Role::Supervisor => {
-                return Members {
-                    first: self.first_supervisor(),
-                    count: self.workers,
-                    per_machine: 1,
-                };
-            }
-            Role::Client => (client, self.clients),
-            Role::Operator => (operator, self.operators),
-            Role::QueryClient => (operator + self.operators, self.query_clients),
-            Role::Table => (self.first_table(), self.table_nodes),
-            Role::Service => (self.first_service(), self.service_nodes),
-            Role::Writer => (self.first_writer(), self.writers),
-            Role::Worker => {
-                let NodeId { machine, port } = self.first_supervisor();
-                let first = NodeId { machine, port: port + 1 };
-                return Members {
-                    first,
-                    count: self.workers * self.slots,
-                    per_machine: self.slots,
-                };
-            }
-        };
-        Members { first: NodeId::new(first, SERVICE_PORT), count, per_machine: 1 }
-    }
-
     /// Returns the `number`-th process of a role, counted from 1, if it exists.
     pub fn node(&self, role: Role, number: u32) -> Option<NodeId> {
         let number = u16::try_from(number).ok()?.checked_sub(1)?;
@@ -339,38 +295,18 @@ impl ClusterLayout {
     /// are assigned to racks round-robin, and so are racks to zones, which spreads replicas as far
     /// as possible. Returns `None` for machines of clients, operators and writers.
     pub fn rack_and_zone(&self, machine: MachineId) -> Option<(u16, u16)> {
-        let (machine, broker) = (self.numbered(machine), self.first_machine + self.coordinators);
-        let (worker, table) = (self.first_worker(), self.first_table());
-        let is_external =
-            |at: u16| (self.first_client()..table).contains(&at) || at >= self.first_writer();
-        if is_external(machine.0) {
+        let machine = self.numbered(machine).0;
+        let role =
+            MACHINE_ORDER.into_iter().find(|role| self.machine_range(*role).contains(&machine))?;
+        if !role.is_in_cluster() || role == Role::Writer {
             return None;
         }
-        // Find the first machine of the same service or role.
-        let service = self.service_machines().find(|(_, range)| range.contains(&machine.0));
-        let role_starts = [table, worker, worker - RECEIVERS, broker + self.brokers, broker];
-        let first = match service {
-            _ if self.worker_machines().contains(&machine.0) => self.first_supervisor().machine.0,
-            Some((_, machines)) => machines.start,
-            None => role_starts
-                .into_iter()
-                .find(|start| *start <= machine.0)
-                .unwrap_or(self.first_machine),
+        let peers = match self.service_machines().find(|(_, range)| range.contains(&machine)) {
+            Some((_, of_service)) => of_service,
+            None => self.machine_range(role),
         };
-        let rack = (machine.0 - first) % self.racks;
+        let rack = (machine - peers.start) % self.racks;
         Some((rack + 1, rack % self.zones + 1))
-    }
-
-    /// Returns the failure domain of a rack, counted from 1. Other clusters in the same world have
-    /// distinct racks.
-    pub const fn rack(&self, number: u16) -> Domain {
-        Domain::Rack(self.first_machine + number)
-    }
-
-    /// Returns the failure domain of a zone, counted from 1. Other clusters in the same world have
-    /// distinct zones.
-    pub const fn zone(&self, number: u16) -> Domain {
-        Domain::Zone(self.first_machine + number)
     }
 
     /// Returns the role of a process and its number within that role.
@@ -394,8 +330,11 @@ impl ClusterLayout {
             return Target::Service(name.into(), (range.len() > 1).then_some(number)).to_string();
         }
         match self.role_of(node) {
-            Some((Role::Store, _)) if self.stores == 1 => Role::Store.name().to_string(),
-            Some((Role::Broker, _)) if self.brokers == 1 => Role::Broker.name().to_string(),
+            Some((role @ (Role::Store | Role::Broker), _))
+                if self.machine_range(role).len() == 1 =>
+            {
+                role.to_string()
+            }
             Some((role, _)) if role.is_single() => role.name().to_string(),
             Some((role, number)) => format!("{role}-{number}"),
             None => node.to_string(),

@@ -1,12 +1,16 @@
 //! Settings of the coordinator's decisions: scheduling, failure detection, rebalancing, the
-//! checkpoint interval and restarts.
+//! checkpoint interval, restarts and Raft.
 
 use core::ops::RangeInclusive;
 
 use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Size};
 use stormglass_sim::units::{Names, Share};
+
+use super::MIN_PERIOD;
+use crate::raft::{ClockBound, ReplicaSettings};
 
 /// Strategy for placing executors on workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -74,23 +78,6 @@ impl Detector {
                     first_estimate,
                 }
             }
-        }
-    }
-
-    /// Returns a message for the user if the parameters are invalid.
-    pub fn validation_error(&self) -> Option<&'static str> {
-        match *self {
-            Detector::Fixed { timeout } if timeout.is_zero() => {
-                Some("a timeout of zero suspects everybody at once")
-            }
-            Detector::Phi { threshold_milli: 0..=301, .. } => {
-                Some("a phi up to 0.301 suspects every process between two heartbeats")
-            }
-            Detector::Phi { window: 0 | 1, .. } => Some("a window needs at least 2 intervals"),
-            Detector::Phi { first_estimate: first, .. } if first.is_zero() => {
-                Some("the first interval must be longer than zero")
-            }
-            _ => None,
         }
     }
 }
@@ -195,6 +182,63 @@ impl RestartStrategy {
             | RestartStrategy::FailureRate { delay, .. } => delay,
             RestartStrategy::ExponentialDelay { max_backoff, .. } => max_backoff,
             RestartStrategy::NoRestart {} => Span::ZERO,
+        }
+    }
+}
+
+/// Raft counts bytes in 32 bits.
+const RAFT_SIZES: RangeInclusive<Size> = Size(1)..=Size(u32::MAX as u64);
+
+/// Raft, by which the coordinators replicate the metadata. The defaults suit link latencies and
+/// disk syncs of a few milliseconds.
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConsensusSettings {
+    /// Time without a message from a leader after which a follower starts an election. Chosen at
+    /// random from this range each time.
+    #[setting(default = Between { min: Span::millis(150), max: Span::millis(300) })]
+    #[setting(draw = "'250ms..400ms'|'400ms..450ms'")]
+    #[setting(when = "!cluster.coordinators=1")]
+    pub election_timeout: Between<Span>,
+    /// Longest time between two messages of a leader to a follower.
+    #[setting(default = Span::millis(50))]
+    #[setting(draw = "'70ms'", when = "fault, !cluster.coordinators=1", range = MIN_PERIOD..)]
+    pub heartbeat: Span,
+    /// Maximum size of the entries in one message. A single larger entry is sent alone.
+    #[setting(default = Size(64 << 10))]
+    #[setting(draw = "'1B'", when = "!cluster.coordinators=1", range = RAFT_SIZES)]
+    pub append: Size,
+    /// Maximum size of the entries in flight to one follower.
+    #[setting(default = Size(1 << 20))]
+    #[setting(draw = "'400B'")]
+    #[setting(when = "!cluster.coordinators=1, !state.backend=memory", range = RAFT_SIZES)]
+    pub inflight: Size,
+    /// Size of the parts in which a snapshot is sent.
+    #[setting(default = Size(64 << 10))]
+    #[setting(draw = "'500B'")]
+    #[setting(when = "!cluster.coordinators=1, !state.backend=memory", range = RAFT_SIZES)]
+    pub chunk: Size,
+    /// The log is compacted into a snapshot after this number of entries.
+    #[setting(default = 1_000, draw = "5|20", range = 1..)]
+    pub snapshot_after: u32,
+    /// Whether the leader serves reads under a lease instead of asking a quorum each time.
+    #[setting(default = false)]
+    pub lease: bool,
+    /// Maximum relative difference between the rates of two clocks. A lease is safe only within
+    /// this bound.
+    #[setting(default = Share::percent(10), draw = "'50%'", when = "lease=true")]
+    pub drift_bound: Share,
+}
+
+impl ConsensusSettings {
+    pub fn for_replica(&self) -> ReplicaSettings {
+        ReplicaSettings {
+            election_timeout: (self.election_timeout.min, self.election_timeout.max),
+            heartbeat: self.heartbeat,
+            append_bytes: self.append.0 as u32,
+            inflight_bytes: self.inflight.0 as u32,
+            chunk_bytes: self.chunk.0 as u32,
+            lease: self.lease.then_some(ClockBound { drift_ppm: self.drift_bound.0 }),
         }
     }
 }

@@ -2,7 +2,7 @@ use alloc::vec::Vec;
 
 use stormglass_cluster::cluster::control::Detector;
 use stormglass_cluster::cluster::control::Scheduler;
-use stormglass_cluster::cluster::{ControlSettings, LoadSettings, ReplacementSettings};
+use stormglass_cluster::cluster::{ControlSettings, ReplacementSettings};
 use stormglass_cluster::observation::Suspicion;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -26,7 +26,6 @@ const SETTINGS: ControlSettings = ControlSettings {
         restore_rate: None,
     },
     scheduler: Scheduler::Even,
-    load: LoadSettings::DEFAULT,
 };
 
 const fn at(seconds: u64) -> Instant {

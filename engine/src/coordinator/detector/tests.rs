@@ -162,31 +162,6 @@ fn any_heartbeat_counts_whatever_its_second_but_not_with_the_bug() {
 }
 
 #[test]
-fn invalid_settings_are_reported() {
-    let phi = |threshold_milli, window, first| Detector::Phi {
-        threshold_milli,
-        window,
-        min_deviation: Span::ZERO,
-        acceptable_pause: Span::ZERO,
-        first_estimate: first,
-    };
-    let second = Span::secs(1);
-    for (detector, expected) in [
-        (FIXED, None),
-        (PHI, None),
-        (Detector::Fixed { timeout: Span::ZERO }, Some("timeout")),
-        (phi(301, 2, second), Some("0.301")),
-        (phi(302, 2, second), None),
-        (phi(8_000, 1, second), Some("window")),
-        (phi(8_000, 2, Span::ZERO), Some("first")),
-    ] {
-        let error = detector.validation_error();
-        let right = expected.is_none_or(|word| error.is_some_and(|told| told.contains(word)));
-        assert!(right && error.is_some() == expected.is_some(), "{detector:?}: {error:?}");
-    }
-}
-
-#[test]
 fn absurd_settings_and_silences_do_not_overflow() {
     let absurd = Detector::Phi {
         threshold_milli: u32::MAX,

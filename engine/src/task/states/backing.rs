@@ -17,7 +17,7 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::delta::Keys;
 use stormglass_api::state_table::rows::GroupedKey;
-use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::cluster::state::StateBackend;
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::files::FileRef;
 use stormglass_cluster::model::snapshot::{Increment, Snapshot};
@@ -61,7 +61,7 @@ impl Backing {
         restored: Option<(&CompletedCheckpoint, &Snapshot)>,
         env: &mut Env,
     ) -> Self {
-        if matches!(env.cluster.state.backend, Backend::Remote) {
+        if matches!(env.cluster.state.backend, StateBackend::Remote) {
             let remote = Some(RemoteState::new(task, state, restored));
             return Backing { remote, ..Backing::default() };
         }

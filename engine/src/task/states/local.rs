@@ -10,7 +10,6 @@ use stormglass_api::planted::RareEvent;
 use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
 use stormglass_api::state_table::{GroupSnapshot, KeyedState, insert_group};
 use stormglass_api::storage_engine::{EntryChange, KeyRange, StorageError, StoredEntry};
-use stormglass_cluster::cluster::Backend;
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::detail::Detail;
@@ -130,8 +129,8 @@ fn read_store(
 ) -> Result<Option<Snapshot>, StorageError> {
     let unchecked = env.cx.bug(bugs::LOCAL_STATE_UNCHECKED);
     let lane = env.lane(task);
-    let contents = match env.cluster.state.backend.clone() {
-        Backend::Embedded(engine) => {
+    let contents = match env.cluster.storage_engine.clone() {
+        Some(engine) => {
             // The range ends after `MARKER_KEY`, which is the last key.
             let everything = Vec::new()..Vec::from([0xff; 5]);
             let mut entries = engine.scan(env.cx.blocking_disk(lane), file, &everything)?;
@@ -204,8 +203,8 @@ impl LocalStore {
     ) {
         let (mut entries, weight) = state.entries();
         let lane = env.lane(self.task);
-        match env.cluster.state.backend.clone() {
-            Backend::Embedded(engine) => {
+        match env.cluster.storage_engine.clone() {
+            Some(engine) => {
                 let (mark, head) = checkpoint.unzip();
                 let (mark, empty) = (mark.unwrap_or_default(), Snapshot::default());
                 let marker = encode_marker(&self.file, mark, head.unwrap_or(&empty));
@@ -289,8 +288,8 @@ impl LocalStore {
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> Result<bool, StorageError> {
-        let (Backend::Embedded(engine), Kind::Embedded(last_marker)) =
-            (env.cluster.state.backend.clone(), &mut self.kind)
+        let (Some(engine), Kind::Embedded(last_marker)) =
+            (env.cluster.storage_engine.clone(), &mut self.kind)
         else {
             return Ok(false);
         };

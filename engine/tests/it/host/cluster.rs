@@ -13,21 +13,21 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
 use stormglass_api::tuple::Tuple;
-use stormglass_cluster::cluster::Backend;
 use stormglass_cluster::cluster::control::CheckpointTimer;
+use stormglass_cluster::cluster::control::ConsensusSettings;
 use stormglass_cluster::cluster::control::Detector;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::state::KeyedStateSettings;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
-    CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
-    ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
+    CheckpointSettings, Cluster, ControlSettings, FlowSettings, ReceiverSettings, Recovery,
+    ReplacementSettings, StoreSettings,
 };
 use stormglass_cluster::connector::source::{BoundReader, SourceSetup};
 use stormglass_cluster::connector::{BoundConnector, Connector, ServiceSetup};
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::checkpoint::BarrierMode;
-use stormglass_cluster::raft;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
@@ -218,16 +218,11 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         services: vec![vec![address("broker")], receivers[..variant.receivers.into()].into()],
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,
-        raft: RaftSettings {
-            protocol: raft::ReplicaSettings {
-                election_timeout: (Span::millis(500), Span::secs(1)),
-                heartbeat: Span::millis(100),
-                append_bytes: 1 << 16,
-                inflight_bytes: 1 << 20,
-                chunk_bytes: 1 << 16,
-                lease: None,
-            },
+        raft: ConsensusSettings {
+            election_timeout: (Span::millis(500)..=Span::secs(1)).into(),
+            heartbeat: Span::millis(100),
             snapshot_after: variant.snapshot_after,
+            ..Default::default()
         },
         control: ControlSettings {
             heartbeat_interval: Span::secs(1),
@@ -238,7 +233,6 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             deploy_timeout: Span::secs(6),
             replacement: ReplacementSettings::default(),
             scheduler: variant.scheduler,
-            load: LoadSettings::DEFAULT,
         },
         origin: None,
         checkpoint: CheckpointSettings {
@@ -253,17 +247,11 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             retries: 1,
             interruptible_timers: false,
             interval_during_backlog: None,
-            event_time: true,
+            ..Default::default()
         },
         regions: Default::default(),
-        state: StateSettings {
-            max_files: 10,
-            local_recovery: true,
-            backend: Backend::File,
-            incremental: false,
-            cache: None,
-            in_flight: 1,
-        },
+        state: KeyedStateSettings { in_flight: 1, ..Default::default() },
+        storage_engine: None,
         barriers: variant.barriers,
         store: StoreSettings {
             replication: variant.stores.1,

@@ -9,7 +9,7 @@ use stormglass_sim::units::Text;
 /// Returns the options of Flink for the settings on which `advise` decides, with values as
 /// `config.yaml` needs them.
 pub fn advised_options(scenario: &Scenario) -> Vec<(String, String)> {
-    let Scenario { checkpoint, cluster, state, barriers, .. } = scenario;
+    let Scenario { checkpoint, cluster, state, .. } = scenario;
     let span = |span: Span| match span.as_millis() {
         millis if millis % 60_000 == 0 && millis > 0 => format!("{} min", millis / 60_000),
         millis if millis % 1_000 == 0 => format!("{} s", millis / 1_000),
@@ -28,7 +28,7 @@ pub fn advised_options(scenario: &Scenario) -> Vec<(String, String)> {
         (table::MAX_CONCURRENT, checkpoint.max_concurrent.to_string()),
         (table::STATE_BACKEND, backend.into()),
         (table::INCREMENTAL, state.incremental.to_string()),
-        (table::UNALIGNED, (barriers.alignment == Alignment::Unaligned).to_string()),
+        (table::UNALIGNED, (checkpoint.alignment == Alignment::Unaligned).to_string()),
         (table::LOCAL_RECOVERY, (is_local && state.local_recovery).to_string()),
         (table::HEARTBEAT_INTERVAL, span(cluster.heartbeat_interval)),
         (table::HEARTBEAT_TIMEOUT, span(cluster.heartbeat_timeout)),

@@ -16,58 +16,34 @@ use super::document::{migrate_keys, parse_shipped};
 use super::overrides::{Alternative, Override};
 
 /// A choice that each seed makes.
-#[derive(Clone, Debug, PartialEq)]
-pub struct DrawSpec {
-    /// Name of the choice in reports, such as `backend`.
-    pub name: String,
-    pub one_of: Vec<Alternative>,
-    pub in_turn: bool,
-}
-
-/// A choice that each seed makes.
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
-struct Written {
+pub struct DrawSpec {
     /// Name of the choice in reports.
-    name: String,
+    pub name: String,
     /// Alternatives, all equally likely. Each is a table of scenario keys with an optional `label`.
-    one_of: Vec<TreeNode>,
+    pub one_of: Vec<Alternative>,
     /// Whether consecutive seeds take the alternatives in turn, and not at random.
     #[setting(default = false)]
-    in_turn: bool,
+    pub in_turn: bool,
 }
-
-impl TreeForm for DrawSpec {
-    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
-        let written = Written::read(from)?;
-        let one_of =
-            written.one_of.iter().map(Alternative::from_table).collect::<Result<_, _>>()?;
-        Ok(DrawSpec { name: written.name, one_of, in_turn: written.in_turn })
-    }
-    fn write_tree(&self) -> TreeNode {
-        let alternative = |alternative: &Alternative| {
-            let label =
-                TreeNode::table(Vec::from([TreeEntry::new("label", alternative.label.as_str())]));
-            label.concat(alternative.overrides.clone())
-        };
-        let one_of = self.one_of.iter().map(alternative).collect();
-        Written { name: self.name.clone(), one_of, in_turn: self.in_turn }.write()
-    }
-}
-serde_as_tree!(DrawSpec, schema = Written::json_schema);
 
 impl Alternative {
     /// Returns the overridden keys, as `key.path`.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         self.settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0))
     }
+}
 
-    fn from_table(table: &TreeNode) -> Result<Alternative, SettingsError> {
-        let SettingsTree::Table(entries) = &table.tree else {
-            return Err(table.error(format!("expected a table, found {}", table.describe()), ""));
-        };
+impl TreeForm for Alternative {
+    fn write_tree(&self) -> TreeNode {
+        TreeNode::table(vec![TreeEntry::new("label", self.label.as_str())])
+            .concat(self.overrides.clone())
+    }
+
+    fn read_tree(table: &TreeNode) -> Result<Alternative, SettingsError> {
         let (label, overrides): (Vec<TreeEntry>, Vec<TreeEntry>) =
-            entries.iter().cloned().partition(|entry| entry.key == "label");
+            table.as_table()?.iter().cloned().partition(|entry| entry.key == "label");
         let label = label.first().map(|entry| match entry.value.as_text() {
             Some(text) => text.to_string(),
             None => entry.value.to_string(),
@@ -79,6 +55,8 @@ impl Alternative {
         Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, overrides })
     }
 }
+
+serde_as_tree!(Alternative, schema = TreeNode::json_schema);
 
 /// Flattens nested tables into one override per key, and collects the values for a label.
 fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: &mut Vec<String>) {
@@ -101,14 +79,10 @@ fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: 
 
 impl DrawSpec {
     pub(crate) fn unusual() -> Vec<DrawSpec> {
-        let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
-            let one_of = Vec::<TreeNode>::read(value)
-                .and_then(|tables| tables.iter().map(Alternative::from_table).collect());
-            DrawSpec {
-                name: key.clone(),
-                one_of: one_of.expect("a test reads all of them"),
-                in_turn: false,
-            }
+        let choice = |TreeEntry { key, value, .. }: &TreeEntry| DrawSpec {
+            name: key.clone(),
+            one_of: Vec::read(value).expect("a test reads all of them"),
+            in_turn: false,
         };
         parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()
     }

@@ -1,8 +1,7 @@
-//! Recovery mechanisms, processing guarantees and checkpoint barriers.
+//! Recovery mechanisms.
 
+use stormglass_cluster::cluster::Guarantee;
 use stormglass_cluster::cluster::Recovery;
-use stormglass_sim::settings::settings;
-use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
 use crate::scenario::{EventKind, Scenario};
@@ -131,44 +130,4 @@ impl RecoveryMechanism {
             RecoveryMechanism::Replay => &["acking", "replay"],
         }
     }
-}
-
-/// Processing guarantee of a run or a checkpoint, from strongest to weakest.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a guarantee", plural = "guarantees")]
-pub enum Guarantee {
-    /// Every record takes effect exactly once, in state and in published output.
-    ExactlyOnce,
-    /// No record is lost; after a failure some may take effect again.
-    AtLeastOnce,
-    /// No record takes effect twice; after a failure some may be lost.
-    AtMostOnce,
-}
-
-/// Whether barriers wait for the data before them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "an alignment", plural = "alignments")]
-pub enum Alignment {
-    /// A task blocks each channel after its barrier until the barriers of all channels have
-    /// arrived.
-    Aligned,
-    /// Barriers overtake the data, which becomes part of the checkpoint.
-    Unaligned,
-}
-
-/// Barriers of checkpoints.
-#[settings]
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BarrierSettings {
-    /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
-    /// waits for the barriers of others (Flink's `CheckpointingMode`). "at-most-once" is refused.
-    #[setting(default = Guarantee::ExactlyOnce)]
-    #[setting(structural, not_drawn = "it is refused", values = "at-most-once")]
-    pub mode: Guarantee,
-    /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").
-    #[setting(default = Alignment::Aligned, structural)]
-    pub alignment: Alignment,
-    /// With unaligned checkpoints: barriers wait for this time before they overtake data.
-    #[setting(default = Span::ZERO)]
-    pub aligned_timeout: Span,
 }

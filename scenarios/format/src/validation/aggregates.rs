@@ -59,10 +59,10 @@ fn check_whole_batches(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = format!("{sinks}, one at a time");
         return invalid("checkpoint.max-concurrent", message, "remove it");
     }
-    if scenario.barriers.mode != Guarantee::ExactlyOnce {
+    if scenario.checkpoint.mode != Guarantee::ExactlyOnce {
         return invalid("checkpoint.mode", sinks, "remove it");
     }
-    if scenario.barriers.alignment != Alignment::Aligned {
+    if scenario.checkpoint.alignment != Alignment::Aligned {
         return invalid("checkpoint.alignment", sinks, "remove it");
     }
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);

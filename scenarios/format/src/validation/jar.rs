@@ -8,7 +8,7 @@ use crate::scenario::{
 };
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { topology, barriers, .. } = scenario;
+    let Scenario { topology, checkpoint, .. } = scenario;
     if topology.jar.is_none() {
         return Ok(());
     }
@@ -23,8 +23,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     refuse("", &other_jobs, "its code defines the job and its sinks")?;
     let other_recovery = [
         ("recovery", scenario.recovery != RecoveryMechanism::Checkpoints),
-        ("checkpoint.mode", barriers.mode != Guarantee::ExactlyOnce),
-        ("checkpoint.alignment", barriers.alignment != Alignment::Aligned),
+        ("checkpoint.mode", checkpoint.mode != Guarantee::ExactlyOnce),
+        ("checkpoint.alignment", checkpoint.alignment != Alignment::Aligned),
     ];
     refuse("", &other_recovery, "it recovers only from aligned exactly-once checkpoints")?;
     let other_state = [

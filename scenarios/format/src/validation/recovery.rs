@@ -1,13 +1,12 @@
 //! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
+use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::ReplaySettings;
 use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_sim::time::Span;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{
-    Alignment, BarrierSettings, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
-};
+use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend};
 
 /// Minimum interval of the checkpoint spout, as in Storm.
 const MIN_SPOUT_INTERVAL: Span = Span::millis(100);
@@ -151,7 +150,7 @@ fn check_replay(scenario: &Scenario) -> Result<(), InvalidValue> {
 }
 
 fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let BarrierSettings { mode, alignment, aligned_timeout } = scenario.barriers;
+    let CheckpointSettings { mode, alignment, aligned_timeout, .. } = scenario.checkpoint;
     // Flink accepts a script that sets it without unaligned checkpoints.
     let is_implied = scenario
         .origin

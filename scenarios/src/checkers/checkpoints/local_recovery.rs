@@ -44,7 +44,7 @@ impl Checker for LocalRecoveryChecker {
         // A local store has no in-flight data.
         let is_promised = matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
             && state.local_recovery
-            && run.scenario.barriers.alignment == Alignment::Aligned;
+            && run.scenario.checkpoint.alignment == Alignment::Aligned;
         let components = run.dataflow.topology.components().iter();
         let keyed = components.filter(|component| is_promised && component.is_keyed());
         LocalRecoveryChecker {

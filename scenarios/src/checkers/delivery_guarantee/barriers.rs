@@ -115,7 +115,7 @@ impl BarrierChecker {
 
     pub(crate) fn new(run: &RunDescription) -> Self {
         let (dataflow, log) = (Arc::clone(&run.dataflow), run.log.clone());
-        let exactly_once = run.scenario.barriers.mode == Guarantee::ExactlyOnce;
+        let exactly_once = run.scenario.checkpoint.mode == Guarantee::ExactlyOnce;
         let mut oracle = Oracle::new(Arc::clone(&dataflow), log.clone());
         oracle.saves_rows = run.scenario.state.backend == StateBackend::Remote;
         if run.scenario.operations.iter().any(|spec| spec.operation.drains()) {

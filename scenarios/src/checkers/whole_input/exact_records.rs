@@ -31,9 +31,9 @@ pub(crate) struct ExactRecords {
 impl ExactRecords {
     /// Returns `None` unless a SQL job can repeat or lose effects. Compaction renumbers records.
     pub(super) fn new(run: &RunDescription) -> Option<Self> {
-        let Scenario { recovery, barriers, .. } = &*run.scenario;
+        let Scenario { recovery, checkpoint, .. } = &*run.scenario;
         let is_inexact = recovery.uses_acking()
-            || recovery.takes_checkpoints() && barriers.mode != Guarantee::ExactlyOnce;
+            || recovery.takes_checkpoints() && checkpoint.mode != Guarantee::ExactlyOnce;
         let is_sql = JobOracle::of(&run.dataflow.topology).is_some();
         let components = run.dataflow.topology.components().len();
         let empty = RecordSet::empty(run.log.partitions.len());

@@ -10,14 +10,14 @@ use stormglass_api::value::Value;
 use stormglass_cluster::cluster::deployments::{Deployments, InheritedMetadata};
 use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{
-    Backend, CheckpointSettings, Cluster, ControlSettings, LoadSettings, RaftSettings,
-    ReceiverSettings, ReplacementSettings, StateSettings, StoreSettings, control,
+    CheckpointSettings, Cluster, ControlSettings, ReceiverSettings, ReplacementSettings,
+    StoreSettings, control,
 };
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::checkpoint::{BarrierMode, CheckpointKind};
 use stormglass_cluster::model::command::Command;
 use stormglass_cluster::model::input_files::InputFiles;
-use stormglass_cluster::raft::{self, ClockBound, ReplicaId};
+use stormglass_cluster::raft::ReplicaId;
 use stormglass_embedded::store::Redb;
 use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
@@ -45,6 +45,7 @@ pub(super) fn cluster(
     let joining = scenario.joining_supervisors();
     let supervisors = (1..).zip(layout.nodes(Role::Supervisor));
     let initial = supervisors.filter(|(number, _)| !joining.contains(number));
+    let backend = state_backend(scenario);
     let (packet, _) = scenario.simulated_packets();
     Cluster {
         topology: Arc::clone(topology),
@@ -65,16 +66,17 @@ pub(super) fn cluster(
         zones: zones(layout, scenario),
         services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
-        slots: layout.slots,
-        raft: raft(&scenario.raft),
+        slots: scenario.cluster.slots,
+        raft: scenario.raft.clone(),
         control: control(&scenario.cluster),
         origin: None,
         checkpoint: CheckpointSettings {
             interval_during_backlog: scenario.interval_during_backlog(),
             ..scenario.checkpoint
         },
-        state: state(scenario),
-        barriers: barriers(&scenario.barriers),
+        state: KeyedStateSettings { backend, ..scenario.state },
+        storage_engine: if backend == StateBackend::Embedded { Some(Arc::new(Redb)) } else { None },
+        barriers: barriers(&scenario.checkpoint),
         store: StoreSettings { packet, ..scenario.store },
         flow: scenario.simulated_flow(),
         wire: scenario.wire,
@@ -109,46 +111,22 @@ fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
     InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)
 }
 
-fn state(Scenario { state, topology, .. }: &Scenario) -> StateSettings {
-    let has_vertices = !topology.vertices.is_empty();
-    let backend = match state.backend {
-        StateBackend::Memory => Backend::Memory,
-        StateBackend::File => Backend::File,
-        StateBackend::Log => Backend::Log,
-        // Vertices have no rows to verify, so only a restore needs a local store. Like RocksDB in
-        // Flink, a log keeps the last completed checkpoint while the next one is under way.
-        StateBackend::Embedded if has_vertices && state.local_recovery => Backend::Log,
-        StateBackend::Embedded if has_vertices => Backend::File,
-        StateBackend::Embedded => Backend::Embedded(Arc::new(Redb)),
-        StateBackend::Remote => Backend::Remote,
-    };
-    let KeyedStateSettings { incremental, max_files, local_recovery, cache, in_flight, .. } =
-        *state;
-    StateSettings { backend, incremental, max_files, local_recovery, cache, in_flight }
+fn state_backend(Scenario { state, topology, .. }: &Scenario) -> StateBackend {
+    if state.backend != StateBackend::Embedded || topology.vertices.is_empty() {
+        return state.backend;
+    }
+    // Vertices have no rows to verify, so only a restore needs a local store. Like RocksDB in
+    // Flink, a log keeps the last completed checkpoint while the next one is under way.
+    if state.local_recovery { StateBackend::Log } else { StateBackend::File }
 }
 
-const fn barriers(barriers: &scenario::BarrierSettings) -> BarrierMode {
+const fn barriers(barriers: &CheckpointSettings) -> BarrierMode {
     match (barriers.mode, barriers.alignment) {
         (Guarantee::AtLeastOnce | Guarantee::AtMostOnce, _) => BarrierMode::Tracked,
         (Guarantee::ExactlyOnce, Alignment::Aligned) => BarrierMode::Aligned,
         (Guarantee::ExactlyOnce, Alignment::Unaligned) => {
             BarrierMode::Unaligned { timeout: barriers.aligned_timeout }
         }
-    }
-}
-
-fn raft(raft: &scenario::ConsensusSettings) -> RaftSettings {
-    let bound = ClockBound { drift_ppm: raft.drift_bound.0 };
-    RaftSettings {
-        protocol: raft::ReplicaSettings {
-            election_timeout: (raft.election_timeout.min, raft.election_timeout.max),
-            heartbeat: raft.heartbeat,
-            append_bytes: raft.append.0 as u32,
-            inflight_bytes: raft.inflight.0 as u32,
-            chunk_bytes: raft.chunk.0 as u32,
-            lease: raft.lease.then_some(bound),
-        },
-        snapshot_after: raft.snapshot_after,
     }
 }
 
@@ -180,7 +158,6 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
         },
         scheduler: cluster.scheduler,
-        load: LoadSettings::DEFAULT,
     }
 }
 

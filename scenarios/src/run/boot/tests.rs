@@ -30,12 +30,10 @@ fn machines_of_a_role_are_dealt_among_the_racks_and_racks_among_the_zones() {
     assert_eq!(domains(Role::Supervisor), at(&[(1, 1), (2, 2), (3, 1), (4, 2), (1, 1)]));
     assert_eq!(domains(Role::Worker), domains(Role::Supervisor), "one slot each");
     assert_eq!(domains(Role::Client), [None], "it is no part of the cluster");
-    // A second cluster in the same world has racks and zones of its own.
+    // A second cluster in the same world counts its racks and zones from 1, too.
     let shifted = layout.clone().with_offset(layout.machines().len() as u16);
     let second = shifted.node(Role::Worker, 2).expect("there are five");
     assert_eq!(shifted.rack_and_zone(second.machine), Some((2, 2)));
-    assert!((1..=4).all(|rack| (1..=4).all(|other| layout.rack(rack) != shifted.rack(other))));
-    assert!((1..=2).all(|zone| (1..=2).all(|other| layout.zone(zone) != shifted.zone(other))));
 }
 
 #[test]

@@ -433,7 +433,7 @@ pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
         let mut jobs = outcome.upgrades.iter().zip(&outcome.old_topologies);
         let job =
             jobs.find(|(facts, _)| facts.at > at).map_or(&setup.topology, |(_, it)| &it.topology);
-        let is_exactly_once = scenario.barriers.mode == Guarantee::ExactlyOnce
+        let is_exactly_once = scenario.checkpoint.mode == Guarantee::ExactlyOnce
             && !scenario.checkpoint.are_off()
             && job.find(&state.component).is_some_and(start_effects::is_transactional);
         let is_within_guarantee = state.effect == UpgradeEffect::Repeated

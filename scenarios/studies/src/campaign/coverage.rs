@@ -31,7 +31,7 @@ pub fn reachable_probes(scenario: &Scenario) -> Vec<Probe> {
 fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     let Scenario { checkpoint, state, cluster, .. } = scenario;
     let barriers = scenario.recovery.takes_checkpoints();
-    let unaligned = scenario.barriers.alignment == Alignment::Unaligned;
+    let unaligned = scenario.checkpoint.alignment == Alignment::Unaligned;
     let has_operation = |predicate: fn(&Operation) -> bool| {
         scenario.operations.iter().any(|spec| predicate(&spec.operation))
     };
@@ -92,7 +92,7 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         | Probe::InFlightPersisted
         | Probe::InFlightRestored
         | Probe::BarrierWhileRefilled => unaligned,
-        Probe::AlignmentTimedOut => unaligned && !scenario.barriers.aligned_timeout.is_zero(),
+        Probe::AlignmentTimedOut => unaligned && !scenario.checkpoint.aligned_timeout.is_zero(),
         Probe::TransactionExpired => {
             scenario.sink.transaction_timeout < ReceiverSettings::default().transaction_timeout
         }

@@ -80,7 +80,7 @@ impl SteadyState {
     fn with_settings(&self, scenario: &Scenario, is_transactional: bool) -> SteadyState {
         let formula = checkpoint_time(scenario);
         let mut checkpoint = rescaled(self.checkpoint, checkpoint_time(&self.scenario), formula);
-        let is_aligned = |scenario: &Scenario| scenario.barriers.alignment == Alignment::Aligned;
+        let is_aligned = |scenario: &Scenario| scenario.checkpoint.alignment == Alignment::Aligned;
         if is_aligned(&self.scenario) && !is_aligned(scenario) && checkpoint > OVERHEAD * formula {
             checkpoint = formula;
         }
@@ -115,7 +115,7 @@ impl TriedSettings {
             // The cluster decides whether tasks return to their files, and whether a job recovers.
             (recovers_locally(own) || self.worst.is_err()) && own.cluster != other.cluster,
             own.state.incremental != other.state.incremental,
-            own.barriers.alignment != other.barriers.alignment,
+            own.checkpoint.alignment != other.checkpoint.alignment,
             recovers_locally(own) != recovers_locally(other),
             (working_machines(own) - working_machines(other)).abs() as u64,
             own.topology.sinks != other.topology.sinks,

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::control::CheckpointTimer;
+use stormglass_cluster::cluster::{Alignment, Guarantee};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
@@ -19,6 +20,9 @@ use super::{
 };
 
 const SETTINGS: CheckpointSettings = CheckpointSettings {
+    mode: Guarantee::ExactlyOnce,
+    alignment: Alignment::Aligned,
+    aligned_timeout: Span::ZERO,
     interval: Span::secs(2),
     adaptive: None,
     timeout: Span::secs(10),

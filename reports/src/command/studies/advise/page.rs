@@ -145,7 +145,7 @@ impl AdvicePage<'_> {
             }
             let is_incremental = settings.scenario.state.incremental
                 || settings.scenario.state.backend == StateBackend::Remote;
-            let is_unaligned = settings.scenario.barriers.alignment == Alignment::Unaligned;
+            let is_unaligned = settings.scenario.checkpoint.alignment == Alignment::Unaligned;
             format!(
                 "{}{}",
                 if is_incremental { "incremental" } else { "full" },

@@ -19,6 +19,13 @@ pub enum StateBackend {
     Remote,
 }
 
+impl StateBackend {
+    /// Whether state is also stored on the local disk.
+    pub const fn is_local(&self) -> bool {
+        matches!(self, StateBackend::Log | StateBackend::Embedded)
+    }
+}
+
 /// Keyed state. With `log` and `embedded`, a task that starts again on its machine restores
 /// from the local disk, if that has the state of the checkpoint. With `remote`, a task starts
 /// without its state, and asks the stores for the rows that it needs; a checkpoint contains
