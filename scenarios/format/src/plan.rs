@@ -11,7 +11,7 @@ use stormglass_sim::units::Text;
 
 use crate::json;
 use crate::problem::Diagnostic;
-use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
+use crate::scenario::{Action, Operation, PlannedEventTrigger, Target};
 use crate::units::Drawn;
 
 /// Version of the plan format that this program reads and writes.
@@ -188,7 +188,20 @@ impl Plan {
     /// # Errors
     /// If the text is not a plan, or has another version.
     pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Diagnostic> {
-        read_versioned(json, source_name, VERSION, "plan")
+        if !json.trim_start().starts_with('{') {
+            let problem = Diagnostic::new(source_name, "this is not a plan: it is not JSON");
+            return Err(problem.help("`fault-plan --json` writes the plan of a scenario"));
+        }
+        let tree =
+            json::parse(json).map_err(|mistake| json::diagnostic(json, source_name, mistake))?;
+        if let Some(version) = tree.find("version")
+            && u32::read(version) != Ok(VERSION)
+        {
+            let message = format!("the plan has version {version}, this program reads {VERSION}");
+            let help = "run its scenario and seed again to write a plan of this version";
+            return Err(Diagnostic::new(source_name, message).help(help));
+        }
+        json::read(&tree, json, source_name)
     }
 }
 
@@ -203,39 +216,5 @@ mod seed_as_text {
     }
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         Seed::deserialize(from).map(|seed| seed.0)
-    }
-}
-
-/// Parses a JSON file whose `version` must be `expected`. `kind` names the type of file in errors.
-pub fn read_versioned<T: SettingsValue>(
-    text: &str,
-    source: &str,
-    expected: u32,
-    kind: &str,
-) -> Result<T, Diagnostic> {
-    let tree = json::parse(text).map_err(|mistake| {
-        if text.trim_start().starts_with('{') {
-            return json::diagnostic(text, source, mistake);
-        }
-        match Scenario::parse(text, source) {
-            Ok(_) => Diagnostic::new(source, format!("this is a scenario, not a {kind}"))
-                .help("use `run` for scenarios"),
-            Err(_) => Diagnostic::new(source, format!("this is not a {kind}: it is not JSON")),
-        }
-    })?;
-    let version = tree.get("version").map(|version| version.value.to_string());
-    match version {
-        Some(version) if version == expected.to_string() => json::read(&tree, text, source),
-        Some(version) => {
-            let message =
-                format!("the {kind} has version {version}, this program reads {expected}");
-            let help = format!("run its scenario and seed again to write a {kind} of this version");
-            Err(Diagnostic::new(source, message).help(help))
-        }
-        None => {
-            let message = format!("this is not a {kind}: it has no `version`");
-            let help = format!("a {kind} begins with \"version\": {expected}");
-            Err(Diagnostic::new(source, message).help(help))
-        }
     }
 }

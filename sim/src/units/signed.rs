@@ -57,10 +57,7 @@ impl Text for SignedSpan {
         let (is_negative, magnitude) = split_sign(text);
         let span = Span::parse(magnitude)
             .map_err(|error| signed_error::<Self>(error, text, Span::EXAMPLE))?;
-        let Ok(nanos) = i64::try_from(span.as_nanos()) else {
-            let message = format!("`{text}` is too large");
-            return Err(UnitError::new(message, "write less than 292 years"));
-        };
+        let nanos = i64::try_from(span.as_nanos()).expect("a duration has at most ten years");
         Ok(SignedSpan(if is_negative { -nanos } else { nanos }))
     }
     fn print(&self) -> String {

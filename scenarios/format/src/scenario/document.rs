@@ -34,7 +34,7 @@ use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
 /// scenarios are compared by content only.
 #[derive(Clone, Default)]
-pub struct SourceText(Option<Arc<Document>>);
+pub struct SourceText(Arc<Document>);
 
 /// The job of a scenario with `generate`, until a seed has drawn one.
 const BEFORE_GENERATION: &str = "topology.name = 'word-count'
@@ -76,6 +76,8 @@ struct RunPrograms {
 
 #[derive(Clone, Default)]
 struct Document {
+    /// False if the scenario was built in Rust. All other fields are then empty.
+    is_written: bool,
     programs: RunPrograms,
     file: Arc<ParsedFile>,
     /// Overrides of the seed's alternatives.
@@ -122,19 +124,26 @@ impl Document {
             keys.set("topology.jar.file", name);
             merge(&mut tree, &keys, "").map_err(locate)?;
         }
-        let earlier = earlier.0.as_deref();
-        let is_same = |old: &&Document| script_keys(&old.tree) == script_keys(&tree);
-        let script = match earlier.filter(is_same) {
-            Some(earlier) => earlier.script.clone(),
-            None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
+        let script = if script_keys(&earlier.0.tree) == script_keys(&tree) {
+            earlier.0.script.clone()
+        } else {
+            file.script(&tree, &PythonFiles::new())?.map(Arc::new)
         };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script, &samples).map_err(locate)?;
         }
         let drawn = Vec::from_iter(drawn.iter().flat_map(|chosen| chosen.settings.clone()));
         let settings = drawn.iter().chain(&file.settings).map(Override::to_string).collect();
-        let document = Document { file, drawn, settings, tree, script, ..Document::default() };
-        Ok(SourceText(Some(Arc::new(document))))
+        let document = Document {
+            file,
+            drawn,
+            settings,
+            tree,
+            script,
+            is_written: true,
+            ..Document::default()
+        };
+        Ok(SourceText(Arc::new(document)))
     }
 
     /// Places an error in an implied key at the option of Flink that is its source.
@@ -156,7 +165,7 @@ impl Document {
 
 /// Returns the script that a scenario names: its name, and its text if the scenario holds it.
 fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
-    let node = &tree.get("topology")?.value.get("script")?.value;
+    let node = tree.find("topology.script")?;
     let name = node.as_text()?;
     let text = tree.get("scripts").and_then(|all| all.value.get(name)?.value.as_text());
     Some((node, name, text))
@@ -175,9 +184,9 @@ fn script_keys(tree: &TreeNode) -> ([Option<&str>; 5], Vec<(String, String)>) {
     let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
     let options =
         options.filter_map(|option| Some((option.key.clone(), option.value.as_text()?.into())));
-    let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
+    let release = tree.find("topology.flink-version");
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
-    let release = release.map(|entry| entry.value.as_text().unwrap_or_default());
+    let release = release.map(|value| value.as_text().unwrap_or_default());
     let engine = tree.find("topology.engine").and_then(TreeNode::as_text);
     ([name, text.flatten(), stand_in_text(tree), engine, release], options.collect())
 }
@@ -323,7 +332,7 @@ impl SourceText {
 
     /// Returns a copy with more overrides. The seed's alternatives become overrides, too.
     pub(crate) fn with_overrides(&self, more: Vec<Override>) -> Result<SourceText, Diagnostic> {
-        let Some(Document { file, drawn, .. }) = self.0.as_deref() else {
+        let Document { file, drawn, is_written: true, .. } = &*self.0 else {
             let message = "a scenario built in Rust has no keys to set: change its fields";
             return Err(Diagnostic::new("", message));
         };
@@ -333,7 +342,7 @@ impl SourceText {
 
     /// Returns the values of the stand-ins in the text and the overrides.
     pub fn secrets(&self) -> Secrets {
-        let Some(Document { file, .. }) = self.0.as_deref() else { return Secrets::default() };
+        let file = &self.0.file;
         let mut secrets = file.secrets.clone();
         file.settings.iter().for_each(|setting| secrets.add(&setting.secrets));
         secrets
@@ -341,9 +350,7 @@ impl SourceText {
 
     /// Adds the values of stand-ins that were in the keys before they were read.
     pub fn add_secrets(&mut self, secrets: &Secrets) {
-        if let Some(document) = &mut self.0 {
-            Arc::make_mut(&mut Arc::make_mut(document).file).secrets.add(secrets);
-        }
+        Arc::make_mut(&mut Arc::make_mut(&mut self.0).file).secrets.add(secrets);
     }
 
     /// Like [`SourceText::read`], but loads the script that a text without `scripts` names. The
@@ -359,12 +366,9 @@ impl SourceText {
         if let (Some((_, name, None)), None) = (named_script(&tree), file.tree.get("scripts")) {
             let mut scripts = TreeNode::default();
             add_script(&mut scripts, name, &read(name)?);
-            file.text += &to_toml(&scripts, "");
-            file.tree = scripts.concat(file.tree);
-            file.tree.sort_keys();
+            file = file.append(scripts)?;
         }
-        // Overrides are located after the end of the text, which may have moved.
-        file.with(settings.to_vec())?.document(&SourceText::default())
+        file.document(&SourceText::default())
     }
 
     /// Appends the keys that a jar implies to the text.
@@ -382,22 +386,17 @@ impl SourceText {
     }
 
     pub(crate) fn topics_of_jar(&self) -> Vec<String> {
-        let topics = self.0.iter().filter_map(|it| it.file.tree.find(KEYS_OF_JAR)?.find("topics"));
-        topics.flat_map(TreeNode::entries).map(|topic| topic.key.clone()).collect()
+        let topics = self.0.file.tree.find(KEYS_OF_JAR).and_then(|keys| keys.find("topics"));
+        topics.into_iter().flat_map(TreeNode::entries).map(|topic| topic.key.clone()).collect()
     }
 
     fn with_table(&self, name: &str, keys: TreeNode) -> Result<SourceText, Diagnostic> {
-        let written = &self.0.as_ref().expect("a text names the job").file;
         let implied = TreeNode::table(vec![TreeEntry::new(name, keys)]);
-        let mut file = written.with(Vec::new())?;
-        file.text += &to_toml(&implied, "");
-        file.tree = implied.concat(file.tree);
-        file.tree.sort_keys();
-        file.with(written.settings.clone())?.document(self)
+        ParsedFile::clone(&self.0.file).append(implied)?.document(self)
     }
 
     pub(crate) fn has_keys_of_jar(&self) -> bool {
-        self.0.as_ref().is_some_and(|written| written.file.tree.get(KEYS_OF_JAR).is_some())
+        self.0.file.tree.get(KEYS_OF_JAR).is_some()
     }
 
     /// Whether a text is a scenario with `topology.script`.
@@ -417,7 +416,7 @@ impl SourceText {
 
     /// Returns the options with which the script starts.
     pub(crate) fn flink_options(&self) -> Vec<(String, String)> {
-        self.document().map(|tree| script_keys(tree).1).unwrap_or_default()
+        script_keys(&self.0.tree).1
     }
 
     /// Whether a text is a scenario with a jar.
@@ -435,13 +434,12 @@ impl SourceText {
     }
 
     pub fn script(&self) -> Option<&ScenarioScript> {
-        self.0.as_ref()?.script.as_deref()
+        self.0.script.as_deref()
     }
 
     /// Whether both have the same script with the same options, or none.
     pub(crate) fn has_script_of(&self, other: &SourceText) -> bool {
-        let [ours, theirs] = [self, other].map(|text| Some(script_keys(&text.0.as_ref()?.tree)));
-        ours == theirs
+        script_keys(&self.0.tree) == script_keys(&other.0.tree)
     }
 
     /// Returns a copy for one run, whose script calls the functions of these files.
@@ -450,61 +448,65 @@ impl SourceText {
         source: (Programs, u64),
         files: PythonFiles,
     ) -> Result<SourceText, Diagnostic> {
-        let Some(document) = self.0.as_deref() else {
+        let document = &*self.0;
+        if !document.is_written {
             let message = "a scenario built in Rust has no folder for its programs";
             return Err(Diagnostic::new("", message).help("parse it from a text"));
-        };
+        }
         let script = document.file.script(&document.tree, &files)?.map(Arc::new);
         let programs = RunPrograms { source, files };
-        Ok(SourceText(Some(Arc::new(Document { script, programs, ..document.clone() }))))
+        Ok(SourceText(Arc::new(Document { script, programs, ..document.clone() })))
     }
 
     pub(crate) fn programs(&self) -> (Programs, u64) {
-        self.0.as_ref().map(|source| source.programs.source.clone()).unwrap_or_default()
+        self.0.programs.source.clone()
     }
 
     /// Returns the files whose functions the script of a run calls.
     pub fn python_files(&self) -> impl Iterator<Item = &PythonFile> {
-        self.0.iter().flat_map(|source| source.programs.files.values()).map(|file| &**file)
+        self.0.programs.files.values().map(|file| &**file)
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
     pub(crate) fn with_drawn(&self, drawn: &[&Alternative]) -> Result<SourceText, Diagnostic> {
-        let document = self.0.as_ref().expect("alternatives are written in a text");
-        Document::read(Arc::clone(&document.file), drawn, self)
+        Document::read(Arc::clone(&self.0.file), drawn, self)
     }
 
     /// Returns all keys but one that the text or an override sets.
     pub fn settings_except(&self, key: &str) -> Vec<Override> {
-        let mut tree = self.as_written().document().cloned().unwrap_or_default();
+        let mut tree = self.as_written().0.tree.clone();
         take_entry(&mut tree, key);
         Override::for_each_value(&[], &tree)
     }
 
     /// Returns the text and its overrides without any key that they imply, to locate an error.
     pub fn as_written(&self) -> SourceText {
-        SourceText(self.0.as_ref().and_then(|source| {
-            let (file, tree) = (Arc::clone(&source.file), source.file.merged_tree(&[]).ok()?);
-            Some(Arc::new(Document { file, tree, ..Document::default() }))
+        let Ok(tree) = self.0.file.merged_tree(&[]) else { return SourceText::default() };
+        let file = Arc::clone(&self.0.file);
+        SourceText(Arc::new(Document {
+            file,
+            tree,
+            is_written: self.0.is_written,
+            ..Document::default()
         }))
     }
 
     /// Returns the name of the source, or an empty string if the scenario was built in Rust.
     pub fn source(&self) -> &str {
-        self.0.as_ref().map_or("", |written| &written.file.source)
+        &self.0.file.source
     }
     /// Returns the text and the overrides, or `None` if the scenario was built in Rust.
     /// [`Scenario::parse_with`](super::Scenario::parse_with) reproduces the scenario from them.
     pub fn text_and_settings(&self) -> Option<(&str, &[String])> {
-        self.0.as_ref().map(|written| (written.file.text.as_str(), written.settings.as_slice()))
+        self.0.is_written.then_some((&self.0.file.text, &self.0.settings))
     }
     /// Returns the tree with all overrides applied, or `None` if the scenario was built in Rust.
     pub fn document(&self) -> Option<&TreeNode> {
-        self.0.as_ref().map(|written| &written.tree)
+        self.0.is_written.then_some(&self.0.tree)
     }
     /// Returns the text with all overrides applied, without its comments.
     pub fn merged_text(&self) -> String {
-        self.document().map_or(String::new(), |tree| to_toml(tree, ""))
+        to_toml(&self.0.tree, "")
     }
 
     /// Whether the cluster has Flink's defaults, as under `--flink-config`.
@@ -514,9 +516,9 @@ impl SourceText {
 
     /// Whether the text or an override sets the key at `path`, such as `flow.batch`.
     pub fn has_key(&self, path: &str) -> bool {
-        let Some(tree) = self.document() else { return false };
-        path.split('.').try_fold(tree, |node, key| Some(&node.get(key)?.value)).is_some()
+        self.0.tree.find(path).is_some()
     }
+
     /// Creates a diagnostic for the value at `path` (such as `fault.2.at`), or for its nearest
     /// existing ancestor.
     pub fn error_at_value(&self, path: &str, message: impl Into<String>) -> Diagnostic {
@@ -531,10 +533,8 @@ impl SourceText {
     }
     /// Converts an error with a byte range to a diagnostic with line and column.
     pub(crate) fn locate_error(&self, mistake: SettingsError) -> Diagnostic {
-        match &self.0 {
-            Some(written) => written.file.diagnostic(mistake),
-            None => Diagnostic::new("", mistake.message).help(mistake.help),
-        }
+        let span = if self.0.is_written { mistake.span } else { 0..0 };
+        self.0.file.diagnostic(SettingsError { span, ..mistake })
     }
     /// Locates an error inside `text`, the string value at `path`, such as an SQL query.
     pub(crate) fn locate_in_string(
@@ -543,14 +543,13 @@ impl SourceText {
         text: &str,
         mistake: SettingsError,
     ) -> Diagnostic {
-        let origin = self.0.as_ref().and_then(|written| {
-            let value = find(&written.tree, path)?.value.clone();
-            let start = value.start + written.file.text.get(value)?.find(text)?;
-            Some((&written.file, start))
+        let Document { file, tree, .. } = &*self.0;
+        let origin = find(tree, path).and_then(|found| {
+            Some(found.value.start + file.text.get(found.value.clone())?.find(text)?)
         });
         let place = mistake.span.clone();
         match origin {
-            Some((file, start)) => file.diagnostic(SettingsError {
+            Some(start) => file.diagnostic(SettingsError {
                 span: start + place.start..start + place.end,
                 ..mistake
             }),
@@ -567,9 +566,10 @@ impl SourceText {
         select_range: impl Fn(EntryRanges<'_>) -> &Range<usize>,
         message: String,
     ) -> Diagnostic {
-        let Some(document) = &self.0 else {
+        let document = &self.0;
+        if !document.is_written {
             return Diagnostic::new("", format!("{path}: {message}"));
-        };
+        }
         let range = find(&document.tree, path).map_or(0..0, |found| select_range(found).clone());
         let is_implied = range.end == 0;
         if is_implied && let Some(problem) = document.error_at_option(path, &message) {
@@ -607,13 +607,20 @@ impl ParsedFile {
         for setting in &file.settings {
             let (line, start) = (setting.line()?, file.text.len() + file.override_lines.len() + 1);
             file.override_lines += &format!("\n{line}");
-            let tree = match setting.built_tree(start..start + line.len()) {
-                Some(tree) => tree,
-                None => parse(&line, start).map_err(|mistake| file.syntax_error(mistake))?,
-            };
+            let mut tree = parse(&line, start).map_err(|mistake| file.syntax_error(mistake))?;
+            tree.span = start..start + line.len();
             file.overrides.push(tree);
         }
         Ok(file)
+    }
+
+    /// Appends tables to the text.
+    fn append(mut self, tables: TreeNode) -> Result<ParsedFile, Diagnostic> {
+        self.text += &to_toml(&tables, "");
+        self.tree = tables.concat(self.tree);
+        self.tree.sort_keys();
+        // Overrides are located after the end of the text, which has moved.
+        self.with(self.settings.clone())
     }
 
     fn document(self, earlier: &SourceText) -> Result<SourceText, Diagnostic> {
@@ -639,8 +646,8 @@ impl ParsedFile {
             let help = "load the scenario from its file, or write the text under `[scripts]`";
             return Err(self.diagnostic(node.error(format!("`{name}` is not loaded"), help)));
         };
-        let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
-        let version = release.map(|TreeEntry { value, .. }| {
+        let release = tree.find("topology.flink-version");
+        let version = release.map(|value| {
             let name = value.as_text().ok_or("write the release in quotes: \"2.3\"".to_string());
             name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
         });

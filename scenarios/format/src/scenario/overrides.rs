@@ -18,8 +18,8 @@ use crate::secrets::{Secrets, hide_in_toml, hide_in_tree};
 #[serde(from = "String", into = "String")]
 pub struct Override {
     text: String,
-    /// The path and the value, unless they are to be parsed from the text.
-    built: Option<(Vec<String>, TreeNode)>,
+    /// Length of the key in `text`. A key in quotes may contain `=`.
+    key_len: usize,
     /// The argument or file to blame for a mistake, in place of `--set`.
     pub origin: Option<String>,
     pub secrets: Secrets,
@@ -33,17 +33,10 @@ impl Override {
 
     /// Sets the key at a path whose parts may contain dots, as the names of tables do.
     pub fn at(path: &[&str], value: impl Into<TreeNode>) -> Override {
-        Override::build(path, value.into())
-    }
-
-    fn build(path: &[&str], value: TreeNode) -> Override {
-        let is_bare = |text: &&str| {
-            !is_toml(text) && text.trim() == *text && !text.contains(char::is_control)
-        };
-        let mut setting = Override::quoted(path, value);
-        let value = setting.built.as_ref().and_then(|(_, value)| value.as_text());
-        if let Some(bare) = value.filter(is_bare) {
-            setting.text = format!("{}={bare}", dotted(path));
+        let mut setting = Override::quoted(path, value.into());
+        let bare = setting.text_value();
+        if !is_toml(&bare) && bare.trim() == bare && !bare.contains(char::is_control) {
+            setting.text = format!("{}={bare}", setting.key());
         }
         setting
     }
@@ -52,9 +45,8 @@ impl Override {
     pub(super) fn quoted(path: &[&str], mut value: TreeNode) -> Override {
         let mut secrets = Secrets::default();
         hide_in_tree(path, &mut value, &mut secrets);
-        let text = format!("{}={value}", dotted(path));
-        let path = path.iter().map(ToString::to_string).collect();
-        Override { text, built: Some((path, value)), origin: None, secrets }
+        let key = dotted(path);
+        Override { text: format!("{key}={value}"), key_len: key.len(), origin: None, secrets }
     }
 
     /// Returns one override for each value nested in the table at `path`. An empty table is a
@@ -72,12 +64,11 @@ impl Override {
 
     /// Returns the dotted path, as it is written.
     pub fn key(&self) -> &str {
-        let typed = self.text.find('=').unwrap_or(self.text.len());
-        &self.text[..self.built.as_ref().map_or(typed, |(path, _)| dotted(path).len())]
+        &self.text[..self.key_len]
     }
 
     pub fn written_value(&self) -> &str {
-        self.text.get(self.key().len() + 1..).unwrap_or_default()
+        self.text.get(self.key_len + 1..).unwrap_or_default()
     }
 
     /// Returns the value without the quotes of TOML.
@@ -98,46 +89,27 @@ impl Override {
     pub fn moved(mut self, old: &[&str], new: &str) -> Override {
         if let Some(rest) = self.text.strip_prefix(&(dotted(old) + ".")) {
             self.text = format!("{new}.{rest}");
-            if let Some((path, _)) = &mut self.built {
-                path.splice(..old.len(), [new.to_string()]);
-            }
+            self.key_len = self.key_len - dotted(old).len() + new.len();
         }
         self
     }
 
     /// Returns the override as a line of TOML, in which a value that is no TOML has quotes.
     pub(super) fn line(&self) -> Result<String, Diagnostic> {
-        if let Some((path, value)) = &self.built {
-            return Ok(format!("{}={value}", dotted(path)));
-        }
-        let Some((key, value)) = self.text.split_once('=') else {
+        if self.key_len == self.text.len() {
             let problem = Diagnostic::new("--set", format!("`{self}` has no value"));
             return Err(problem.help("write key=value, such as input.rate=5k/s"));
-        };
-        let (key, value) = (key.trim(), value.trim());
+        }
+        let (key, value) = (self.key().trim(), self.written_value().trim());
         Ok(match is_toml(value) {
             true => format!("{key}={value}"),
             false => format!("{key}={}", TreeNode::from(value)),
         })
     }
-
-    /// Returns a built override as nested tables, located as if they were parsed from `line`.
-    pub(super) fn built_tree(&self, line: Range<usize>) -> Option<TreeNode> {
-        let (path, mut node) = self.built.clone()?;
-        let key_span = line.start..line.start + dotted(&path).len();
-        node.sort_keys();
-        node.locate(&(key_span.end + 1..line.end));
-        let mut tree = path.into_iter().rfold(node, |value, key| TreeNode {
-            tree: SettingsTree::Table(vec![TreeEntry { key, key_span: key_span.clone(), value }]),
-            span: line.clone(),
-        });
-        migrate_keys(&mut tree);
-        Some(tree)
-    }
 }
 
-fn dotted(path: &[impl AsRef<str>]) -> String {
-    Vec::from_iter(path.iter().map(|key| TreeKey(key.as_ref()).to_string())).join(".")
+fn dotted(path: &[&str]) -> String {
+    Vec::from_iter(path.iter().map(|key| TreeKey(key).to_string())).join(".")
 }
 
 fn is_toml(value: &str) -> bool {
@@ -146,12 +118,14 @@ fn is_toml(value: &str) -> bool {
 
 impl From<String> for Override {
     fn from(text: String) -> Override {
-        let mut setting = Override { text, built: None, origin: None, secrets: Secrets::default() };
+        let key_len = text.find('=').unwrap_or(text.len());
+        let mut setting = Override { text, key_len, origin: None, secrets: Secrets::default() };
         if may_have_secret(&setting.text)
             && let Ok(line) = setting.line()
             && let Ok(tree) = parse(&line, 0)
             && let Some(hidden) = hide_in_toml(&line, &tree, &mut setting.secrets)
         {
+            setting.key_len = setting.key().trim().len();
             setting.text = hidden;
         }
         setting

@@ -384,10 +384,7 @@ fn a_wrong_plan_is_refused() {
     plan.json: the plan has version 2, this program reads 1
     help: run its scenario and seed again to write a plan of this version
     "#);
-    insta::assert_snapshot!(read(r#"{ "name": "not a plan" }"#), @r#"
-    plan.json: this is not a plan: it has no `version`
-    help: a plan begins with "version": 1
-    "#);
+    assert_eq!(read(r#"{ "name": "not a plan" }"#).message, "unknown key `name`");
     assert_eq!(read("name = 'toml'").message, "this is not a plan: it is not JSON");
     insta::assert_snapshot!(read("{"), @r#"
     plan.json:1:2: expected a key in quotes

@@ -121,7 +121,6 @@ pub struct ActionEntry {
 pub struct ActionKey {
     pub name: &'static str,
     pub doc: &'static str,
-    pub example: &'static str,
     /// All values, if they are a closed set of names.
     pub names: &'static [&'static str],
     /// Whether the key may be omitted.
@@ -205,14 +204,12 @@ macro_rules! define {
                                 ActionKey {
                                     name: stringify!($who),
                                     doc: concat!($($who_doc),*).trim_ascii(),
-                                    example: LinkEnd::EXAMPLE,
                                     names: &[],
                                     optional: is_some!($($whose)?),
                                 },
                                 $(ActionKey {
                                     name: $key,
                                     doc: concat!($($field_doc),*).trim_ascii(),
-                                    example: <$kind as ActionField>::EXAMPLE,
                                     names: <$kind as ActionField>::NAMES,
                                     optional: <$kind as ActionField>::OPTIONAL
                                         || is_some!($($default)?),

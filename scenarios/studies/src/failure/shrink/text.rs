@@ -23,7 +23,7 @@ impl ScenarioKeys {
     }
 
     pub(super) fn get(&self, path: &str) -> Option<&TreeNode> {
-        path.split('.').try_fold(&self.0, |table, key| Some(&table.get(key)?.value))
+        self.0.find(path)
     }
 
     pub(super) fn set(&mut self, path: &str, value: impl Into<TreeNode>) {

@@ -14,7 +14,6 @@ use crate::units::{Drawn, Form, Pick, Quantum, Stated};
 pub trait ActionField {
     /// Representation in a scenario or in a plan.
     type Of<F: Form>: SettingsValue + Clone + Debug + PartialEq + Eq;
-    const EXAMPLE: &'static str;
     /// All values, if they are a closed set of names.
     const NAMES: &'static [&'static str] = &[];
     /// Whether the field may be omitted.
@@ -74,7 +73,6 @@ pub struct Symmetric;
 
 impl<T: Quantum + DescribeValue> ActionField for Each<T> {
     type Of<F: Form> = F::Of<T>;
-    const EXAMPLE: &'static str = T::EXAMPLE;
 
     fn map<F: Form, G: Form>(
         key: &'static str,
@@ -91,7 +89,6 @@ impl<T: Quantum + DescribeValue> ActionField for Each<T> {
 
 impl ActionField for Lasting {
     type Of<F: Form> = F::Of<Span>;
-    const EXAMPLE: &'static str = Span::EXAMPLE;
     const PREFIX: &'static str = ", down ";
 
     fn map<F: Form, G: Form>(
@@ -112,7 +109,6 @@ impl ActionField for Lasting {
 
 impl ActionField for LinkEnd {
     type Of<F: Form> = Target;
-    const EXAMPLE: &'static str = Target::EXAMPLE;
     const PREFIX: &'static str = " to ";
 
     fn map<F: Form, G: Form>(
@@ -136,7 +132,6 @@ impl ActionField for LinkEnd {
 
 impl<K: ActionField> ActionField for Maybe<K> {
     type Of<F: Form> = Option<K::Of<F>>;
-    const EXAMPLE: &'static str = K::EXAMPLE;
     const NAMES: &'static [&'static str] = K::NAMES;
     const OPTIONAL: bool = true;
 
@@ -167,7 +162,6 @@ impl<K: ActionField> ActionField for Maybe<K> {
 
 impl<T: Text + SettingsValue + DescribeValue + Copy + Debug + Eq> ActionField for Plain<T> {
     type Of<F: Form> = T;
-    const EXAMPLE: &'static str = T::EXAMPLE;
     const NAMES: &'static [&'static str] = T::NAMES;
 
     fn map<F: Form, G: Form>(
@@ -192,7 +186,6 @@ impl<T: Text + SettingsValue + DescribeValue + Copy + Debug + Eq> ActionField fo
 
 impl ActionField for Symmetric {
     type Of<F: Form> = bool;
-    const EXAMPLE: &'static str = "true";
 
     fn map<F: Form, G: Form>(
         _key: &'static str,
