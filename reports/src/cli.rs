@@ -170,13 +170,10 @@ pub enum CliCommand {
     ///
     /// The whole run is judged, also with `--at`. If the job fails, standard error says why, and
     /// the exit code is that of `run`.
-    #[command(alias = "sql")]
     QueryState(QueryStateArgs),
     /// Show the faults that a seed would inject, without running
-    #[command(alias = "plan")]
     FaultPlan(FaultPlanArgs),
     /// Show which faults a cluster must tolerate
-    #[command(alias = "budget")]
     FaultBudget,
     /// Merge the results of a campaign or sweep that ran in shards
     Merge(MergeArgs),

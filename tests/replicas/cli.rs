@@ -111,17 +111,6 @@ fn only_the_whole_campaign_must_reach_each_sometimes() {
 }
 
 #[test]
-fn a_case_from_before_the_common_header_is_read() {
-    let folder = &tempdir().unwrap();
-    std::fs::write(folder.path().join("old.json"), include_str!("without-version.case.json"))
-        .unwrap();
-    replicas::harness().assert_pinned(folder);
-    let old = run(folder, 1, "replay old.json --case new.json");
-    assert!(!old.contains("differs"), "{old}");
-    assert_eq!(run(folder, 1, "replay new.json"), old);
-}
-
-#[test]
 fn each_command_has_examples_that_run() {
     let folder = &tempdir().unwrap();
     run(folder, 1, "run --bug no-sync --case failure.case.json");

@@ -64,17 +64,6 @@ impl From<String> for ChildFailure {
     }
 }
 
-/// Reads a recorded failure. Old cases have only its message.
-fn read_failure<'de, D: serde::Deserializer<'de>>(from: D) -> Result<ChildFailure, D::Error> {
-    match serde_json::Value::deserialize(from)? {
-        serde_json::Value::String(message) => {
-            let (why, output) = message.split_once(". Last output:\n").unwrap_or((&message, ""));
-            Ok(ChildFailure { why: why.into(), last_output: output.into() })
-        }
-        fields => serde_json::from_value(fields).map_err(serde::de::Error::custom),
-    }
-}
-
 /// A message of a child that influences the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -82,7 +71,7 @@ pub(crate) enum Answer {
     Emit(Emit),
     Ack(String),
     Fail(String),
-    Broken(#[serde(deserialize_with = "read_failure")] ChildFailure),
+    Broken(ChildFailure),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -67,7 +67,7 @@ pub struct ShrinkArgs {
     #[arg(help_heading = heading::EXECUTION)]
     pub jobs: Option<usize>,
     /// Write the shrunk case to this file [default: CASE with .min before its extension]
-    #[arg(long = "case", value_name = "FILE", alias = "out", help_heading = heading::OUTPUT)]
+    #[arg(long = "case", value_name = "FILE", help_heading = heading::OUTPUT)]
     pub small: Option<PathBuf>,
     /// Print the shrunk case as JSON
     #[arg(long, help_heading = heading::OUTPUT)]

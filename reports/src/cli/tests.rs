@@ -1,8 +1,8 @@
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use stormglass_scenarios::outcome::{Unjudged, Verdict};
 
 use super::values::{jobs, seed, seeds, shard, wall};
-use super::{Cli, CliCommand, ExitStatus};
+use super::{Cli, ExitStatus};
 use crate::command::result::exit_status;
 
 #[test]
@@ -65,25 +65,6 @@ fn times_have_units() {
     assert_eq!([seconds("90s"), seconds("10m"), seconds("2h")], [Ok(90), Ok(600), Ok(7200)]);
     assert_eq!([seconds("10min"), seconds("1.5d")], [Ok(600), Ok(129_600)]);
     assert!(seconds("10").is_err() && seconds("d").is_err());
-}
-
-#[test]
-fn options_keep_their_old_names() {
-    let campaign = |option: &str| {
-        let words = ["stormglass", "campaign", "storm", option, "10m", "--fail-fast", "3"];
-        match Cli::try_parse_from(words).unwrap().command {
-            CliCommand::Campaign(args) => (args.options.time_limit, args.options.max_fail),
-            _ => unreachable!(),
-        }
-    };
-    assert_eq!(campaign("--until"), campaign("--time-limit"));
-    for words in [
-        &["shrink", "a.json", "--out", "b.json"][..],
-        &["explain", "a.json", "--state", "worker-1", "--until", "3s"],
-        &["bugs", "--out", "matrix"],
-    ] {
-        Cli::try_parse_from([&["stormglass"], words].concat()).unwrap();
-    }
 }
 
 #[test]

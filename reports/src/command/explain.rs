@@ -86,7 +86,7 @@ pub struct ExplainArgs {
     #[arg(help_heading = "Search for the cause", hide_short_help = true)]
     pub points: Option<u64>,
     /// Show all lines of long lives, the state of SQL operators, and the control plane
-    #[arg(long, alias = "all-causes", help_heading = heading::OUTPUT)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub all: bool,
     /// Show the engine's own data of a process instead, e.g. of worker-2
     #[arg(
@@ -97,7 +97,7 @@ pub struct ExplainArgs {
     )]
     pub state: Option<String>,
     /// Virtual time of --state, e.g. 12.5s [default: the time of the failure]
-    #[arg(long, value_name = "TIME", requires = "state", alias = "until")]
+    #[arg(long, value_name = "TIME", requires = "state")]
     #[arg(value_parser = values::instant)]
     #[arg(help_heading = "Instead of a failure", hide_short_help = true)]
     pub at: Option<Instant>,

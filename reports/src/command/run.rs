@@ -54,7 +54,7 @@ pub struct RunArgs {
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub bugs: Vec<String>,
     /// Take the seed and the faults from a file that `fault-plan --json` wrote
-    #[arg(long = "fault-plan", alias = "plan", value_name = "FILE", conflicts_with = "seed")]
+    #[arg(long = "fault-plan", value_name = "FILE", conflicts_with = "seed")]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub plan: Option<PathBuf>,
     /// Write the run as a case file for `replay`

@@ -103,25 +103,6 @@ fn the_examples_run() {
 }
 
 #[test]
-fn old_names_work_and_are_hidden() {
-    let folder = Folder::new("help-old-names");
-    let parsed = |line: &str| {
-        format!("{:?}", Cli::try_parse_from(format!("stormglass {line}").split(' ')).unwrap())
-    };
-    let help = folder.run(&["--help"]).out + &folder.run(&["run", "--help"]).out;
-    assert!(!help.contains("alias"), "{help}");
-    for (old, new, line) in [
-        ("sql", "query-state", "NAME a.sql"),
-        ("plan", "fault-plan", "NAME a.sql"),
-        ("budget", "fault-budget", "NAME"),
-        ("--plan", "--fault-plan", "run a.sql NAME plan.json"),
-    ] {
-        assert_eq!(parsed(&line.replace("NAME", old)), parsed(&line.replace("NAME", new)));
-        assert!(help.contains(&format!("  {new} ")) && !help.contains(&format!("  {old} ")));
-    }
-}
-
-#[test]
 fn a_program_of_a_user_has_its_own_name() {
     let folder = Folder::new("help-name");
     let program = folder.path("parcels");

@@ -80,7 +80,7 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
 fn shrinking_stops_at_the_run_limit() {
     let folder = Folder::new("shrink_a_little");
     folder.run(&flights_with_bug(&CASE));
-    let shrunk = folder.run(&["shrink", "it.case.json", "--runs", "2", "--out", "small.json"]);
+    let shrunk = folder.run(&["shrink", "it.case.json", "--runs", "2", "--case", "small.json"]);
     assert_eq!(shrunk.code, Some(1), "{}", shrunk.err);
     assert_contains(&shrunk.out, &["in 2 runs (limit reached)", "replay small.json\n"]);
     let case = folder.run(&["shrink", "small.json", "--json"]);

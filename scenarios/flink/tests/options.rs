@@ -2,11 +2,10 @@
 
 use stormglass_flink::config::FlinkConfig;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
-use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES, OptionValue, ValueType};
+use stormglass_flink_rules::options::{FlinkOptions, ValueType};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sql_plan::{FlinkVersion, ScriptNoteKind, ScriptSettings};
-use stormglass_studies::failure::case::Case;
 
 const JOB: &str = "CREATE TABLE t (k INT) WITH ('connector' = 'datagen');
     SELECT k, COUNT(*) FROM t GROUP BY k;";
@@ -178,50 +177,10 @@ fn a_script_decides_which_restart_parameters_of_the_file_are_read() {
     assert_eq!([unused("many", &[]), unused("many", sets)], [Some(1), None]);
 }
 
-/// Returns the keys that the script of a case implies. The first cases have no `set-rules`.
-fn keys_of_case(sets: &str, set_rules: Option<u32>) -> [Option<String>; 5] {
-    let scenario = format!("topology.script = 'a.sql'\nscripts.'a.sql' = \"\"\"{sets}{JOB}\"\"\"");
-    let case = serde_json::json!({
-        "version": 1, "program": "", "digest": "0", "verdict": "holds",
-        "scenario": scenario, "source": "a.sql", "settings": [], "bugs": [],
-        "plan": { "version": 1, "scenario": "a", "seed": "1", "faults": [] },
-    });
-    let case = Case { set_rules, ..Case::from_json(&case.to_string(), "a.case.json").unwrap() };
-    let origin = case.scenario().unwrap().origin;
-    ["checkpoint", "cluster", "flow", "restart-strategy", "state"]
-        .map(|table| origin.document()?.find(table).map(ToString::to_string))
-}
-
-#[test]
-fn an_old_case_keeps_the_old_meaning_of_set() {
-    let passed_over = "SET heartbeat.timeout = 3s; SET execution.buffer-timeout = soon;
-        SET state.backend = rocksbd; SET execution.checkpointing.num-retained = 3;";
-    assert_eq!(keys_of_case(passed_over, None), keys_of_case("", Some(2)));
-
-    let backoff = "SET restart-strategy.exponential-delay.max-backoff = 2s;";
-    let named = format!("{backoff} SET restart-strategy.type = exponential-delay;");
-    assert_eq!(keys_of_case(backoff, None), keys_of_case(&named, Some(2)));
-
-    // The default interval is 2 s, and no pause raises it.
-    let pause = "SET execution.checkpointing.min-pause = 5s;";
-    let both = format!("{pause} SET execution.checkpointing.interval = 2s;");
-    assert_eq!(keys_of_case(&both, None), keys_of_case(pause, Some(2)));
-    assert_ne!(keys_of_case(&both, None), keys_of_case(&both, Some(2)));
-}
-
 #[test]
 fn the_defaults_of_a_cluster_take_one_setting() {
     let config = FlinkConfig::parse("rest.port: 1", "config.yaml", Default::default()).unwrap();
     let overrides = config.overrides(&config.options(|_| true).unwrap(), true);
     let written: Vec<String> = overrides.iter().map(ToString::to_string).collect();
     assert_eq!(written, ["cluster.profile=flink", "topology.flink-options.defaults=flink"]);
-}
-
-/// The two keys of the parallelism were one option then.
-#[test]
-fn the_rules_of_an_old_case_also_hold_for_its_cluster() {
-    let mut options = FlinkOptions::default();
-    options.set("table.exec.resource.default-parallelism", "3").unwrap();
-    options.set(LEGACY_RULES, "on").unwrap();
-    assert_eq!(*options.value("parallelism.default"), OptionValue::Whole(3));
 }

@@ -103,11 +103,11 @@ pub fn plain(value: &TreeNode) -> String {
     value.as_text().map_or_else(|| value.to_string(), String::from)
 }
 
-/// Returns the keys of a table and of its variants, without old names. `id` is that of the table.
+/// Returns the keys of a table and of its variants. `id` is that of the table.
 fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     let owner = table[STRUCT].as_str().unwrap_or(id);
-    let current = properties(table).filter(|(_, schema)| schema["deprecated"] != true);
-    let mut keys = Vec::from_iter(current.map(|(key, _)| KeyDeclaration::read(owner, table, key)));
+    let mut keys =
+        Vec::from_iter(properties(table).map(|(key, _)| KeyDeclaration::read(owner, table, key)));
     for case in items(&table["allOf"]) {
         let Some((selector, value)) = properties(&case["if"]).next() else { continue };
         let variant = KeyCondition::parse(&format!("{selector}={}", unquoted(&value["const"])));

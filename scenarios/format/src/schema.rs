@@ -43,10 +43,6 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
         input.remove("required");
         input.insert("oneOf".into(), sources["oneOf"].clone());
     }
-    keys["store"]["properties"]["nodes"] = json!({
-        "type": "integer", "minimum": 1, "deprecated": true,
-        "description": "Old name of `cluster.stores`.",
-    });
     keys["services"] = services_schema(registry, generator);
     let settings = registry.names().filter_map(|name| {
         Some(json!({

@@ -55,13 +55,7 @@ impl CaseHeader {
                      seed again to write a case of this version"
                 ));
             }
-            // The first cases of protocols had only `digest` and `breaks`.
-            None => {
-                let law = keys.remove("breaks").ok_or("this is not a case: it has no `version`")?;
-                let verdict = if law.is_null() { "holds" } else { "broken" };
-                let implied = [("program", "".into()), ("verdict", verdict.into()), ("law", law)];
-                keys.extend(implied.map(|(key, value)| (key.to_string(), value)));
-            }
+            None => return Err("this is not a case: it has no `version`".to_string()),
         }
         let mut optional = |key: &str| {
             let value = keys.remove(key).unwrap_or_default();

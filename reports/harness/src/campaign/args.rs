@@ -28,11 +28,11 @@ pub struct CampaignOptions {
     #[arg(value_parser = values::shard, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub shard: Shard,
     /// Start no new runs after this long, e.g. 10m
-    #[arg(long, value_name = "TIME", alias = "until", value_parser = values::wall)]
+    #[arg(long, value_name = "TIME", value_parser = values::wall)]
     #[arg(help_heading = heading::EXECUTION)]
     pub time_limit: Option<Duration>,
     /// Stop after this many broken runs
-    #[arg(long, value_name = "N", visible_alias = "fail-fast")]
+    #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
     pub max_fail: Option<u64>,
     #[command(flatten)]

@@ -54,7 +54,6 @@ pub struct UnjudgedReason {
     /// Category of the reason.
     pub cause: String,
     /// Machine-readable name of the reason.
-    #[cfg_attr(feature = "cli", serde(default))]
     pub reason: String,
     /// The reason as a sentence.
     pub why: String,

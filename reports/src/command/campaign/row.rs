@@ -33,7 +33,6 @@ pub(super) struct RunCounts {
     /// Whether any state update or output was duplicated.
     pub(super) duplicates: bool,
     /// Whether any data was lost, as the guarantee allows.
-    #[serde(default)]
     pub(super) losses: bool,
     #[serde(default, skip_serializing_if = "has_no_sinks")]
     pub(super) audit: AuditCounts,

@@ -3,17 +3,15 @@
 //! `table` lists the options, and `values` reads their values. [`FlinkOptions`] are those that one
 //! job is given. `scenario_keys` turns them into keys of a scenario, and `script` into settings of
 //! the planner. The rules are those of Flink 2.3.0 and 1.20.3, recorded in
-//! `tests/golden/flink-config`. `legacy` has the rules under which old cases were saved.
+//! `tests/golden/flink-config`.
 
 use stormglass_sql_plan::FlinkVersion;
 
-mod legacy;
 mod scenario_keys;
 mod script;
 pub mod table;
 mod values;
 
-pub use legacy::LEGACY_RULES;
 pub use scenario_keys::ScenarioKey;
 use table::{Effect, FlinkOption};
 pub use values::{OptionValue, ValueType};
@@ -26,8 +24,6 @@ pub struct FlinkOptions {
     version: FlinkVersion,
     /// At most one for each option, in the order in which they were set.
     given: Vec<GivenOption>,
-    /// Whether [`LEGACY_RULES`] is set.
-    is_legacy: bool,
     /// Whether the options describe a whole cluster, with Flink's defaults.
     has_defaults: bool,
 }
@@ -73,10 +69,7 @@ impl FlinkOptions {
 
     /// Reads an option as `SET` does, which also takes spellings that Flink refuses. Returns `None`
     /// for a key that is not in the table.
-    fn read(&self, key: &str, text: &str) -> Result<Option<GivenOption>, String> {
-        if self.is_legacy {
-            return Ok(legacy::read(key, text));
-        }
+    fn read(key: &str, text: &str) -> Result<Option<GivenOption>, String> {
         let Some(option) = table::find(key) else { return Ok(None) };
         let value = option.values.read_leniently(text.trim())?;
         Ok(Some(GivenOption { option, key: key.into(), text: text.into(), value }))
@@ -90,13 +83,7 @@ impl FlinkOptions {
         match (key, text) {
             (DEFAULTS, "flink") => *self = self.clone().with_defaults(),
             (DEFAULTS, _) => return Err("write flink, or remove the key".into()),
-            (LEGACY_RULES, _) => {
-                self.is_legacy = true;
-                for earlier in std::mem::take(&mut self.given) {
-                    self.set(&earlier.key, &earlier.text)?;
-                }
-            }
-            _ => self.read(key, text)?.into_iter().for_each(|given| self.insert(given)),
+            _ => Self::read(key, text)?.into_iter().for_each(|given| self.insert(given)),
         }
         Ok(())
     }

@@ -22,7 +22,6 @@ use super::trial::{CheckBasis, CheckTrial};
 #[serde(deny_unknown_fields)]
 pub struct CheckCase {
     pub sink: String,
-    #[serde(default)]
     pub basis: CheckBasis,
     pub trial: CheckTrial,
     /// The index of the table that the disturbance strikes.
@@ -30,7 +29,6 @@ pub struct CheckCase {
     /// Whether the times of the steps matter.
     pub is_paced: bool,
     /// Whether it has rows of the user's sample.
-    #[serde(default)]
     pub is_sampled: bool,
     pub disturbed: CaseInput,
     pub(super) undisturbed: CaseInput,

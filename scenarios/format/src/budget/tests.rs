@@ -65,7 +65,7 @@ fn the_only_copy_is_not_to_be_destroyed() {
         assert_eq!((reason.role, reason.guarantee), (Role::Store, BudgetGuarantee::MayStop));
         assert!(reason.to_string().contains("the only copy of a checkpoint file"), "{reason}");
     }
-    let three = scenario("store = { nodes = 3, replication = 2 }");
+    let three = scenario("cluster.stores = 3\nstore.replication = 2");
     let first = fault(10, store(1), WIPE);
     assert_eq!(check_budget(&three, &plan(&[]), &first), Ok(()));
     // Hitting the same store again leaves the other copy intact.
@@ -86,7 +86,7 @@ fn the_only_copy_is_not_to_be_destroyed() {
         Ok(())
     );
     let increments = scenario(
-        "store = { nodes = 3, replication = 2 }
+        "cluster.stores = 3\nstore.replication = 2
         state = { backend = \"embedded\", incremental = true }",
     );
     assert!(check_budget(&increments, &plan(&[first]), &fault(90, store(2), WIPE)).is_err());

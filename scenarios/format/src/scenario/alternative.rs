@@ -12,7 +12,7 @@ use stormglass_sim::settings::{
 };
 use stormglass_sim::units::Share;
 
-use super::document::{migrate_keys, parse_shipped};
+use super::document::parse_shipped;
 use super::overrides::{Alternative, Override};
 
 /// A choice that each seed makes.
@@ -50,8 +50,7 @@ impl TreeForm for Alternative {
         });
         let (mut settings, mut values) = (Vec::new(), Vec::new());
         flatten(&overrides, &[], &mut settings, &mut values);
-        let mut overrides = TreeNode { span: table.span.clone(), ..TreeNode::table(overrides) };
-        migrate_keys(&mut overrides);
+        let overrides = TreeNode { span: table.span.clone(), ..TreeNode::table(overrides) };
         Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, overrides })
     }
 }

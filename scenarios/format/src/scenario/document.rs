@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
-use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions, LEGACY_RULES};
+use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions};
 use stormglass_multilang::{Programs, PythonFile};
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
@@ -424,15 +424,6 @@ impl SourceText {
         parse(text, 0).is_ok_and(|tree| tree.find("topology.jar.file").is_some())
     }
 
-    /// Returns the override that gives `SET` the meaning that it had in the first cases. Returns
-    /// `None` unless the scenario names a script.
-    pub fn legacy_rules(text: &str, settings: &[String]) -> Option<Override> {
-        let file =
-            ParsedFile::read(text, "").ok()?.with(settings.iter().map(Override::from).collect());
-        named_script(&file.ok()?.merged_tree(&[]).ok()?)?;
-        Some(Override::at(&["topology", "flink-options", LEGACY_RULES], "on"))
-    }
-
     pub fn script(&self) -> Option<&ScenarioScript> {
         self.0.script.as_deref()
     }
@@ -762,27 +753,6 @@ fn to_toml(table: &TreeNode, path: &str) -> String {
     text
 }
 
-/// Migrates old key names: `store.nodes` becomes `cluster.stores`.
-pub(super) fn migrate_keys(document: &mut TreeNode) {
-    let SettingsTree::Table(tables) = &mut document.tree else { return };
-    let Some(store) = tables.iter_mut().find(|entry| entry.key == "store") else { return };
-    let SettingsTree::Table(keys) = &mut store.value.tree else { return };
-    let Some(nodes) = keys.iter().position(|entry| entry.key == "nodes") else { return };
-    let nodes = TreeEntry { key: "stores".to_string(), ..keys.remove(nodes) };
-    let place = store.value.span.clone();
-    match tables.iter_mut().find(|entry| entry.key == "cluster") {
-        Some(TreeEntry { value: TreeNode { tree: SettingsTree::Table(keys), .. }, .. }) => {
-            keys.push(nodes)
-        }
-        Some(_) => {}
-        None => {
-            let value =
-                TreeNode { tree: SettingsTree::Table(Vec::from([nodes])), span: place.clone() };
-            tables.push(TreeEntry { key: "cluster".to_string(), key_span: place, value });
-        }
-    }
-}
-
 /// Parses compiled-in TOML. Locations are cleared, because the keys are merged into other texts.
 pub(crate) fn parse_shipped(text: &str) -> TreeNode {
     let mut document = parse(text, 0).expect("a test reads it");
@@ -798,9 +768,7 @@ pub(super) fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError>
     })?;
     let (range, table) = (table.span(), table.into_inner());
     let place = start + range.start..start + range.end;
-    let mut document = TreeNode { span: place, tree: convert_table(table, start) };
-    migrate_keys(&mut document);
-    Ok(document)
+    Ok(TreeNode { span: place, tree: convert_table(table, start) })
 }
 
 fn convert_table(table: DeTable<'_>, start: usize) -> SettingsTree {

@@ -8,7 +8,7 @@ use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 use stormglass_sql_plan::may_have_secret;
 use toml::de::DeTable;
 
-use super::document::{migrate_keys, parse};
+use super::document::parse;
 use crate::problem::Diagnostic;
 use crate::secrets::{Secrets, hide_in_toml, hide_in_tree};
 

@@ -340,7 +340,7 @@ const OBJECTS: &str = "store.objects.abandoned-after = '3s'";
 const STORAGE: &[ClusterOption] = options! {
     "as it is", 5: [],
     "replicated", 5, "file-copied":
-        ["store.nodes = 3", "store.replication = <<2|2|3>>", "store.lost-after = '2s'", PACKETS],
+        ["cluster.stores = 3", "store.replication = <<2|2|3>>", "store.lost-after = '2s'", PACKETS],
     "objects", 1: [OBJECTS, PACKETS],
     "throttled objects", 1, "refused-request-forgotten":
         [OBJECTS, "store.objects.requests = '60/s'", PACKETS],

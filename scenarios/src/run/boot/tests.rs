@@ -13,7 +13,7 @@ fn machines_of_a_role_are_dealt_among_the_racks_and_racks_among_the_zones() {
         "cluster.coordinators=3",
         "cluster.workers=5",
         "cluster.clients=1",
-        "store.nodes=2",
+        "cluster.stores=2",
         "cluster.racks=4",
         "cluster.zones=2",
     ];

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario, SourceText};
+use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
@@ -24,13 +24,6 @@ use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
 use crate::planted_bugs;
-
-/// Prefix of the digest of the records that an upstream job reads. Older cases have the digest of
-/// its topic instead, which depends on the timing of the engine, and is not compared.
-const UPSTREAM_DIGEST: &str = "upstream:";
-/// Since version 2, an option of Flink acts from `SET` as from `config.yaml`. Since version 3, the
-/// checkpoints of a script come when Flink's do.
-const SET_RULES: u32 = 3;
 
 #[cfg(test)]
 mod tests;
@@ -63,9 +56,6 @@ pub struct Case {
     /// The answers of child processes, with which the case replays without them.
     #[setting(default)]
     pub answers: Option<Vec<String>>,
-    /// Version of the meaning of `SET`, if the job is a script. The first cases lack it.
-    #[setting(default)]
-    pub set_rules: Option<u32>,
     /// The values of its stand-ins, with which a campaign shrinks it. They are never written.
     #[setting(skip)]
     pub secrets: Secrets,
@@ -101,14 +91,10 @@ impl Case {
             settings,
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
-            input: outcome.input.digest.map(|digest| match outcome.topic {
-                Some(_) => format!("{UPSTREAM_DIGEST}{digest}"),
-                None => digest.to_string(),
-            }),
+            input: outcome.input.digest.map(|digest| digest.to_string()),
             shrunk: None,
             story: None,
             answers: Some(outcome.children.answers()).filter(|answers| !answers.is_empty()),
-            set_rules: scenario.origin.script().map(|_| SET_RULES),
             secrets: scenario.origin.secrets(),
         })
     }
@@ -141,13 +127,7 @@ impl Case {
                 }
             }
         };
-        let expected = match setup.scenario.input.source {
-            InputSource::Topic { .. } => {
-                self.input.as_deref().and_then(|text| text.strip_prefix(UPSTREAM_DIGEST))
-            }
-            _ => self.input.as_deref(),
-        };
-        let (Some(expected), Some(actual)) = (expected, setup.file_digest()) else {
+        let (Some(expected), Some(actual)) = (self.input.as_deref(), setup.file_digest()) else {
             return Ok(());
         };
         if actual.to_string() == expected {
@@ -167,14 +147,7 @@ impl Case {
     /// # Errors
     /// If the scenario is not valid for this version of the program.
     pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
-        let mut settings = self.settings.clone();
-        if self.set_rules < Some(SET_RULES)
-            && let Some(rules) = SourceText::legacy_rules(&self.scenario, &settings)
-        {
-            settings.insert(0, "checkpoint.timer=full-interval".into());
-            settings.extend(self.set_rules.is_none().then(|| rules.to_string()));
-        }
-        let mut scenario = Scenario::parse_with(&self.scenario, &self.source, &settings)?;
+        let mut scenario = Scenario::parse_with(&self.scenario, &self.source, &self.settings)?;
         scenario.origin.add_secrets(&self.secrets);
         Ok(scenario)
     }
@@ -200,8 +173,7 @@ impl Case {
     }
 }
 
-/// Multi-line text that is serialized as a list of lines for readability. A plain string is also
-/// accepted when reading.
+/// Multi-line text that is serialized as a list of lines for readability.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Lines(pub String);
 
@@ -214,10 +186,7 @@ impl Deref for Lines {
 
 impl TreeForm for Lines {
     fn read_tree(from: &TreeNode) -> Result<Lines, SettingsError> {
-        match from.as_text() {
-            Some(_) => String::read(from).map(Lines),
-            None => Vec::<String>::read(from).map(|lines| Lines(lines.join("\n"))),
-        }
+        Ok(Lines(Vec::<String>::read(from)?.join("\n")))
     }
     fn write_tree(&self) -> TreeNode {
         self.0.split('\n').map(String::from).collect::<Vec<_>>().write()

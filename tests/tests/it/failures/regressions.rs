@@ -155,7 +155,8 @@ fn a_leader_that_has_forgotten_its_connections_is_found_again() {
 #[test]
 fn a_transient_read_error_does_not_lose_a_checkpoint() {
     let outcome = run(r#"
-        store = { nodes = 2, replication = 2 }
+        cluster.stores = 2
+        store.replication = 2
         [[fault]]
         at = "8.2s"
         corrupt-reads = { who = "store-1", count = 3, within = "5s" }

@@ -141,7 +141,7 @@ fn scenario(kind: ActionKind, action: &str) -> Arc<Scenario> {
     let text = format!(
         "name = 'one-action'\ntopology.name = 'word-count'\n{wire}\
          input = {{ rate = '500/s', words = {{ count = 3_000 }} }}\n\
-         cluster = {{ coordinators = 3, racks = 3 }}\nstore = {{ nodes = 3, replication = 2 }}\n\
+         cluster = {{ coordinators = 3, racks = 3, stores = 3 }}\nstore.replication = 2\n\
          [[fault]]\nat = '40%..50%'\n{kind} = {action}\n"
     );
     let reads = kind.name().ends_with("-reads");

@@ -105,7 +105,7 @@ fn the_only_copy_of_a_checkpoint_is_proved_to_be_gone() {
     let [copy] = &copies[..] else { panic!("{copies:?}") };
     assert_eq!((copy.who.0.as_str(), copy.how, copy.fault), ("store", DamageKind::Wiped, Some(1)));
     // The run survives with a second replica.
-    let two = scenario("store = { nodes = 2, replication = 2 }");
+    let two = scenario("cluster.stores = 2\nstore.replication = 2");
     assert_holds(&run(&two, &[wipe, crash]));
 }
 

@@ -107,7 +107,7 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         "cluster.racks=4",
         "cluster.zones=2",
         "cluster.coordinators=3",
-        "store.nodes=3",
+        "cluster.stores=3",
         "store.replication=2",
     ];
     for (who, domain, seed) in

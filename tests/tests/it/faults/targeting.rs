@@ -27,7 +27,7 @@ use stormglass_verdict::layout::ClusterLayout;
 fn scenario(faults: &str) -> Arc<Scenario> {
     let text = format!(
         "name = 'aim'\ntopology.name = 'word-count'\ncluster.coordinators = 3\n\
-         checkpoint.interval = '300ms'\nstore = {{ nodes = 2, replication = 2 }}\n\
+         checkpoint.interval = '300ms'\ncluster.stores = 2\nstore.replication = 2\n\
          input = {{ rate = '2k/s', words = {{ count = 12000 }} }}\n{faults}"
     );
     let scenario = Scenario::parse(&text, "aim.toml");

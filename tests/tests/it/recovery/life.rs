@@ -80,7 +80,8 @@ fn a_trial_waits_for_a_checkpoint_that_moves_state() {
         topology.name = 'documents'
         input = { rate = '100/s', words.count = 30 }
         network.loss = '2%'
-        store = { nodes = 2, replication = 2, packet = '1KiB' }";
+        cluster.stores = 2
+        store = { replication = 2, packet = '1KiB' }";
     let outcome = run(text, &[]);
     let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
     assert_eq!(why, Some("timeouts-too-short"), "{:?}", outcome.verdict);

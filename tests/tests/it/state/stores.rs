@@ -87,16 +87,16 @@ fn a_checkpoint_takes_as_long_as_its_bytes() {
         ("all links alike", &["network.bandwidth=100Mbit/s"], 80),
         (
             "two replicas",
-            &["network.bandwidth=100Mbit/s", "store.nodes=3", "store.replication=2"],
+            &["network.bandwidth=100Mbit/s", "cluster.stores=3", "store.replication=2"],
             80,
         ),
         (
             "three replicas",
-            &["network.bandwidth=100Mbit/s", "store.nodes=3", "store.replication=3"],
+            &["network.bandwidth=100Mbit/s", "cluster.stores=3", "store.replication=3"],
             80,
         ),
         ("twice as fast", &[fast], 40),
-        ("that and three replicas", &[fast, "store.nodes=3", "store.replication=3"], 40),
+        ("that and three replicas", &[fast, "cluster.stores=3", "store.replication=3"], 40),
     ];
     for (what, settings, secs) in cases {
         let took = gigabyte_checkpoint_time(settings);
@@ -147,7 +147,7 @@ fn a_rotten_replica_is_found_and_replaced() {
         on = { event = "checkpoint-completed", nth = "4" }
         times = 30
         rot = { who = "store-1" }"#;
-    let scenario = corruption_scenario(rot, 1, "store = { nodes = 3, replication = 2 }");
+    let scenario = corruption_scenario(rot, 1, "cluster.stores = 3\nstore.replication = 2");
     let (mut found, mut copied) = (0, 0);
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();

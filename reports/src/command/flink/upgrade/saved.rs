@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::Root;
 use stormglass_flink::upgrade::{HostedUpgrade, UpgradeAllowance, UpgradeInput, UpgradeOptions};
-use stormglass_flink_rules::options::{DEFAULTS, LEGACY_RULES};
+use stormglass_flink_rules::options::DEFAULTS;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_reference_sql::schedule::StepRecord;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql_plan::{SCRIPT_EPOCH, Script, TableOption};
+use stormglass_sql_plan::{Script, TableOption};
 use stormglass_topologies::Registry;
 
 use super::render;
@@ -42,8 +42,8 @@ pub(in crate::command::flink) struct SavedUpgrade {
     files: Option<[String; 2]>,
     before_stop: Vec<Arrival>,
     after_stop: Vec<Arrival>,
-    /// Time since 1970 from which arrivals count. Older cases lack it.
-    epoch_ns: Option<u64>,
+    /// Time since 1970 from which arrivals count.
+    epoch_ns: u64,
     pause_ns: u64,
     drains: bool,
     is_native: bool,
@@ -87,7 +87,7 @@ impl UpgradeCase {
                 .ok_or_else(|| Diagnostic::new(&files[side], "this file has no insert"))?,
         };
         let mut cluster = self.jobs[side].topology.flink_options.clone();
-        cluster.retain(|key, _| ![DEFAULTS, LEGACY_RULES].contains(&key.as_str()));
+        cluster.remove(DEFAULTS);
         let of_inserts = script.job.inserts.iter_mut().map(|insert| &mut insert.settings);
         for settings in of_inserts.chain([&mut script.job.settings]) {
             for (key, value) in cluster.clone() {
@@ -124,7 +124,7 @@ impl UpgradeCase {
             files: self.files.clone(),
             before_stop: arrivals.by_ref().take(self.input.stop).collect(),
             after_stop: arrivals.collect(),
-            epoch_ns: Some(self.input.epoch.0),
+            epoch_ns: self.input.epoch.0,
             pause_ns: self.options.pause.0,
             drains: self.options.drains,
             is_native: self.options.is_native,
@@ -152,7 +152,7 @@ impl SavedUpgrade {
             input: UpgradeInput {
                 records: records.collect(),
                 stop: self.before_stop.len(),
-                epoch: self.epoch_ns.map_or(SCRIPT_EPOCH, Span::nanos).min(MAX_CLOCK),
+                epoch: Span::nanos(self.epoch_ns).min(MAX_CLOCK),
             },
             options: UpgradeOptions {
                 pause: span(self.pause_ns),

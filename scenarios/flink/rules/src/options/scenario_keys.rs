@@ -103,8 +103,7 @@ impl FlinkOptions {
 
     /// Returns the time between checkpoints, if they are on. Flink 2 raises it to the pause.
     pub fn checkpoint_interval(&self) -> Option<Span> {
-        let pause =
-            self.min_pause().filter(|_| self.version != FlinkVersion::V1_20 && !self.is_legacy);
+        let pause = self.min_pause().filter(|_| self.version != FlinkVersion::V1_20);
         Some(self.value(table::CHECKPOINT_INTERVAL).positive_span()?.max(pause.unwrap_or_default()))
     }
 
@@ -113,7 +112,6 @@ impl FlinkOptions {
         (self.has_defaults || self.get(table::CHECKPOINT_INTERVAL).is_some())
             && self.checkpoint_interval().is_none()
             && !self.value(table::RUNTIME_MODE).is("batch")
-            && !self.is_legacy
     }
 
     pub fn min_pause(&self) -> Option<Span> {

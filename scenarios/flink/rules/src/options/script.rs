@@ -9,7 +9,7 @@ use stormglass_sql_plan::{
 
 use super::table::{self, Effect};
 use super::values::OptionValue;
-use super::{FlinkOptions, GivenOption, legacy};
+use super::{FlinkOptions, GivenOption};
 
 impl FlinkOptions {
     /// Returns the means to parse a script that starts with these options.
@@ -24,13 +24,10 @@ impl FlinkOptions {
         let mut options = self.clone();
         for set in sets {
             if let Some(given) =
-                self.read(&set.key, &set.value).expect("the script has been planned")
+                Self::read(&set.key, &set.value).expect("the script has been planned")
             {
                 options.insert(given);
             }
-        }
-        if self.is_legacy {
-            legacy::imply_restart_strategy(&mut options);
         }
         options
     }
@@ -39,7 +36,7 @@ impl FlinkOptions {
 impl OptionReader for FlinkOptions {
     fn check_set(&self, set: &TableOption) -> Result<SetEffect, SettingsError> {
         let TableOption { key, value: text, location } = set;
-        let given = self.read(key, text).map_err(|remedy| {
+        let given = Self::read(key, text).map_err(|remedy| {
             SettingsError::new(location.clone(), format!("`{key}` cannot be '{text}'"), remedy)
         })?;
         let Some(GivenOption { option, value, .. }) = given else {

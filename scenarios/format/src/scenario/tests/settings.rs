@@ -17,7 +17,6 @@ fn settings() {
     assert_eq!(set("fault=[]").unwrap().faults, []);
     let csv = InputSource::csv("flights.csv", None);
     assert_eq!(set("input.csv.file=flights.csv").unwrap().input.source, csv, "in place of words");
-    assert_eq!(set("store.nodes=3").unwrap().cluster.stores, 3, "its old name");
     let twice = examples::load("reference", &["cluster.workers=8", "cluster.workers=9"]).unwrap();
     assert_eq!(twice.cluster.workers, 9);
     assert_eq!(twice.set("cluster.slots=2").unwrap().cluster.members(Role::Worker), 18);
@@ -64,10 +63,11 @@ fn settings() {
     help: did you mean `checkpoint.interval`?
     "#);
     insta::assert_snapshot!(wrong("cluster.workers=0"), @r#"
-    --set:2:17: a cluster needs at least 1 worker
+    --set:2:17: 0 is out of range for `workers`
       |
     2 | cluster.workers=0
       |                 ^
+    help: write 1 to 10000
     "#);
     insta::assert_snapshot!(wrong("cluster.workers"), @r#"
     --set: `cluster.workers` has no value

@@ -18,8 +18,8 @@ fn with_chaos(chaos: &str) -> Scenario {
     let text = format!(
         "name = 'stormy'\ntopology.name = 'word-count'\n\
          input = {{ rate = '250/s', words = {{ count = 5_000 }} }}\n\
-         cluster = {{ workers = 4, slots = 2, coordinators = '1..5' }}\n\
-         store = {{ nodes = 3, replication = 2 }}\n{chaos}"
+         cluster = {{ workers = 4, slots = 2, coordinators = '1..5', stores = 3 }}\n\
+         store.replication = 2\n{chaos}"
     );
     Scenario::parse(&text, "stormy.toml").unwrap_or_else(|problem| panic!("{problem}"))
 }
@@ -266,10 +266,11 @@ fn mistakes_are_answered() {
     5 | steady = { crsh = '5s' }
       |            ^^^^
     help: did you mean `crash`?
-    wrong.toml:5:20: the time between two faults must be at least 50ms
+    wrong.toml:5:20: 5ms is out of range for `crash`
       |
     5 | steady = { crash = '5ms' }
       |                    ^^^^^
+    help: write at least 50ms
     wrong.toml:5:49: 4 of 4 machines stay up: none is left to fail
       |
     5 | attrition = { who = 'worker', kill = 2, leave = 4 }
@@ -285,13 +286,15 @@ fn mistakes_are_answered() {
     6 | swizzle = { window = '2s' }
       | ^^^^^^^
     help: write one `[[chaos]]` for each generator
-    wrong.toml:5:33: write 1 to 100
+    wrong.toml:5:33: 0..3 is out of range for `faults`
       |
     5 | burst = { mean = '2s', faults = '0..3' }
       |                                 ^^^^^^
-    wrong.toml:5:35: `within` must be greater than 0
+    help: write 1 to 100
+    wrong.toml:5:35: 0s is out of range for `within`
       |
     5 | cascade = { mean = '2s', within = '0s' }
       |                                   ^^^^
+    help: write at least 1ns
     "#);
 }

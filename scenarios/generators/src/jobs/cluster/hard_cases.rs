@@ -45,7 +45,7 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
         NO_RETRIES,
         "checkpoint.interval = '1s'",
         "checkpoint.tolerated-failures = 2",
-        "store.nodes = 1",
+        "cluster.stores = 1",
         "store.replication = 1",
         SAVEPOINT,
         SAVEPOINT,

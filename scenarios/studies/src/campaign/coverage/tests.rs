@@ -12,7 +12,7 @@ fn what_is_switched_off_is_out_of_reach() {
     assert!(plain.contains(&Probe::CheckpointExpired));
     let off = [Probe::TreeTimedOut, Probe::QueryNotOwned, Probe::FileCopied, Probe::LogRotten];
     off.iter().for_each(|probe| assert!(!plain.contains(probe), "{probe:?}"));
-    assert!(reachable("word-count", &["store.nodes=3"]).contains(&Probe::FileCopied));
+    assert!(reachable("word-count", &["cluster.stores=3"]).contains(&Probe::FileCopied));
     assert!(reachable("queries", &[]).contains(&Probe::QueryNotOwned));
     assert!(reachable("stateful-bolts", &[]).contains(&Probe::TreeTimedOut));
 }
