@@ -547,8 +547,7 @@ impl Run {
         let own_process = process.filter(|process| self.layout().contains(*process));
         let users_service = setup.topology.services().iter().find(|service| {
             let nodes = self.layout().service_nodes(&service.name);
-            setup.scenario.cluster.services.contains_key(service.name.as_str())
-                && stormglass_connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
+            stormglass_connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
                 && process.is_some_and(|process| nodes.contains(&process))
         });
         let (subject, finding) = match (observer.panicked_task, users_service) {

@@ -32,7 +32,6 @@ use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
 use crate::model::input_files::InputFiles;
-use crate::raft;
 
 pub mod buffers;
 pub mod control;
@@ -508,8 +507,8 @@ pub struct ObjectSettings {
     pub abandoned_after: Span,
 }
 
-/// The receiver, which accepts what sinks publish: a Kafka broker, unless it is a queue or a
-/// database.
+/// The receiver, which accepts what sinks publish: a Kafka broker, unless `services.receiver`
+/// names another kind.
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReceiverSettings {
@@ -524,16 +523,6 @@ pub struct ReceiverSettings {
     /// A Kafka broker compacts its log when this much was written to it.
     #[setting(default = Size(4 << 20))]
     pub rewrite_after: Size,
-    /// Makes the receiver a queue broker like RabbitMQ. Sinks keep each message until the broker
-    /// has confirmed it, and publish it again if the connection was lost. If absent, a lost
-    /// connection makes the job restart.
-    #[setting(default)]
-    pub queue: Option<OutputQueueSettings>,
-    /// Whether the receiver is a relational database, in which each sink has a table.
-    /// Transactional sinks insert rows, which are committed in two phases and never time out.
-    /// Idempotent sinks write rows under their keys, and bolts can look them up.
-    #[setting(default = false, structural)]
-    pub database: bool,
 }
 
 /// Batching and flow control between tasks.
@@ -598,14 +587,4 @@ impl Cluster {
     pub fn tasks(&self) -> impl Iterator<Item = TaskId> + use<> {
         (1..=self.topology.tasks()).map(TaskId)
     }
-}
-
-/// A queue that sinks publish to.
-#[settings]
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OutputQueueSettings {
-    /// Whether the queue drops a message that is published again. A message is identified by the
-    /// tuple that produced it.
-    #[setting(default = false)]
-    pub remove_duplicates: bool,
 }

@@ -16,6 +16,7 @@ extern crate std;
 
 use stormglass_cluster::connector::ConnectorKind;
 
+use crate::hdfs::name_node::GrowingFileSettings;
 use crate::postgres::debezium::service::DebeziumSettings;
 
 pub mod brokerless;
@@ -32,6 +33,7 @@ pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
     ConnectorKind::new::<DebeziumSettings>(DebeziumSettings::KIND),
     ConnectorKind::new::<part_files::PartFileSettings>("file-sink"),
+    ConnectorKind::new::<GrowingFileSettings>(GrowingFileSettings::KIND),
     ConnectorKind::new::<kafka::KafkaSettings>(kafka::KafkaSettings::KIND),
     ConnectorKind::new::<postgres::server::PostgresSettings>("postgres"),
     ConnectorKind::new::<rabbitmq::RabbitMqSettings>(rabbitmq::RabbitMqSettings::KIND),

@@ -828,7 +828,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         },
         Warning::RowsAfterCommit { sink: name("archive"), rows: 2, file: name("hr=1/part-3") },
         Warning::PartitionCommitFails { sink: name("archive"), error: UserText("no time".into()) },
-        Warning::SettingUnused { setting: name("sink.queue"), is_database: false },
+        Warning::SettingUnused { setting: name("sink.service"), is_database: false },
         Warning::SettingInapplicable { setting: name("ordered"), condition: name("`wait`") },
         Warning::KafkaSettingUnused { setting: name("services.bus.group"), is_for_spouts: true },
         Warning::UpstreamSettingUnused { setting: name("submit"), is_of_topic: false },

@@ -41,7 +41,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Serialize};
 use stormglass_api::operators::audit::KeySample;
 use stormglass_cluster::cluster::control::{CheckpointTimer, RestartStrategy};
 use stormglass_cluster::cluster::wire::WireSettings;
@@ -50,17 +50,12 @@ use stormglass_cluster::cluster::{
     ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
 };
 use stormglass_cluster::micro_batches::spouts::SpoutKind;
-use stormglass_connectors::cassandra::model::settings::TableSettings;
-use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
-use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
-use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside,
-    settings,
+    SettingsError, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside, settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
@@ -164,15 +159,6 @@ pub struct Scenario {
     /// topology names, and `input` otherwise.
     #[setting(default)]
     pub topics: BTreeMap<String, InputSettings>,
-    /// The queues that hold the input with input.medium = "queue". Names and rules are RabbitMQ's.
-    #[setting(default, when = "input.medium=queue")]
-    pub queue: QueueSettings,
-    /// The files that hold the input with input.medium = "growing-files".
-    #[setting(default, when = "cluster.writers")]
-    pub files: GrowingFileSettings,
-    /// The database whose changes are the input with input.medium = "database".
-    #[setting(default, when = "input.medium=database")]
-    pub database: DebeziumSettings,
     #[setting(default)]
     pub cluster: ClusterSettings,
     /// Recovery mechanism of the job: "checkpoints"; "micro-batches"; "acking" alone or with
@@ -208,10 +194,6 @@ pub struct Scenario {
     pub wire: WireSettings,
     #[setting(default)]
     pub sink: ReceiverSettings,
-    /// The distributed table that idempotent sinks write to if `cluster.table-nodes` is set. Names
-    /// and rules are Cassandra's.
-    #[setting(default, when = "cluster.table-nodes")]
-    pub table: TableSettings,
     #[setting(default)]
     pub network: NetworkSettings,
     #[setting(default)]

@@ -70,7 +70,9 @@ fn services_schema(registry: &Registry, generator: &mut SchemaGenerator) -> Json
     service["allOf"] = kinds.collect();
     service["additionalProperties"] = json!(true);
     let description = "External systems by name. Sinks, topics and look-ups name their service, \
-        and faults name its processes: `orders-db`, or `orders-db-2` for one of several.";
+        and faults name its processes: `orders-db`, or `orders-db-2` for one of several. \
+        Those that name none use `broker` or `receiver`, which are Kafka unless they are listed, \
+        or `table`.";
     json!({ "type": "object", "description": description, "additionalProperties": service })
 }
 

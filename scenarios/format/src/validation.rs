@@ -15,11 +15,11 @@ use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_sim::settings::Ranges;
 use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::{TreeNode, suggest};
-use stormglass_sim::time::Span;
-use stormglass_sim::units::{Bandwidth, Share, Size, Text};
+use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid};
+use crate::scenario::Role;
 use crate::scenario::{
     FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, RecoveryMechanism,
     Scenario, SourceText, StateBackend,
@@ -32,7 +32,6 @@ mod chaos;
 mod control;
 mod database;
 mod fault;
-mod files;
 mod input;
 mod jar;
 mod operation;
@@ -219,15 +218,8 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
         .map_err(|wrong| wrong.under("input"))?;
     check_topics(scenario)?;
     service::check(scenario)?;
-    queue::check(scenario)?;
-    table::check(scenario)?;
-    files::check(scenario)?;
     database::check(scenario)?;
     wire::check(scenario)?;
-    if scenario.cluster.brokers > 1 {
-        let message = "this fault needs the input on a single broker";
-        queue::reject_offset_faults(scenario, message, "cluster.brokers")?;
-    }
     if scenario.state.incremental && scenario.state.backend == StateBackend::Memory {
         let message = "the backend `memory` does not support incremental checkpoints";
         return invalid("state.incremental", message, "choose `file`, `log` or `embedded`");
@@ -396,8 +388,10 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         let path = if scenario.topics.is_empty() { "input.partitions" } else { "topics" };
         return invalid(path, message, format!("the topics may have {MAX_PARTITIONS} in all"));
     }
-    if scenario.topic_in(Medium::Topic).is_none() && scenario.input.retention.is_some() {
-        let help = "remove `retention`, or `medium`";
+    let reads_kafka =
+        scenario.topic_in(Medium::Topic).is_some() && scenario.cluster.is_kafka(Role::Broker);
+    if !reads_kafka && scenario.input.retention.is_some() {
+        let help = "remove `retention`, or `medium` and `services.broker`";
         return invalid("input.retention", "only a topic of the broker has a retention", help);
     }
     source::check_places(scenario)

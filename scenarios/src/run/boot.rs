@@ -162,10 +162,10 @@ pub(crate) fn boot<W: Watcher<Node>>(
     }
     for (index, node) in (0..).zip(layout.nodes(Role::Writer)).filter(|_| is_first) {
         let (cluster, place) = (Arc::clone(&cluster), (index, scenario.cluster.writers));
-        let topics =
-            scenario.topic_places().filter(|place| place.medium == Some(Medium::GrowingFiles));
+        let topics = scenario.topic_places().filter(|place| place.medium == Some(Medium::Topic));
         let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
-        let writer = FileWriter::new(cluster, partitions, scenario.files, place);
+        let writer =
+            FileWriter::new(cluster, partitions, scenario.cluster.settings_of(Role::Broker), place);
         world.boot(node, Node::Service(Box::new(writer)));
     }
     let until = Instant::ZERO + records::duration(log).max(layout.topic_duration);

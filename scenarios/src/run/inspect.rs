@@ -348,8 +348,9 @@ fn runnable_tasks(
             let medium = partition.and_then(|first| cluster.setup.scenario.place_of(first).medium);
             // Only a queue knows which source gets the next record, and only the name node or a
             // named service knows which records are readable.
+            let broker = cluster.setup.scenario.cluster.kind_of("broker");
             let is_lag_unknown =
-                matches!(medium, None | Some(Medium::Queue | Medium::GrowingFiles));
+                matches!((medium, broker), (None, _) | (Some(Medium::Topic), "rabbitmq" | "hdfs"));
             // A file can be read when its last record has arrived.
             let (batch_size, input_calm) = match medium {
                 Some(Medium::LocalFiles) => (RECORDS_PER_FILE, brokers_calm),

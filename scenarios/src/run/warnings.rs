@@ -297,14 +297,14 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     let (sink, default) = (&scenario.sink, ReceiverSettings::default());
     let mut services = topology.components().iter().filter_map(|component| component.service);
     let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
-    let rewrites = sets_rewrite_after(scenario);
     let is_kafka = |id| topology.service(id).is::<KafkaSettings>();
     let has_kafka = topology.sinks().filter_map(|sink| sink.service).any(is_kafka);
+    if has_kafka || is_used && scenario.cluster.kind_of("receiver") != "postgres" {
+        return Vec::new();
+    }
     let settings = [
-        ("sink.service", !is_used && !has_kafka && sink.service != default.service),
-        ("sink.rewrite-after", rewrites && !has_kafka && (!is_used || sink.database)),
-        ("sink.queue", !is_used && sink.queue.is_some()),
-        ("sink.database", !is_used && sink.database),
+        ("sink.service", sink.service != default.service),
+        ("sink.rewrite-after", sets_rewrite_after(scenario)),
     ];
     let unused = settings.into_iter().filter(|(_, is_unused)| *is_unused);
     let warning = |setting: &str| Warning::SettingUnused {

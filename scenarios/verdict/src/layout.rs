@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stormglass_api::topology::{ServiceBinding, Topology};
 use stormglass_cluster::cluster::topics_between_jobs::SharedTopics;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
-use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::time::Span;
 
@@ -90,8 +89,7 @@ impl ClusterLayout {
         ClusterLayout {
             first_machine: 0,
             services: cluster
-                .services
-                .iter()
+                .named_services()
                 .map(|(name, service)| (name.clone(), service.nodes))
                 .collect(),
             racks: cluster.racks,

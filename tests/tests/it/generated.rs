@@ -202,7 +202,8 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
         _ => true,
     };
     let jobs = (0..1_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed).text());
-    let slow = jobs.filter(|job| job.contains("network.bandwidth") && job.contains("table-nodes"));
+    let slow =
+        jobs.filter(|job| job.contains("network.bandwidth") && job.contains("services.table"));
     assert_eq!(slow.take(3).filter(|job| !job.contains("failure-symptoms")).count(), 3);
 }
 

@@ -143,7 +143,11 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         let mut expected = table(query, "topology.sinks.publish=transactional");
         expected.dedup();
         assert!((1..12).contains(&expected.len()));
-        for target in ["sink.database=false", "sink.database=true", "cluster.table-nodes=3"] {
+        for target in [
+            "services.receiver.kind=kafka",
+            "services.receiver.kind=postgres",
+            "services.table={ kind='cassandra', nodes=3 }",
+        ] {
             let keyed = table(query, &format!("topology.sinks.publish=idempotent {target}"));
             assert_eq!(keyed, expected, "{query} with {target}");
         }

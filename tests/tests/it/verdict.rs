@@ -156,7 +156,11 @@ fn timed_rows_beside_removed_records_are_required() {
         SELECT k, ts FROM t ORDER BY ts";
     let record = |n: u32| format!("{n},2026-01-01 00:{:02}:{:02}\n", n / 60, n % 60);
     let records: String = (0..100).map(record).collect();
-    let queue: &[&str] = &["input.medium=queue", "queue.max-length=40", "input.rate=10k/s"];
+    let queue: &[&str] = &[
+        "services.broker.kind=rabbitmq",
+        "services.broker.queue.max-length=40",
+        "input.rate=10k/s",
+    ];
     let settings = [queue, &["recovery=acking", "guarantee=at-least-once"]].concat();
     let outcome = query(sql, &records, &settings, "", 0).run();
     assert_holds(&outcome);
@@ -179,7 +183,7 @@ fn changes_from_a_shared_queue_are_compared() {
         name = "q"
         recovery = "stateful-bolts"
         guarantee = "at-least-once"
-        input.medium = "queue"
+        services.broker.kind = "rabbitmq"
         topics.changes = { rate = "20/s", rows.count = 30 }
         topics.untimed = { rate = "20/s", rows.count = 5 }
         topology.script = "q"

@@ -1,5 +1,5 @@
 //! Verifies the period of leases: a writer may open a file if and only if no other writer holds it,
-//! or the holder has been silent for `files.lease`.
+//! or the holder has been silent for the `lease`.
 //!
 //! After a restart of the name node, the holder is unknown until the next change.
 

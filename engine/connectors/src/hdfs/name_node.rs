@@ -39,6 +39,7 @@ use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, IoStep, Lane};
 use stormglass_sim::settings::POSITIVE;
+use stormglass_sim::settings::Ranges;
 use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -78,7 +79,26 @@ pub struct GrowingFileSettings {
     pub rename: bool,
 }
 
+impl GrowingFileSettings {
+    pub const KIND: &str = "hdfs";
+}
+
 impl Connector for GrowingFileSettings {
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        self.check_ranges()?;
+        let min_lease = self.flush * 3;
+        if nodes > 1 {
+            Err(format!("it has one name node, not {nodes}"))
+        } else if self.lease < min_lease {
+            Err(format!(
+                "a writer renews its leases when it flushes, and would lose them: write a `lease` \
+                 of at least {min_lease}"
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
     fn steps(&self) -> &'static [IoStep] {
         &[IoStep::Written, IoStep::Renamed, IoStep::Synced, IoStep::Sent]
     }

@@ -350,8 +350,8 @@ fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
     let scenario = format!(
         "name = 'job'
          topology = {{ name = 'job', sql = 'CREATE TABLE t (k INT); {COUNTS}' }}
-         input = {{ rate = '20/s', partitions = 1, medium = 'queue', csv.file = 't.csv' }}
-         queue.max-length = 10
+         input = {{ rate = '20/s', partitions = 1, csv.file = 't.csv' }}
+         services.broker = {{ kind = 'rabbitmq', queue.max-length = 10 }}
          fault = [{{ at = '40%', crash.who = 'worker-of:t' }}]"
     );
     folder.write("job.toml", &scenario);
@@ -379,7 +379,8 @@ fn a_killed_job_skips_no_record_and_claims_only_what_it_has_committed() {
     expect(&folder, "job.toml --bug restore-one-too-far", 1, "was next");
 }
 
-const SHORT_QUEUE: &str = "job.toml --set input.medium=queue --set queue.max-length=1";
+const SHORT_QUEUE: &str =
+    "job.toml --set services.broker.kind=rabbitmq --set services.broker.queue.max-length=1";
 
 #[test]
 fn runs_and_campaigns_count_removed_records() {

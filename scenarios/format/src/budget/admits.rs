@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use stormglass_connectors::cassandra::model::quorum::Consistency;
+use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Drift;
 
@@ -42,7 +43,7 @@ pub fn check_budget(
 ) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
-        if scenario.media().any(|medium| medium.is_lost_by(candidate.action.kind(), role)) {
+        if scenario.loses_input(candidate.action.kind(), role) {
             let reason = "the input lies on that disk".to_string();
             return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason });
         }
@@ -106,8 +107,8 @@ fn has_enough_replicas(
 
 /// Returns the number of table nodes that store each acknowledged write.
 fn table_copies(scenario: &Scenario) -> u32 {
-    let (nodes, zones) = (scenario.cluster.table_nodes, scenario.cluster.zones);
-    let level = scenario.table.write;
+    let (nodes, zones) = (scenario.cluster.members(Role::Table) as u16, scenario.cluster.zones);
+    let level = scenario.cluster.settings_of::<TableSettings>(Role::Table).write;
     let nodes = if level == Consistency::LocalQuorum { nodes / zones } else { nodes };
     level.needed(nodes.into()) as u32
 }
@@ -131,7 +132,7 @@ fn within_repair_time(scenario: &Scenario, one: &PlannedFault, other: &PlannedFa
     // Bit rot is found when a replica is verified, or becomes irrelevant after later checkpoints.
     // Incremental files may be needed forever, and verifying many of them is slow. The input is
     // never verified or re-replicated.
-    let stores_hold_input = scenario.media().any(|medium| medium.is_stored_on(Role::Store));
+    let stores_hold_input = scenario.stores_input_on(Role::Store);
     stores_hold_input || scenario.state.incremental || gap < repair_time(scenario)
 }
 

@@ -1,8 +1,10 @@
 //! The fault budget table: the guarantee of each service under each effect of a fault.
 
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_connectors::rabbitmq::RabbitMqSettings;
 use stormglass_sim::units::Names;
 
-use crate::scenario::{Harm, Medium, Role, Scenario};
+use crate::scenario::{Harm, Role, Scenario};
 
 /// Guarantee of a service under an effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
@@ -56,9 +58,11 @@ impl Service {
         match role {
             Role::Worker | Role::Supervisor => Service::Worker,
             Role::Coordinator => Service::Coordinator,
-            Role::Broker if scenario.broker_medium() == Medium::Queue => Service::Queue,
-            Role::Broker if scenario.broker_medium() == Medium::GrowingFiles => Service::Names,
-            Role::Broker => Service::Broker,
+            Role::Broker => match scenario.cluster.kind_of(role.name()) {
+                RabbitMqSettings::KIND => Service::Queue,
+                GrowingFileSettings::KIND => Service::Names,
+                _ => Service::Broker,
+            },
             Role::Store if scenario.store.objects.is_some() => Service::Objects,
             Role::Store => Service::Store,
             Role::Receiver => Service::Receiver,

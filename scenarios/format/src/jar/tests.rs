@@ -96,7 +96,7 @@ fn what_a_jar_cannot_do_is_refused_by_name() {
         "checkpoint.alignment=unaligned",
         "state.backend=remote",
         "input.endless=true",
-        "input.medium=queue",
+        "services.broker={ kind='rabbitmq' }",
         "topics.taxes.partitions=2",
         "topics.taxes.repeats=1%",
     ] {

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use stormglass_cluster::cluster::MIN_PERIOD;
 use stormglass_cluster::cluster::control::{RestartStrategy, Scheduler};
+use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_sim::settings::POSITIVE;
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
@@ -74,13 +76,8 @@ pub struct ClusterSettings {
     /// Number of stores that keep checkpoints, each on a machine of its own.
     #[setting(default = 1, range = 1..=MAX_STORES)]
     pub stores: u16,
-    /// Number of nodes of a distributed table, each on a machine of its own and with a replica
-    /// of all rows. If there are any, idempotent sinks write to the table, and bolts can look
-    /// rows up. A zone is a data centre.
-    #[setting(default = 0)]
-    pub table_nodes: u16,
-    /// Number of writers that append the input to files, each on a machine of its own, for
-    /// input.medium = "growing-files".
+    /// Number of writers that append the input to files, each on a machine of its own, if
+    /// `services.broker` is of the kind "hdfs".
     #[setting(default = 0)]
     pub writers: u16,
     /// Number of CPU cores of each machine.
@@ -343,18 +340,41 @@ impl ClusterSettings {
             Role::Client => self.clients.into(),
             Role::Store => self.stores.into(),
             Role::Broker => self.brokers.into(),
-            Role::Table => self.table_nodes.into(),
+            Role::Table => self.services.get(role.name()).map_or(0, |table| table.nodes.into()),
             Role::Receiver => 1,
             Role::Writer => self.writers.into(),
-            Role::Service => self.services.values().map(|service| u32::from(service.nodes)).sum(),
+            Role::Service => {
+                self.named_services().map(|(_, service)| u32::from(service.nodes)).sum()
+            }
             Role::Operator | Role::QueryClient => 0,
         }
+    }
+
+    /// Returns the services that do not have the name and the machines of a role.
+    pub fn named_services(&self) -> impl Iterator<Item = (&String, &ServiceSpec)> {
+        self.services.iter().filter(|(name, _)| !Role::NAMES.contains(&name.as_str()))
+    }
+
+    /// Returns the kind of a service. `broker` and `receiver` are Kafka unless they are listed.
+    pub fn kind_of(&self, service: &str) -> &str {
+        self.services.get(service).map_or(KafkaSettings::KIND, |service| &service.kind)
+    }
+
+    pub fn is_kafka(&self, role: Role) -> bool {
+        self.kind_of(role.name()) == KafkaSettings::KIND
+    }
+
+    /// Returns the settings of a role's service, or the defaults if it has none of this type.
+    /// Building the topology reports their mistakes.
+    pub fn settings_of<S: SettingsValue + Default>(&self, role: Role) -> S {
+        let service = self.services.get(role.name());
+        service.and_then(|service| S::read(&service.settings.0).ok()).unwrap_or_default()
     }
 
     /// Returns the service and the target of each member of [`Role::Service`], in order. A single
     /// process has no number.
     pub fn service_members(&self) -> impl Iterator<Item = (&str, Target)> {
-        self.services.iter().flat_map(|(name, service)| {
+        self.named_services().flat_map(|(name, service)| {
             (1..=u32::from(service.nodes)).map(move |number| {
                 let number = Some(number).filter(|_| service.nodes > 1);
                 (name.as_str(), Target::Service(name.clone(), number))

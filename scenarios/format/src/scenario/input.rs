@@ -11,7 +11,6 @@ use stormglass_sim::units::{Between, Names, Rate, Share};
 
 use self::pace::Pace;
 use super::script::GENERATED_ROWS;
-use super::{ActionKind, Harm, Role};
 
 pub(super) mod pace;
 pub(super) mod scale;
@@ -70,11 +69,10 @@ pub struct InputSettings {
     #[setting(default, structural)]
     pub endless: bool,
     /// Where the records lie until a spout reads them: in a "topic" of the broker, in "local-files"
-    /// on every worker's machine, in "stored-files" in the replicated store, in a "queue" of each
-    /// spout, in "growing-files" to which writers append, in the log of a "database" whose changes
-    /// they are; or nowhere, with "spout", which makes them itself. A local or stored file holds
-    /// 1,000 records of a partition and can be read when the last one has arrived. If absent,
-    /// "topic"; other topics then lie where `input` does.
+    /// on every worker's machine, in "stored-files" in the replicated store; or nowhere, with
+    /// "spout", which makes them itself. A local or stored file holds 1,000 records of a partition
+    /// and can be read when the last one has arrived. If absent, "topic"; other topics then lie
+    /// where `input` does.
     #[setting(default, structural)]
     pub medium: Option<Medium>,
     /// Named service in which the records lie, in place of a `medium`.
@@ -89,7 +87,7 @@ const DEFAULT_PARTITIONS: u16 = 4;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a medium", plural = "media")]
 pub enum Medium {
-    /// A topic of the broker.
+    /// The service `broker`.
     Topic,
     /// No storage: spouts generate the records, as Storm's spouts can.
     Spout,
@@ -97,36 +95,6 @@ pub enum Medium {
     LocalFiles,
     /// Files in the replicated store.
     StoredFiles,
-    /// Queues of a queue broker, which replaces the log broker.
-    Queue,
-    /// Files of the replicated store to which writers append.
-    GrowingFiles,
-    /// Debezium's events for a database, which replaces the log broker.
-    Database,
-}
-
-impl Medium {
-    /// Whether the records lie in the system that runs as `broker`.
-    pub const fn is_on_broker(self) -> bool {
-        !matches!(self, Medium::Spout | Medium::LocalFiles | Medium::StoredFiles)
-    }
-
-    /// Whether the records are stored in files on the disks of `role`.
-    pub const fn is_stored_on(self, role: Role) -> bool {
-        match self {
-            Medium::Topic | Medium::Spout | Medium::Queue | Medium::Database => false,
-            Medium::LocalFiles => matches!(role, Role::Worker | Role::Supervisor),
-            Medium::StoredFiles | Medium::GrowingFiles => matches!(role, Role::Store),
-        }
-    }
-
-    /// Whether a fault on a process of `role` can destroy records permanently. Misdirected writes
-    /// and rotten reads can damage any file, and only stores have replicas to fall back on.
-    pub fn is_lost_by(self, fault: ActionKind, role: Role) -> bool {
-        let damages = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
-        let damages = damages && self == Medium::LocalFiles;
-        self.is_stored_on(role) && (fault.harm() == Harm::LostDisk || damages)
-    }
 }
 
 /// Source of the input records.

@@ -1,10 +1,10 @@
 //! An override of one key of a scenario, which a user types or a program builds.
 
 use std::fmt;
-use std::ops::{Deref, Range};
+use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
-use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
+use stormglass_sim::settings::{TreeEntry, TreeKey, TreeNode};
 use stormglass_sql_plan::may_have_secret;
 use toml::de::DeTable;
 
@@ -50,7 +50,7 @@ impl Override {
     }
 
     /// Returns one override for each value nested in the table at `path`. An empty table is a
-    /// value, because it can enable a feature: `sink.queue = {}`.
+    /// value, because it can enable a feature: `flow.buffers = {}`.
     pub fn for_each_value(path: &[&str], table: &TreeNode) -> Vec<Override> {
         let nested = table.entries().iter().flat_map(|TreeEntry { key, value, .. }| {
             let path = [path, &[key.as_str()]].concat();

@@ -1,35 +1,15 @@
-//! Checks the settings for input from a database's change log, and for sinks that write to a
-//! database.
+//! Checks the settings for input from a database's change log.
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{InputSource, Medium, Scenario, TopicPlace};
+use crate::scenario::{InputSource, Scenario, TopicPlace};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let Scenario { database, cluster, .. } = scenario;
     let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
-    captured.try_for_each(|place| check_statements(&place))?;
-    if scenario.broker_medium() != Medium::Database {
-        let message = "`database` has no effect: the input is not in the log of a database";
-        let help = "set input.medium = \"database\", or remove it";
-        return match *database == DebeziumSettings::default() {
-            true => Ok(()),
-            false => invalid("database", message, help),
-        };
-    }
-    if scenario.recovery.uses_acking() {
-        let message = "a database does not keep the positions of those who read its changes";
-        let help = "set recovery = \"checkpoints\", which keep them";
-        return invalid("input.medium", message, help);
-    }
-    if cluster.brokers > 1 {
-        let help = "remove it, or `input.medium`";
-        return invalid("cluster.brokers", "a database has no replicas", help);
-    }
-    Ok(())
+    captured.try_for_each(|place| check_statements(&place))
 }
 
 /// Checks a topic whose records are the statements of a database's application.
@@ -71,10 +51,7 @@ pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(),
     for service in topology.services() {
         let settings = service.settings::<DebeziumSettings>();
         let Some(name) = settings.and_then(|settings| settings.view.as_ref()) else { continue };
-        let path = match scenario.cluster.services.contains_key(service.name.as_str()) {
-            true => format!("services.{}.view", service.name),
-            false => "database.view".to_string(),
-        };
+        let path = format!("services.{}.view", service.name);
         if scenario.recovery.uses_changelogs() {
             let message = format!(
                 "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
@@ -89,29 +66,4 @@ pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(),
         }
     }
     Ok(())
-}
-
-/// Checks that every sink can write to a database table if `sink.database` is set.
-pub(super) fn check_sinks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let aggregating = topology
-        .components()
-        .iter()
-        .find(|component| matches!(component.kind, ComponentKind::Sink(Delivery::Aggregating)));
-    let path = "sink.database";
-    if !scenario.sink.database {
-        Ok(())
-    } else if scenario.recovery.uses_changelogs() {
-        let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
-        invalid(path, message, "remove it, or set recovery = \"checkpoints\"")
-    } else if scenario.cluster.table_nodes > 0 {
-        let message = "idempotent sinks write to the distributed table";
-        invalid(path, message, "remove it, or `cluster.table-nodes`")
-    } else if scenario.sink.queue.is_some() {
-        invalid(path, "sinks publish to a queue", "remove it, or `sink.queue`")
-    } else if let Some(sink) = aggregating {
-        let message = format!("`{}` is an aggregating sink, which has no table there", sink.name);
-        invalid(path, message, "remove it, or make the sink transactional or idempotent")
-    } else {
-        Ok(())
-    }
 }

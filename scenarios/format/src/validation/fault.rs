@@ -7,9 +7,7 @@ use stormglass_sim::settings::check_range;
 use super::target::{check_target, check_time};
 use super::{action, control, trigger};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{
-    ActionKind, FaultSpec, Harm, Medium, Role, Scenario, Target, Time, TriggerSpec,
-};
+use crate::scenario::{ActionKind, FaultSpec, Harm, Role, Scenario, Target, Time, TriggerSpec};
 
 impl Scenario {
     /// Whether a further fault fits the cluster. Its components, the media and the wire format are
@@ -76,32 +74,32 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         TriggerSpec::At(_) => Role::Coordinator,
     });
     action::check(&scenario.cluster, action, target, role)?;
-    let is_database = match target {
-        Target::Service(name, _) => scenario
-            .cluster
-            .services
-            .get(name)
-            .is_some_and(|service| service.kind == DebeziumSettings::KIND),
-        _ => role == Role::Broker && scenario.broker_medium() == Medium::Database,
+    let cluster = &scenario.cluster;
+    let service = match target {
+        Target::Service(name, _) => name,
+        _ => role.name(),
     };
-    if action.kind().harm() == Harm::LostChanges && !is_database {
-        let help = "aim at a service of the kind `debezium`, or at the `broker` with input.medium \
-            = \"database\"";
+    if action.kind().harm() == Harm::LostChanges
+        && cluster.kind_of(service) != DebeziumSettings::KIND
+    {
+        let help = "aim at a service of the kind `debezium`";
         return invalid("who", format!("`{target}` is no database that Debezium reads"), help);
     }
-    if let (ActionKind::Rewind | ActionKind::Trim, Target::Service(name, _)) =
-        (action.kind(), target)
-    {
-        let service = scenario.cluster.services.get(name);
-        let is_sole_broker = service
-            .is_some_and(|service| service.kind == KafkaSettings::KIND && service.nodes == 1);
-        if !is_sole_broker || scenario.topic_places().all(|place| place.service != Some(name)) {
+    if matches!(action.kind(), ActionKind::Rewind | ActionKind::Trim) {
+        let holds_sole_copy = match target {
+            Target::Service(..) => {
+                cluster.services[service].nodes == 1
+                    && scenario.topic_places().any(|place| place.service == Some(service))
+            }
+            _ => cluster.brokers == 1,
+        };
+        if !holds_sole_copy || cluster.kind_of(service) != KafkaSettings::KIND {
             let help = "aim at a service of the kind `kafka` with one node, in which a topic lies";
-            let message = format!("`{name}` is no single broker with input records");
+            let message = format!("`{service}` is no single broker with input records");
             return invalid("who", message, help);
         }
     }
-    if scenario.media().any(|medium| medium.is_lost_by(action.kind(), role)) {
+    if scenario.loses_input(action.kind(), role) {
         let help = "remove the fault, or `input.medium`";
         return invalid("who", "the input lies in files on that disk, and would be lost", help);
     }

@@ -1,12 +1,10 @@
 //! Checks the input.
 
 use stormglass_sim::settings::check_range;
-use stormglass_sim::time::Span;
-use stormglass_sim::units::Between;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::MAX_RECORDS;
-use crate::scenario::{InputSettings, InputSource, Medium, Pace};
+use crate::scenario::{InputSettings, InputSource, Pace};
 
 /// Maximum size of the vocabulary. Its table has 8 bytes per word.
 const MAX_VOCABULARY: u32 = 1_000_000;
@@ -30,19 +28,6 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             check_range("words.vocabulary", vocabulary, 1..=MAX_VOCABULARY)
         }
         InputSource::Rows { count, .. } => check_range("rows.count", count, 1..=MAX_RECORDS),
-        InputSource::Topic { .. }
-            if !matches!(input.medium, None | Some(Medium::Topic | Medium::Queue)) =>
-        {
-            let message = "a sink publishes to a topic or to a queue";
-            invalid("medium", message, "write \"queue\", or remove it")
-        }
-        InputSource::Topic { compacted_until: Some(_), .. }
-            if input.medium.is_some_and(|medium| medium != Medium::Topic)
-                || input.service.is_some() =>
-        {
-            let help = "remove it, or `medium`";
-            invalid("topic.compacted-until", "only a topic can be compacted", help)
-        }
         _ => Ok(()),
     }
 }

@@ -1,11 +1,12 @@
 //! Refuses the settings with which the operators of a jar cannot be hosted.
 
-use super::queue::reject_offset_faults;
 use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{ActionKind, Role};
 use crate::scenario::{
     Alignment, Guarantee, InputSource, Medium, RecoveryMechanism, Scenario, StateBackend,
     TopicPlace,
 };
+use stormglass_connectors::rabbitmq::RabbitMqSettings;
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { topology, checkpoint, .. } = scenario;
@@ -18,7 +19,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let other_jobs = [
         ("topology.max-parallelism", topology.max_parallelism.is_some()),
         ("topology.services", !topology.services.is_empty() && has_jar),
-        ("sink.queue", scenario.sink.queue.is_some()),
+        ("services.broker", !scenario.cluster.is_kafka(Role::Broker)),
+        ("services.receiver", scenario.cluster.kind_of("receiver") == RabbitMqSettings::KIND),
     ];
     refuse("", &other_jobs, "its code defines the job and its sinks")?;
     let other_recovery = [
@@ -34,7 +36,12 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     refuse("", &other_state, "its state lies in `topology.jar.backend`")?;
     refuse("", &[("submit", !scenario.submissions.is_empty())], "it runs alone on its cluster")?;
     scenario.topic_places().try_for_each(|place| check_topic(&place, has_jar))?;
-    reject_offset_faults(scenario, "a jar reads each offset once", "topology.jar")
+    for (number, fault) in (1..).zip(&scenario.faults) {
+        if matches!(fault.action.kind(), ActionKind::Rewind | ActionKind::Trim) {
+            return invalid(format!("fault.{number}"), "a jar reads each offset once", "remove it");
+        }
+    }
+    Ok(())
 }
 
 fn check_topic(place: &TopicPlace<'_>, has_jar: bool) -> Result<(), InvalidValue> {

@@ -1,75 +1,50 @@
 //! Creates the services of a scenario, and binds the components of its topology to them.
 //!
-//! A *default service* is configured by keys outside of `services`. It has the name and the
-//! machines of a role.
+//! A service with the name of a role runs on the machines of that role, and serves the components
+//! that name no other.
 
-use std::sync::Arc;
-
+use stormglass_api::topology::Delivery;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, ServiceBinding, Topology};
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::connector::lookup::LookupSetup;
 use stormglass_cluster::connector::sink::SinkSetup;
-use stormglass_cluster::connector::{BoundConnector, Connector};
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_connectors::kafka::KafkaSettings;
-use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
-use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_connectors::rabbitmq::RabbitMqSettings;
 use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
-use super::{source, table};
+use super::source;
 use crate::problem::{Diagnostic, InvalidValue, invalid};
+use crate::scenario::ServiceSpec;
 use crate::scenario::{Medium, RecoveryMechanism, Role, Scenario, Target};
 
 const MAX_PROCESSES: u32 = 1_000;
 
-/// A default service: its role, its kind and its settings.
-type DefaultService = (Role, &'static str, Arc<dyn Connector>);
-
-fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
-    let mut services: Vec<DefaultService> = Vec::new();
-    if scenario.sink.database {
-        let settings = PostgresSettings { write_time: scenario.sink.service };
-        services.push((Role::Receiver, "postgres", Arc::new(settings)));
-    }
-    if scenario.cluster.table_nodes > 0 {
-        services.push((Role::Table, "cassandra", Arc::new(scenario.table)));
-    }
-    let rabbitmq =
-        |queue, remove_duplicates| Arc::new(RabbitMqSettings { queue, remove_duplicates });
-    match scenario.broker_medium() {
-        Medium::Queue => {
-            services.push((Role::Broker, RabbitMqSettings::KIND, rabbitmq(scenario.queue, false)))
-        }
-        Medium::GrowingFiles => services.push((Role::Broker, "hdfs", Arc::new(scenario.files))),
-        Medium::Database => {
-            let database = Arc::new(scenario.database.clone());
-            services.push((Role::Broker, DebeziumSettings::KIND, database));
-        }
-        _ => {}
-    }
-    if let Some(output) = scenario.sink.queue {
-        let broker = rabbitmq(Default::default(), output.remove_duplicates);
-        services.push((Role::Receiver, RabbitMqSettings::KIND, broker));
-    }
-    for role in [Role::Broker, Role::Receiver] {
-        if services.iter().all(|(other, ..)| *other != role) {
-            services.push((role, KafkaSettings::KIND, Arc::new(KafkaSettings::default())));
-        }
-    }
-    services
-}
+/// The roles that are services, each with the kinds that it can have.
+const ROLE_KINDS: [(Role, &[&str]); 3] = [
+    (Role::Broker, &["kafka", "rabbitmq", "hdfs", "debezium"]),
+    (Role::Receiver, &["kafka", "rabbitmq", "postgres"]),
+    (Role::Table, &["cassandra"]),
+];
 
 fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
     let looks_up = component.table == TableAccess::LookUps;
+    let upserts = matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
+        && !scenario.recovery.uses_changelogs();
+    let has_table = scenario.cluster.members(Role::Table) > 0;
     match component.kind {
-        _ if table::is_default_of(scenario, component) => Some(Role::Table),
-        ComponentKind::Bolt(_) if scenario.sink.database && looks_up => Some(Role::Receiver),
+        _ if has_table && (upserts || component.table != TableAccess::None) => Some(Role::Table),
+        ComponentKind::Bolt(_)
+            if scenario.cluster.kind_of("receiver") == "postgres" && looks_up =>
+        {
+            Some(Role::Receiver)
+        }
         ComponentKind::Spout(_) => {
             let medium = source::place_of(scenario, component).medium?;
-            let uses_broker = medium.is_on_broker() || scenario.recovery.uses_acking();
+            let uses_broker = medium == Medium::Topic || scenario.recovery.uses_acking();
             uses_broker.then_some(Role::Broker)
         }
         ComponentKind::Sink(_) => Some(Role::Receiver),
@@ -79,8 +54,26 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
 
 /// Checks the names and sizes of the services.
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    for (name, service) in &scenario.cluster.services {
-        if Target::parse(name).ok() != Some(Target::Service(name.clone(), None)) {
+    let cluster = &scenario.cluster;
+    if (cluster.writers > 0) != (cluster.kind_of("broker") == GrowingFileSettings::KIND) {
+        let message = "writers and a `services.broker` of the kind `hdfs` need each other";
+        return invalid("cluster.writers", message, "set both, or neither");
+    }
+    for (name, service) in &cluster.services {
+        if let Some((role, kinds)) = ROLE_KINDS.iter().find(|(role, _)| role.name() == name) {
+            if !kinds.contains(&service.kind.as_str()) {
+                let message = format!("`{name}` cannot be of the kind `{}`", service.kind);
+                let help = suggest(&service.kind, kinds.iter().copied(), "its kinds");
+                return invalid(format!("services.{name}.kind"), message, help);
+            }
+            if *role != Role::Table && service.nodes > 1 {
+                let message = "there is one receiver, and `cluster.brokers` counts the brokers";
+                return invalid(format!("services.{name}.nodes"), message, "remove it");
+            }
+        } else if service.kind == GrowingFileSettings::KIND {
+            let message = "only `broker` can be of the kind `hdfs`";
+            return invalid(format!("services.{name}"), message, "rename it");
+        } else if Target::parse(name).ok() != Some(Target::Service(name.clone(), None)) {
             let help = "use lowercase letters, digits and `-`, as in `orders-db`; do not end with \
                 `-` and a number, and do not use the name of a role";
             let message = format!("`{name}` cannot be the name of a service");
@@ -97,23 +90,32 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     }
 }
 
-/// Creates the default services and the named ones, and binds the components to them.
+/// Creates the services, and binds the components to them.
 pub(super) fn bind(
     scenario: &Scenario,
     registry: &Registry,
     topology: &mut Topology,
 ) -> Result<(), Diagnostic> {
     let (cluster, origin) = (&scenario.cluster, &scenario.origin);
-    let mut services = Vec::new();
-    for (role, kind, connector) in default_services(scenario) {
+    let kafka =
+        ServiceSpec { kind: KafkaSettings::KIND.into(), nodes: 1, settings: Default::default() };
+    let mut specs = Vec::new();
+    for (role, _) in ROLE_KINDS {
         let nodes = cluster.members(role) as u16;
-        let mut service = ServiceBinding::new(role.name(), kind, nodes, connector);
-        // A job does not wait for a broker that none of its spouts uses.
-        let uses_broker = |spout| default_service(scenario, spout) == Some(Role::Broker);
-        service.is_fenced &= role != Role::Broker || topology.spouts().any(uses_broker);
-        services.push(service);
+        if nodes > 0 {
+            specs.push((role.name(), cluster.services.get(role.name()).unwrap_or(&kafka), nodes));
+        }
     }
-    for (name, spec) in &cluster.services {
+    // Services start in this order, on which the timing of saved cases depends.
+    specs.sort_by_key(|(_, spec, _)| match spec.kind.as_str() {
+        "postgres" => 0,
+        "cassandra" => 1,
+        "kafka" => 3,
+        _ => 2,
+    });
+    specs.extend(cluster.named_services().map(|(name, spec)| (name.as_str(), spec, spec.nodes)));
+    let mut services = Vec::new();
+    for (name, spec, nodes) in specs {
         let Some(kind) = registry.connectors().find(|kind| kind.name == spec.kind) else {
             let message = format!("unknown kind of service `{}`", spec.kind);
             let help = suggest(&spec.kind, registry.connectors().map(|kind| kind.name), "kinds");
@@ -123,10 +125,14 @@ pub(super) fn bind(
         };
         let connector =
             (kind.read)(&spec.settings.0).map_err(|error| origin.locate_error(error))?;
-        connector.check(spec.nodes).map_err(|message| {
+        connector.check(nodes).map_err(|message| {
             origin.error_at_key(&format!("services.{name}"), format!("service `{name}`: {message}"))
         })?;
-        services.push(ServiceBinding::new(name, kind.name, spec.nodes, connector));
+        let mut service = ServiceBinding::new(name, kind.name, nodes, connector);
+        // A job does not wait for a broker that none of its spouts uses.
+        let uses_broker = |spout| default_service(scenario, spout) == Some(Role::Broker);
+        service.is_fenced &= name != Role::Broker.name() || topology.spouts().any(uses_broker);
+        services.push(service);
     }
     let default = |component: &Component| {
         let is_spout = matches!(component.kind, ComponentKind::Spout(_));
@@ -135,17 +141,23 @@ pub(super) fn bind(
     };
     topology.bind_services(services, default).map_err(|(component, name)| {
         let message = format!("`{component}` uses the service `{name}`, which does not exist");
-        let help = match cluster.services.is_empty() {
-            true => format!("add a table `[services.{name}]` with its `kind`"),
-            false => suggest(&name, cluster.services.keys().map(String::as_str), "services"),
-        };
+        let help = suggest_service(scenario, &name);
         origin.error_at_value(&format!("topology.services.{component}"), message).help(help)
     })?;
     source::bind(scenario, topology).map_err(|wrong| origin.locate_invalid(wrong))?;
     check_components(scenario, topology).map_err(|wrong| origin.locate_invalid(wrong))
 }
 
-/// Checks that each service supports its components, and that each named service has one.
+/// Returns the remedy for the name of a service that does not exist.
+pub(super) fn suggest_service(scenario: &Scenario, name: &str) -> String {
+    let known = Vec::from_iter(scenario.cluster.named_services().map(|(name, _)| name.as_str()));
+    if known.is_empty() {
+        return format!("add a table `[services.{name}]` with its `kind`");
+    }
+    suggest(name, known, "services")
+}
+
+/// Checks that each service supports its components, and that each listed service has one.
 fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     for component in topology.components() {
         let Some(service) = component.service.map(|id| topology.service(id)) else { continue };

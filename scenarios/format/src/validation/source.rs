@@ -6,38 +6,52 @@ use stormglass_cluster::cluster::Recovery;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::connector::source::{BoundReader, SourceReader, SourceSetup};
 use stormglass_connectors::brokerless::{BrokerlessReader, RecordStorage};
-use stormglass_sim::settings::suggest;
+use stormglass_connectors::kafka::KafkaSettings;
+use stormglass_connectors::rabbitmq::RabbitMqSettings;
 
 use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{InputSource, Role};
 use crate::scenario::{Medium, RecoveryMechanism, Scenario, TopicPlace};
 
-/// Checks that each topic lies in one place, and that `broker` is a single system.
+/// Checks that each topic lies in one place, which can hold its records.
 pub(super) fn check_places(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let (services, provided) = (&scenario.cluster.services, scenario.broker_medium());
+    let cluster = &scenario.cluster;
+    if !cluster.is_kafka(Role::Broker) && scenario.topic_in(Medium::Topic).is_none() {
+        return invalid("services.broker", "no topic lies in `broker`", "remove it");
+    }
     for place in scenario.topic_places() {
         if place.settings.medium.is_some() && place.settings.service.is_some() {
             let message = "the records lie in a `service` or in a `medium`, not in both";
             return invalid(place.path("medium"), message, "remove one of them");
         }
-        if let Some(name) = place.service.filter(|name| !services.contains_key(*name)) {
-            let help = match services.is_empty() {
-                true => format!("add a table `[services.{name}]` with its `kind`"),
-                false => suggest(name, services.keys().map(String::as_str), "services"),
-            };
+        if let Some(name) = place.service
+            && cluster.named_services().all(|(known, _)| known != name)
+        {
+            let help = super::service::suggest_service(scenario, name);
             return invalid(place.path("service"), format!("there is no service `{name}`"), help);
         }
-        let commits_to_queue = scenario.recovery.uses_acking() && provided == Medium::Queue;
-        let need = match place.medium {
-            Some(medium) if medium.is_on_broker() && medium != provided => "the records",
-            Some(medium) if !medium.is_on_broker() && commits_to_queue => "the offsets",
-            _ => continue,
-        };
-        let message = format!(
-            "`broker` is the \"{provided}\" of another topic, and cannot keep {need} of this one"
-        );
-        let help = "add a table `[services.NAME]` for one of the two systems, and give its topic \
-            `service = \"NAME\"` in place of `medium`";
-        return invalid(place.path("medium"), message, help);
+        let kind = scenario.kind_at(&place);
+        if kind.is_none()
+            && scenario.recovery.uses_acking()
+            && cluster.kind_of("broker") == RabbitMqSettings::KIND
+        {
+            let message = "`broker` is a queue, and cannot keep the offsets of this topic";
+            let help = "give the queue another name, and name it as the `service` of its topics";
+            return invalid(place.path("medium"), message, help);
+        }
+        let InputSource::Topic { compacted_until, .. } = place.settings.source else { continue };
+        if place.service.is_none()
+            && !matches!(kind, Some(KafkaSettings::KIND | RabbitMqSettings::KIND))
+        {
+            let message = "a sink publishes to a topic or to a queue";
+            return invalid(place.path("medium"), message, "remove it, or `services.broker`");
+        }
+        if compacted_until.is_some()
+            && (place.service.is_some() || kind != Some(KafkaSettings::KIND))
+        {
+            let message = "only a topic can be compacted";
+            return invalid(place.path("topic.compacted-until"), message, "remove it");
+        }
     }
     Ok(())
 }
@@ -54,7 +68,7 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
         let (place, name) = (place_of(scenario, component), &component.name);
         let service = component.service.map(|id| topology.service(id));
         let named = service.map(|service| service.name.as_str());
-        if let Some(named) = named.filter(|name| scenario.cluster.services.contains_key(*name))
+        if let Some(named) = named.filter(|name| *name != Role::Broker.name())
             && place.service != Some(named)
         {
             let message = format!("`{name}` reads a topic that does not lie in `{named}`");

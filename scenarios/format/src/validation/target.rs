@@ -45,7 +45,7 @@ pub(super) fn check_target(
             invalid("", "there is no client", "set `cluster.clients`")
         }
         Target::Any(Role::Service) | Target::Member(Role::Service, _)
-            if cluster.services.is_empty() =>
+            if cluster.members(Role::Service) == 0 =>
         {
             invalid("", "there is no named service", "add a `[services.NAME]` table")
         }

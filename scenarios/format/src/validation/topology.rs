@@ -235,7 +235,6 @@ impl Scenario {
             };
             origin.error_at_value(&path, error.to_string())
         })?;
-        database::check_sinks(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
         service::bind(self, registry, &mut topology)?;
         check_executors(self, &topology)?;
         check_against(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
@@ -386,7 +385,7 @@ fn check_against(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     check_manual_acks(scenario, topology)?;
     check_watermark_alignment(scenario, topology)?;
     table::check_bolt_access(scenario, topology)?;
-    table::check_writers(scenario, topology)?;
+    table::check_timestamps(scenario, topology)?;
     queue::check_clients(scenario, topology)?;
     database::check_view(scenario, topology)
 }

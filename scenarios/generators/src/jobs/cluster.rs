@@ -30,7 +30,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[
         ("medium", connectors::MEDIUM, |draft| {
             !draft.sets("input.service")
-                && !draft.sets("input.medium")
+                && !draft.sets("services.broker")
                 && !draft.has(("shipped topology", "page-totals"))
         }),
         ("medium of the second topic", connectors::SECOND_MEDIUM, |draft| {
@@ -41,7 +41,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("sink", connectors::SINK, |_| true), ("sink service", connectors::SINK_SERVICE, |_| true)],
     &[
         ("queue", connectors::QUEUE, |draft| connectors::queue_table(draft).is_some()),
-        ("table", connectors::TABLE, |draft| draft.sets("cluster.table-nodes")),
+        ("table", connectors::TABLE, |draft| draft.sets("services.table")),
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
     &[("state of sums", STATE_OF_SUMS, connectors::has_aggregating_sink)],
@@ -161,8 +161,7 @@ fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         keys::draw(draft)?;
     }
     // A burst of requests can wait for a slow network card longer than Cassandra's timeout.
-    let has_cassandra = draft.sets("cluster.table-nodes")
-        || draft.job.settings.values().any(|value| value.contains("'cassandra'"));
+    let has_cassandra = draft.job.settings.values().any(|value| value.contains("'cassandra'"));
     if has_cassandra && draft.sets("network.bandwidth") {
         draft.remove_threshold(NO_SYMPTOMS);
     }

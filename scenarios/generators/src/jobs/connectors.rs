@@ -39,14 +39,20 @@ pub(super) const MEDIUM: &[ClusterOption] = options! {
     "local files", 1: ["input.medium = 'local-files'"],
     "stored files", 1: ["input.medium = 'stored-files'"],
     "growing files", 2, "rename-not-synced": [
-        "input.medium = 'growing-files'",
+        "services.broker.kind = 'hdfs'",
         "cluster.writers = 2",
-        "files = { records = <<10|30>>, lease = '2s', rename = <<true|false>> }",
+        "services.broker.records = <<10|30>>",
+        "services.broker.lease = '2s'",
+        "services.broker.rename = <<true|false>>",
     ],
-    "queue", 6, "returned-behind-others": ["input.medium = 'queue'"],
+    "queue", 6, "returned-behind-others": ["services.broker.kind = 'rabbitmq'"],
     "named queue", 1, "held-records-dropped": [QUEUES, "input.service = 'queues'"],
     "named kafka", 1, "partition-taken-over": [EVENTS, KAFKA, "services.events.nodes = 3"],
 };
+
+fn has_kafka_broker(draft: &Draft<'_>) -> bool {
+    !draft.sets("services.broker")
+}
 
 fn never_rewinds(draft: &Draft<'_>) -> bool {
     draft.has(("run", "long and calm"))
@@ -54,7 +60,7 @@ fn never_rewinds(draft: &Draft<'_>) -> bool {
 
 pub(super) const SECOND_MEDIUM: &[ClusterOption] = options! {
     "as the first", 3: [],
-    "topic", 1: ["topics.second.medium = 'topic'"],
+    "topic", 1 if has_kafka_broker: ["topics.second.medium = 'topic'"],
     "spout", 1: ["topics.second.medium = 'spout'"],
     "stored files", 1: ["topics.second.medium = 'stored-files'"],
     "named queue", 2, "held-records-dropped": [QUEUES, "topics.second.service = 'queues'"],
@@ -80,7 +86,7 @@ pub(super) const QUEUE: &[ClusterOption] = options! {
 
 /// Returns the path of the settings of the job's input queues, if it has any.
 pub(super) fn queue_table(draft: &Draft<'_>) -> Option<&'static str> {
-    let default = draft.has(("medium", "queue")).then_some("queue");
+    let default = draft.has(("medium", "queue")).then_some("services.broker.queue");
     default.or(draft.sets("services.queues").then_some("services.queues.queue"))
 }
 
@@ -98,21 +104,21 @@ pub(super) const ARRIVALS: &[ClusterOption] = options! {
 
 pub(super) const TABLE: &[ClusterOption] = options! {
     "quorums", 2, "read-repair-skipped":
-        ["table.timestamps = '<<number|clock>>'", "clock.offset = '<<0s|1s>>'"],
-    "one replica", 1: ["table.write = '<<all|one>>'", "table.read = 'one'"],
+        ["services.table.timestamps = '<<number|clock>>'", "clock.offset = '<<0s|1s>>'"],
+    "one replica", 1: ["services.table.write = '<<all|one>>'", "services.table.read = 'one'"],
     "two zones", 1: [
-        "cluster.table-nodes = 6",
+        "services.table.nodes = 6",
         "cluster.racks = 2",
         "cluster.zones = 2",
-        "table.write = '<<quorum|local-quorum>>'",
+        "services.table.write = '<<quorum|local-quorum>>'",
     ],
 };
 
 pub(super) const COPY: &[ClusterOption] = options! {
-    "compared", 5, "read-before-commit": ["database.view = 'orders'"],
+    "compared", 5, "read-before-commit": ["services.broker.view = 'orders'"],
     "in a named service", 3, "read-before-commit":
         ["input.service = 'changes'", "services.changes = { kind = 'debezium', view = 'orders' }"]
-            => |draft| _ = draft.job.settings.remove("input.medium"),
+            => |draft| _ = draft.job.settings.remove("services.broker.kind"),
     "not compared", 1: [],
 };
 
@@ -136,17 +142,24 @@ const TABLE_FORMAT: &str = "{ kind = 'table-format'<<|, file-rows = 2|, file-row
 const CASSANDRA: &str = "{ kind = 'cassandra', nodes = <<3|4>> }";
 const RABBITMQ: &str = "{ kind = 'rabbitmq', remove-duplicates = <<true|false>> }";
 
+const CASSANDRA_AS_TABLE: &[&str] =
+    &["services.table.kind = 'cassandra'", "services.table.nodes = <<3|5>>"];
+const RABBITMQ_AS_RECEIVER: &[&str] = &[
+    "services.receiver.kind = 'rabbitmq'",
+    "services.receiver.remove-duplicates = <<true|false>>",
+];
+
 pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
     "receiver", 3: [],
     "kafka", 3, "commit-recovered" if can_move: [] => |draft| write_to(draft, &[TOPICS]),
     "postgres", 2, "prepared-forgotten" if can_move:
-        [] => |draft| write_to_either(draft, POSTGRES, "sink.database = true"),
+        [] => |draft| write_to_either(draft, POSTGRES, &["services.receiver.kind = 'postgres'"]),
     "files", 3, "part-not-truncated" if fits_files: [] => |draft| write_to(draft, &[FILES]),
     "table format", 4 if fits_table_format: [] => |draft| write_to(draft, &[TABLE_FORMAT]),
     "cassandra", 5, "hint-stamped-anew" if fits_cassandra:
-        [] => |draft| write_to_either(draft, CASSANDRA, "cluster.table-nodes = <<3|5>>"),
+        [] => |draft| write_to_either(draft, CASSANDRA, CASSANDRA_AS_TABLE),
     "rabbitmq", 5, "published-again" if fits_rabbitmq: [] => |draft| {
-        write_to_either(draft, RABBITMQ, "sink.queue.remove-duplicates = <<true|false>>");
+        write_to_either(draft, RABBITMQ, RABBITMQ_AS_RECEIVER);
     },
     "mixed", 1: [] => write_to_any,
 };
@@ -187,10 +200,10 @@ fn write_to(draft: &mut Draft<'_>, services: &[&str]) {
 }
 
 /// Uses named services, or the setting that makes the default service one of their kind.
-fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &str) {
+fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &[&str]) {
     match draft.between(0, 1) {
         0 => write_to(draft, &[service]),
-        _ => draft.set_all(&[as_default]),
+        _ => draft.set_all(as_default),
     }
 }
 

@@ -195,14 +195,16 @@ const WRITER: &str = "topology.services.publish = 'words'";
 const READER: &str = "topology.services.known = 'words'";
 const UPDATER: &str = "topology.services.tally = 'words'";
 const UPDATES: &str = "topology.settings.updates = true";
+const TABLE: &str = "services.table.kind = 'cassandra'";
+const THREE_NODES: &str = "services.table.nodes = 3";
 const CASSANDRA: &str = "services.words = { kind = 'cassandra', nodes = 3 }";
 
 /// The places in which `known-words` can look its words up.
 const TABLES: &[(&str, u64, &[&str])] = &[
-    ("distributed", 1, &["cluster.table-nodes = 3"]),
-    ("with updates", 5, &["cluster.table-nodes = 3", UPDATES]),
-    ("only writes", 1, &["cluster.table-nodes = 3", "topology.settings.look-ups = false"]),
-    ("database", 1, &["sink.database = true"]),
+    ("distributed", 1, &[TABLE, THREE_NODES]),
+    ("with updates", 5, &[TABLE, THREE_NODES, UPDATES]),
+    ("only writes", 1, &[TABLE, THREE_NODES, "topology.settings.look-ups = false"]),
+    ("database", 1, &["services.receiver.kind = 'postgres'"]),
     ("cassandra", 1, &[CASSANDRA, WRITER, READER, UPDATER, UPDATES]),
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
 ];
@@ -248,10 +250,11 @@ fn draw_table(draft: &mut Draft<'_>) {
 /// Draws from where a topology reads the changes of a database.
 fn draw_changes(draft: &mut Draft<'_>) {
     if draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]) {
-        draft.set("input.medium", "'database'");
+        draft.set("services.broker.kind", "'debezium'");
     }
     if draft.between(0, 3) == 0 {
-        draft.set_all(&["topology.settings.look-ups = true", "sink.database = true"]);
+        draft
+            .set_all(&["topology.settings.look-ups = true", "services.receiver.kind = 'postgres'"]);
     }
 }
 

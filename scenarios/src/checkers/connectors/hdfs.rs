@@ -4,7 +4,7 @@
 //!   (`single-writer`).
 //! * Appended records survive restarts of the name node, and readers see no others
 //!   (`flushed-data`).
-//! * A new file begins after each `files.records` records (`service-rules`).
+//! * A new file begins when the last has its `records` (`service-rules`).
 //!
 //! If files have a temporary name until they are complete, only complete files count, and a new
 //! file begins where they end.
@@ -15,6 +15,7 @@
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::hdfs::GrowingFileEvent;
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_format::scenario::Role;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
@@ -48,10 +49,11 @@ impl Checker for GrowingFilesChecker {
         &[Invariant::SingleWriter, Invariant::FlushedData, Invariant::ServiceRules];
 
     fn new(run: &RunDescription) -> Self {
+        let files: GrowingFileSettings = run.scenario.cluster.settings_of(Role::Broker);
         GrowingFilesChecker {
             folders: SortedMap::new(),
-            renames: run.scenario.files.rename,
-            records_per_file: run.scenario.files.records.into(),
+            renames: files.rename,
+            records_per_file: files.records.into(),
         }
     }
 

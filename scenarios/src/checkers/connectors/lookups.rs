@@ -97,8 +97,7 @@ impl TablePromises {
                     replies(level(table)) + replies(table.read) > usize::from(nodes)
                 })
             };
-            let is_named =
-                |service: &&ServiceBinding| scenario.cluster.services.contains_key(&*service.name);
+            let is_named = |service: &&ServiceBinding| !Role::NAMES.contains(&&*service.name);
             let role = if is_database { Role::Receiver } else { Role::Table };
             TablePromises {
                 service: component.service,

@@ -195,7 +195,9 @@ mod tests {
     /// Returns the first finding for a history in which the sink has received the first of two
     /// records.
     fn first_finding(remove_duplicates: bool, history: &[Observation]) -> Option<Finding> {
-        let queue = format!("sink.queue.remove-duplicates={remove_duplicates}");
+        let queue = format!(
+            "services.receiver={{ kind='rabbitmq', remove-duplicates={remove_duplicates} }}"
+        );
         let run = with_settings(&["recovery=acking", "guarantee=at-least-once", &queue], 2);
         let sink = run.dataflow.topology.find("publish").unwrap().first_task;
         let (mut messages, mut findings) = (OutputQueueChecker::new(&run), Findings::default());

@@ -50,10 +50,11 @@ fn first_finding(
 fn a_queue_delivers_in_order_and_never_what_is_done() {
     let queue = |setting| {
         let acking = ["recovery=acking", "guarantee=at-least-once"];
-        with_settings(&[&acking[..], &["input.medium=queue", setting]].concat(), 3)
+        with_settings(&[&acking[..], &["services.broker.kind=rabbitmq", setting]].concat(), 3)
     };
-    let (classic, quorum) = (queue("queue.kind=classic"), queue("queue.kind=quorum"));
-    let single = queue("queue.single-active-consumer=true");
+    let (classic, quorum) =
+        (queue("services.broker.queue.kind=classic"), queue("services.broker.queue.kind=quorum"));
+    let single = queue("services.broker.queue.single-active-consumer=true");
     let spout = classic.dataflow.topology.find("words").unwrap();
     let (component, root) = (spout.id, |offset| Root::new(Partition(0), offset));
     let delivered = |reader: u16, offset, returns| {
@@ -131,8 +132,8 @@ fn a_growing_file_has_one_writer_and_keeps_its_records() {
         (true, &[completed(1, 5), E::FoundComplete { folder, end: 0 }], Some("rename-lost")),
     ];
     for (renames, history, expected) in table {
-        let checker =
-            GrowingFilesChecker::new(&conditions_with(|scenario| scenario.files.rename = renames));
+        let broker = format!("services.broker={{ kind='hdfs', rename={renames} }}");
+        let checker = GrowingFilesChecker::new(&with_settings(&[&broker, "cluster.writers=1"], 3));
         let observations = history.iter().copied().map(Observation::GrowingFile);
         assert_eq!(first_finding(checker, observations), expected, "{history:?}");
     }

@@ -144,13 +144,13 @@ impl RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
             let service = component.service.map(|id| topology.service(id));
-            let is_named = service
-                .is_some_and(|service| scenario.cluster.services.contains_key(&*service.name));
+            let is_receiver = service.is_some_and(|service| service.name == "receiver");
             let target = match delivery {
                 Delivery::Idempotent if last_write_wins(topology, component) => SinkTarget::Table,
                 _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
-                _ if is_named => SinkTarget::Receiver,
-                _ if scenario.sink.database => SinkTarget::Database,
+                _ if is_receiver && scenario.cluster.kind_of("receiver") == "postgres" => {
+                    SinkTarget::Database
+                }
                 _ => SinkTarget::Receiver,
             };
             let limit = match keeps_all(&component.name) {

@@ -90,8 +90,8 @@ impl ServiceRestarter {
         let layout = &cluster.layout;
         let roles =
             [Broker, Receiver, Store, Coordinator, Table].map(|role| (role, layout.nodes(role)));
-        let names = cluster.setup.scenario.cluster.services.keys();
-        let named = names.map(|name| (Service, layout.service_nodes(name)));
+        let names = cluster.setup.scenario.cluster.named_services();
+        let named = names.map(|(name, _)| (Service, layout.service_nodes(name)));
         roles
             .into_iter()
             .chain(named)

@@ -426,7 +426,7 @@ fn file_timeouts(scenario: &Scenario) -> Vec<FileTimeout> {
 fn input_clocks(cluster: &SimulatedCluster) -> SortedMap<(Instant, i32), MachineId> {
     let SimulatedCluster { world, layout, setup, .. } = cluster;
     let mut media = setup.scenario.topic_places().map(|place| place.medium);
-    let is_brokerless = media.any(|medium| !medium.is_none_or(Medium::is_on_broker));
+    let is_brokerless = media.any(|medium| !matches!(medium, None | Some(Medium::Topic)));
     let hosts = world.processes().filter(|(node, process)| match process {
         Node::Service(_) => layout.contains(*node),
         Node::Worker(_) => is_brokerless,

@@ -12,8 +12,9 @@ use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::partitioner::partition_of;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Role;
 use stormglass_format::scenario::{
-    InputSource, Medium, Phase, RecordedPace, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
+    InputSource, Phase, RecordedPace, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
 };
 use stormglass_generators::faults;
 use stormglass_inputs::file::{InputFile, Loader};
@@ -145,7 +146,7 @@ fn needs_own_input(scenario: &Scenario, topology: &Topology) -> bool {
     let readers = topology.spouts().filter(|spout| spout.partitions.start == 0);
     let mut services = readers.filter_map(|spout| topology.service(spout.service?).settings());
     services.any(|kafka: &KafkaSettings| kafka.group.is_some())
-        || input.medium.is_some_and(|medium| medium != Medium::Topic)
+        || !scenario.cluster.is_kafka(Role::Broker)
         || input.service.is_some()
         || scenario.cluster.brokers > 1
         || input.retention.is_some()

@@ -51,8 +51,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
             let mut value = value.clone();
             if key == "cluster" {
                 let entries = value.entries().iter();
-                let own = entries
-                    .filter(|entry| !["table-nodes", "writers"].contains(&entry.key.as_str()));
+                let own = entries.filter(|entry| entry.key != "writers");
                 value = TreeNode::table(own.cloned().collect());
             }
             keys.set(key, value);

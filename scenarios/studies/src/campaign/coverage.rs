@@ -6,6 +6,8 @@
 use stormglass_cluster::cluster::ReceiverSettings;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::probes::Probe;
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_format::scenario::Role;
 use stormglass_format::scenario::{
     ActionKind, Alignment, FaultSpec, Harm, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
@@ -100,7 +102,9 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
             scenario.sink.rewrite_after < ReceiverSettings::default().rewrite_after
         }
         Probe::QueryOvertaken | Probe::QueryNotOwned => scenario.queries.is_some(),
-        Probe::RequestTimedOut => scenario.queries.is_some() || cluster.table_nodes > 0,
+        Probe::RequestTimedOut => {
+            scenario.queries.is_some() || cluster.services.contains_key("table")
+        }
         Probe::TreeTimedOut | Probe::LateTree => scenario.recovery.uses_acking(),
         Probe::StepFailed | Probe::RolledBack => {
             scenario.recovery == RecoveryMechanism::StatefulBolts
@@ -112,11 +116,11 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
             let rewinds = |fault: &FaultSpec| fault.action.kind() == ActionKind::Rewind;
             !scenario.chaos.is_empty() || scenario.faults.iter().any(rewinds)
         }
-        Probe::PublishedAgain => scenario.sink.queue.is_some(),
+        Probe::PublishedAgain => cluster.kind_of("receiver") == "rabbitmq",
         Probe::PartitionsRevoked | Probe::PartitionsLost | Probe::OffsetCommitRefused => {
             cluster.services.values().any(|service| service.settings.0.get("group").is_some())
         }
-        Probe::BlockFreed => scenario.files.rename,
+        Probe::BlockFreed => cluster.settings_of::<GrowingFileSettings>(Role::Broker).rename,
         // Trimmed input exceeds every fault budget, and only a slow receiver can stall a sink.
         Probe::InputTrimmed | Probe::SinkStalled => false,
         Probe::TaskStateRefused

@@ -286,11 +286,11 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(rabbitmq::bugs::ACKNOWLEDGEMENT_FORGOTTEN in "queue" breaks AcknowledgedForGood),
     bug!(rabbitmq::bugs::CONFIRMED_BEFORE_DURABLE in "queue" with &["disk.sync=50ms"],
         breaks NoLoss),
-    bug!(task::bugs::SOURCE_NOTIFIED_EARLY in "word-count" with &["input.medium=queue"],
+    bug!(task::bugs::SOURCE_NOTIFIED_EARLY in "word-count" with &["services.broker.kind=rabbitmq"],
         breaks NoLoss),
     bug!(rabbitmq::bugs::UNCONFIRMED_FORGOTTEN in "queue" breaks NoLoss),
     bug!(rabbitmq::bugs::MESSAGE_IDS_FORGOTTEN in "queue"
-        with &["disk.sync=50ms", "sink.queue.remove-duplicates=true"],
+        with &["disk.sync=50ms", "services.receiver.remove-duplicates=true"],
         breaks PublishedMessages),
     bug!(cassandra::bugs::HINT_COUNTS in "swarm-table" with QUORUM_TABLE,
         breaks AcknowledgedRows | ReplicasAgree),
@@ -305,7 +305,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(hdfs::bugs::LEASE_UNCHECKED in "growing-files" breaks SingleWriter),
     bug!(hdfs::bugs::UNFLUSHED_READ in "growing-files" breaks FlushedData),
     bug!(hdfs::bugs::RENAME_NOT_SYNCED in "growing-files"
-        with &["files.rename=true", "files.records=100"],
+        with &["services.broker.rename=true", "services.broker.records=100"],
         breaks FlushedData),
     bug!(task::bugs::OUTDATED_ROWS_READ in "swarm-remote"
         breaks StateEqualsOracle | OutputEqualsOracle),
@@ -335,7 +335,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(postgres::bugs::CONFLICT_IGNORED in "database" breaks NoLoss | OutputEqualsOracle),
     bug!(postgres::bugs::STANDBY_ANSWERS in "look-ups" breaks AcknowledgedRows),
     bug!(cassandra::bugs::EMPTY_REPLICA_ANSWERS in "table"
-        with &["table.write=all", "table.read=one"], breaks AcknowledgedRows),
+        with &["services.table.write=all", "services.table.read=one"], breaks AcknowledgedRows),
     bug!(kafka::bugs::COPY_COUNTS_TOO in "topics"
         with &["recovery=active-replication", "flow.fetch=3"],
         breaks LegalOrder | NoDuplicate | NoLoss),

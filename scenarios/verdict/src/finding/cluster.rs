@@ -267,7 +267,7 @@ findings! {
     UnderReplicated { partition: Partition, in_sync: u64, waited: Span } = "under-replicated":
         "was the last to lead {partition}, which has only {in_sync:replica} in sync after {waited} \
         without faults and commits",
-    /// A growing file has more records than `files.records`.
+    /// A growing file has more records than `records` allows.
     FileTooLong { folder: Partition, end: u64 } = "file-too-long":
         "appended to the file of {folder} beyond @{end}, where the next file must begin",
     /// A restored sink has neither committed nor aborted an older transaction.

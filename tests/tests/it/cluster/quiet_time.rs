@@ -76,8 +76,8 @@ fn each_mechanism_and_poller_skips() {
         "cluster = { brokers = 3, coordinators = 3, detector = 'phi' }",
         "clock.drift = '1%'",
         "input.medium = 'spout'",
-        "input.medium = 'queue'",
-        "input.medium = 'growing-files'\ncluster.writers = 2",
+        "services.broker.kind = 'rabbitmq'",
+        "services.broker.kind = 'hdfs'\ncluster.writers = 2",
         "input.retention = '1min'",
         "sink.transaction-timeout = '1min'",
     ] {

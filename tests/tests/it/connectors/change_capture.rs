@@ -78,10 +78,10 @@ fn result(text: &str, settings: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn sql_reads_the_medium_database() {
+fn sql_reads_a_database_as_the_broker() {
     let text = SCENARIO
-        .replace(r#"service = "shop""#, r#"medium = "database""#)
-        .replace(r#"services.shop = { kind = "debezium","#, "database = {")
+        .replace(r#"service = "shop""#, r#"medium = "topic""#)
+        .replace("services.shop", "services.broker")
         .replace(r#"who = "shop""#, r#"who = "broker""#);
     assert_eq!(result(&text, &[]), [r#"["open", 110]"#, r#"["paid", 55]"#]);
 }

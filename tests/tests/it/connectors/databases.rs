@@ -1,8 +1,6 @@
 //! Change data capture: a topology reads the log of a database and maintains a copy of its tables
 //! in another database.
 
-use std::sync::Arc;
-
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::finding::Invariant;
@@ -21,7 +19,7 @@ fn a_copy_with_other_rows_is_found() {
     let settings = [
         "input.generator.limit=400",
         "fault=[]",
-        "database.view=statuses",
+        "services.broker.view=statuses",
         "topology.sinks.statuses=idempotent",
     ];
     let outcome = setup(&scenario("database", &settings), 1).run();
@@ -43,18 +41,19 @@ fn a_database_needs_an_application_and_positions_elsewhere() {
     let text = r#"
         name = "changes"
         topology.name = "order-view"
+        services.broker.kind = "debezium"
         [input]
-        medium = "database"
         rate = "100/s"
         generator = { name = "orders", limit = 100 }
     "#;
-    let read = |settings: &[&str]| Scenario::parse_with(text, "", settings).map(Arc::new);
+    let read =
+        |settings: &[&str]| Scenario::parse_with(text, "", settings)?.topology(&Default::default());
     assert!(read(&[]).is_ok());
     for (settings, expected) in [
-        (&["guarantee=at-least-once", "recovery=acking"][..], "does not keep the positions"),
+        (&["guarantee=at-least-once", "recovery=acking"][..], "the reader has no committer"),
         (&["input.repeats=1%"], "writes each change once"),
-        (&["cluster.brokers=3"], "a database has no replicas"),
-        (&["input.medium=topic", "database.view=orders"], "`database` has no effect"),
+        (&["cluster.brokers=3"], "it is a single process"),
+        (&["input.medium=spout"], "no topic lies in `broker`"),
     ] {
         let wrong = read(settings).unwrap_err().to_string();
         assert!(wrong.contains(expected), "{wrong}");

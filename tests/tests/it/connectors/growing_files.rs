@@ -9,7 +9,11 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 /// Each record counts once, although writers lose their leases and the name node and a store crash.
 #[test]
 fn another_writer_continues_a_file() {
-    let renamed = ["files.records=100", "files.flush=100ms", "files.rename=true"];
+    let renamed = [
+        "services.broker.records=100",
+        "services.broker.flush=100ms",
+        "services.broker.rename=true",
+    ];
     for (seed, settings) in [(0, &[][..]), (2, &renamed)] {
         let outcome = setup(&scenario("growing-files", settings), seed).run();
         assert_holds(&outcome);
@@ -25,7 +29,8 @@ fn growing_files_work_with_acking_and_in_an_object_store() {
     let text = r#"
         name = "short"
         topology.name = "word-count"
-        input = { rate = "30/s", medium = "growing-files", words = { count = 180 } }
+        input = { rate = "30/s", words = { count = 180 } }
+        services.broker.kind = "hdfs"
         cluster.writers = 2
         fault = [
             { at = "30%", crash = { who = "broker", down = "500ms" } },
@@ -47,11 +52,13 @@ fn growing_files_work_with_acking_and_in_an_object_store() {
 #[test]
 fn growing_files_need_writers_and_files() {
     for (settings, message) in [
-        (&["cluster.writers=0"][..], "nobody appends"),
-        (&["files.lease=1s"], "would lose them"),
-        (&["input.medium=topic"], "the input is not in growing files"),
+        (&["cluster.writers=0"][..], "need each other"),
+        (&["services.broker.lease=1s"], "would lose them"),
+        (&["input.medium=spout"], "no topic lies in `broker`"),
     ] {
-        let wrong = catalog::load("growing-files", settings).unwrap_err().to_string();
+        let scenario = catalog::load("growing-files", settings);
+        let topology = scenario.and_then(|scenario| scenario.topology(&Default::default()));
+        let wrong = topology.unwrap_err().to_string();
         assert!(wrong.contains(message), "{wrong}");
     }
 }

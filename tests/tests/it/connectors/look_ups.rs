@@ -62,7 +62,7 @@ fn look_ups_work_with_backends_savepoints_and_media() {
     assert_exactly_once(&[
         &[WRITTEN, "state.backend=embedded", "cluster.brokers=3"],
         &[WRITTEN, "state.backend=remote", "rescaled-from={ known = 1, count = 3 }"],
-        &[WRITTEN, "state.backend=log", "input.medium=growing-files", "cluster.writers=2"],
+        &[WRITTEN, "state.backend=log", "services.broker.kind=hdfs", "cluster.writers=2"],
     ]);
 }
 
@@ -88,7 +88,7 @@ fn look_ups_and_settings_without_effect_are_warned_of() {
     };
     assert!(warnings(&[WRITTEN, "sink.rewrite-after=1KiB"]).is_empty());
     assert_eq!(warnings(&[]), ["nothing-to-look-up"]);
-    let database = [WRITTEN, "sink.database=true", "sink.rewrite-after=1KiB"];
+    let database = [WRITTEN, "services.receiver.kind=postgres", "sink.rewrite-after=1KiB"];
     assert_eq!(warnings(&database), ["setting-unused"]);
 }
 

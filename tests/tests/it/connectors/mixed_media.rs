@@ -31,9 +31,14 @@ const NAMED_QUEUE: [&str; 2] = ["services.queues.kind=rabbitmq", "topics.second.
 fn a_join_has_the_same_result_wherever_its_topics_lie() {
     let places: [&[&str]; 4] = [
         &NAMED_QUEUE,
-        &["input.medium=queue", "topics.second.medium=stored-files"],
+        &["services.broker.kind=rabbitmq", "topics.second.medium=stored-files"],
         &["input.medium=local-files", "topics.second.medium=topic"],
-        &["input.medium=spout", "topics.second.medium=growing-files", "cluster.writers=1"],
+        &[
+            "input.medium=spout",
+            "topics.second.medium=topic",
+            "services.broker.kind=hdfs",
+            "cluster.writers=1",
+        ],
     ];
     for settings in places {
         let scenario = Arc::new(Scenario::parse_with(JOIN, "", settings).unwrap());
@@ -45,7 +50,13 @@ fn a_join_has_the_same_result_wherever_its_topics_lie() {
 }
 
 #[test]
-fn the_broker_is_one_system() {
-    let wrong = Scenario::parse_with(JOIN, "", &["topics.second.medium=queue"]).unwrap_err();
-    assert!(wrong.to_string().contains("cannot keep the records of this one"), "{wrong}");
+fn a_role_takes_only_its_own_kinds() {
+    for (setting, message) in [
+        ("services.broker.kind=postgres", "`broker` cannot be of the kind"),
+        ("services.files.kind=hdfs", "only `broker`"),
+        ("services.receiver={ kind='kafka', nodes=2 }", "there is one receiver"),
+    ] {
+        let wrong = Scenario::parse_with(JOIN, "", &[setting]).unwrap_err();
+        assert!(wrong.to_string().contains(message), "{wrong}");
+    }
 }

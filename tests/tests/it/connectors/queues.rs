@@ -12,8 +12,11 @@ use stormglass_topologies::Registry;
 fn a_queue_delivers_each_record_until_it_is_acknowledged() {
     let kinds: [&[&str]; 4] = [
         &[],
-        &["queue.kind=quorum"],
-        &["queue.single-active-consumer=true", "sink.queue.remove-duplicates=true"],
+        &["services.broker.queue.kind=quorum"],
+        &[
+            "services.broker.queue.single-active-consumer=true",
+            "services.receiver.remove-duplicates=true",
+        ],
         &["recovery=stateful-bolts", "checkpoint.interval=1s"],
     ];
     let mut repeated = 0;
@@ -22,8 +25,9 @@ fn a_queue_delivers_each_record_until_it_is_acknowledged() {
         assert_holds(&outcome);
         assert!(outcome.effective_faults() >= 3, "{settings:?}");
         let published = outcome.published["publish"];
-        let deduplicates =
-            settings.iter().any(|setting| setting.starts_with("sink.queue.remove-duplicates"));
+        let deduplicates = settings
+            .iter()
+            .any(|setting| setting.starts_with("services.receiver.remove-duplicates"));
         assert!(!deduplicates || published <= 10_000, "{published}");
         repeated += published.saturating_sub(10_000);
     }
@@ -108,10 +112,13 @@ fn queues_refuse_what_real_ones_cannot_do() {
         (&["recovery=changelog"][..], "this recovery mechanism needs a log"),
         (&["recovery=replay", AT_LEAST_ONCE], "this recovery mechanism needs a log"),
         (&["topology.services.publish=queues"], "it takes plain sinks"),
-        (&["sink.queue={}"], "it takes plain sinks"),
-        (&["sink.queue={}", "recovery=acking", "guarantee=at-most-once"], "a message again"),
+        (&["services.receiver.kind=rabbitmq"], "it takes plain sinks"),
+        (
+            &["services.receiver.kind=rabbitmq", "recovery=acking", "guarantee=at-most-once"],
+            "a message again",
+        ),
         (&["input.repeats=5%"], "does not recognise records that are published again"),
-        (&["input.medium=queue"], "not in both"),
+        (&["input.medium=topic"], "not in both"),
         (&["input.service=queus"], "did you mean `queues`?"),
     ] {
         let scenario = Scenario::parse_with(SHORT, "", settings);
@@ -129,8 +136,7 @@ fn a_sink_fills_the_queue_of_another_topology() {
         guarantee = "at-least-once"
         recovery = "acking"
         topology.name = "word-count"
-        [input]
-        medium = "queue"
+        services.broker.kind = "rabbitmq"
         [input.topic]
         from = "word-count"
         sink = "publish"

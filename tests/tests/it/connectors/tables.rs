@@ -22,7 +22,7 @@ fn writes_that_are_repeated_after_a_restart_leave_the_same_rows() {
         "guarantee=exactly-once",
         "topology.settings.look-ups=false",
         "topology.settings.updates=false",
-        "table.timestamps=number",
+        "services.table.timestamps=number",
         "acking.message-timeout=30s",
         "acking.max-pending=10000",
         "input.words.count=2000",

@@ -168,8 +168,8 @@ fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
     let outcome = run(
         0,
         "topology.parallelism = { words = 1, count = 1, publish = 2 }
-         input = { rate = '100/s', words.count = 4_000, medium = 'growing-files' }
-         files = { records = 10, rename = false }
+         input = { rate = '100/s', words.count = 4_000 }
+         services.broker = { kind = 'hdfs', records = 10, rename = false }
          recovery = 'micro-batches'
          checkpoint.interval = '1s'
          services.north = { kind = 'file-sink', roll-size = '1MB', roll-interval = '7s' }

@@ -75,7 +75,7 @@ fn exactly_once_gives_each_row_once() {
         &["recovery=micro-batches"],
         &["recovery=changelog"],
         &["recovery=active-replication"],
-        &["sink.database=true"],
+        &["services.receiver.kind=postgres"],
         &["rescaled-from.count=2"],
     ] {
         for seed in seeds() {
@@ -91,8 +91,8 @@ fn a_sink_with_keys_ends_with_the_last_row_of_each_key() {
         ["topology.name=word-totals", "fault.1.crash.who=worker", "recovery=micro-batches"];
     for settings in [
         &[IDEMPOTENT][..],
-        &[IDEMPOTENT, "sink.database=true"],
-        &[IDEMPOTENT, "cluster.table-nodes=3"],
+        &[IDEMPOTENT, "services.receiver.kind=postgres"],
+        &[IDEMPOTENT, "services.table={ kind='cassandra', nodes=3 }"],
         &[IDEMPOTENT, "rescaled-from.count=2"],
         &totals,
     ] {
@@ -106,7 +106,7 @@ fn a_sink_with_keys_ends_with_the_last_row_of_each_key() {
 #[test]
 fn duplicates_are_there_where_they_happened() {
     let mut duplicates = 0;
-    for target in ["sink.database=false", "sink.database=true"] {
+    for target in ["services.receiver.kind=kafka", "services.receiver.kind=postgres"] {
         for seed in seeds() {
             let (outcome, words) =
                 run(&[AT_LEAST_ONCE, PLAIN, target, "checkpoint.interval=2s"], seed);
@@ -114,7 +114,9 @@ fn duplicates_are_there_where_they_happened() {
             let repeated = (rows.len() - 1_200) as u64;
             // A database also shows what became durable just before a crash.
             assert!(repeated >= outcome.duplicates.outputs, "{target}, seed {seed}");
-            assert!(repeated == outcome.duplicates.outputs || target != "sink.database=false");
+            assert!(
+                repeated == outcome.duplicates.outputs || target != "services.receiver.kind=kafka"
+            );
             duplicates += repeated;
             rows.dedup();
             assert_eq!(rows, running_counts(&words), "{target}, seed {seed}");
@@ -126,16 +128,19 @@ fn duplicates_are_there_where_they_happened() {
 #[test]
 fn without_checkpoints_each_record_has_a_row() {
     for [recovery, target] in [
-        ["recovery=acking", "sink.database=false"],
-        ["recovery=acking", "sink.queue={}"],
-        ["recovery=stateful-bolts", "sink.database=false"],
-        ["recovery=replay", "sink.database=false"],
+        ["recovery=acking", "services.receiver.kind=kafka"],
+        ["recovery=acking", "services.receiver.kind=rabbitmq"],
+        ["recovery=stateful-bolts", "services.receiver.kind=kafka"],
+        ["recovery=replay", "services.receiver.kind=kafka"],
     ] {
         for seed in seeds() {
             let (outcome, words) = run(&[AT_LEAST_ONCE, recovery, target], seed);
             let rows = table(&outcome);
             let (found, published) = (rows.len() as u64, outcome.published["publish"]);
-            assert!(found == published || found > published && target == "sink.queue={}");
+            assert!(
+                found == published
+                    || found > published && target == "services.receiver.kind=rabbitmq"
+            );
             for (word, count) in words {
                 let found = rows.iter().filter(|(other, _)| *other == word).count();
                 assert!(found as i64 >= count, "{recovery}, seed {seed}: {word}");

@@ -29,7 +29,7 @@ pub enum Role {
     QueryClient,
     /// Has a replica of the distributed table, if there is one.
     Table,
-    /// Appends the input to files, with input.medium = "growing-files".
+    /// Appends the input to files, if the broker is of the kind "hdfs".
     Writer,
     /// Belongs to a service that the scenario names.
     Service,

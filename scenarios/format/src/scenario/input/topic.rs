@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use stormglass_api::ids::Partition;
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
-use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
 use stormglass_sql_plan::TableDescription;
 
+use crate::scenario::{ActionKind, Harm, Role};
 use crate::scenario::{InputSettings, InputSource, Medium, Scenario};
 
 /// A topic and the system in which its records lie.
@@ -58,7 +59,7 @@ impl Scenario {
     pub fn keep_topic_places(&mut self) {
         let is_moved = |place: TopicPlace<'_>| {
             self.starts_literal_rows(&place)
-                && place.settings.medium.or(self.input.medium) == Some(Medium::Queue)
+                && self.cluster.kind_of("broker") == RabbitMqSettings::KIND
         };
         if !self.topic_places().any(is_moved) {
             return;
@@ -73,13 +74,21 @@ impl Scenario {
 
     /// Whether a queue could remove the record that starts the rows of a script's `VALUES`.
     fn could_lose_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
-        let service = place.service.and_then(|name| self.cluster.services.get(name));
-        let may_remove = service.is_some_and(|service| service.kind == RabbitMqSettings::KIND)
-            || place.medium == Some(Medium::Queue)
-                && (self.queue != QueueSettings::default()
-                    || !self.rescaled_from.is_empty()
-                    || self.operations.iter().any(|spec| spec.operation.is_upgrade()));
-        may_remove && self.starts_literal_rows(place)
+        let has_rules = || {
+            self.cluster.settings_of::<RabbitMqSettings>(Role::Broker).queue != Default::default()
+        };
+        self.starts_literal_rows(place)
+            && self.kind_at(place) == Some(RabbitMqSettings::KIND)
+            && (place.service.is_some()
+                || has_rules()
+                || !self.rescaled_from.is_empty()
+                || self.operations.iter().any(|spec| spec.operation.is_upgrade()))
+    }
+
+    /// Returns the kind of the service in which a topic lies, if it lies in one.
+    pub fn kind_at(&self, place: &TopicPlace<'_>) -> Option<&str> {
+        let broker = (place.medium == Some(Medium::Topic)).then_some("broker");
+        Some(self.cluster.kind_of(place.service.or(broker)?))
     }
 
     /// Whether the topic holds only the record that starts the rows of a script's `VALUES`.
@@ -105,9 +114,7 @@ impl Scenario {
 
     /// Whether the records of a topic are statements for a database, whose changes spouts read.
     pub fn is_captured(&self, place: &TopicPlace<'_>) -> bool {
-        let service = place.service.and_then(|name| self.cluster.services.get(name));
-        place.medium == Some(Medium::Database)
-            || service.is_some_and(|service| service.kind == DebeziumSettings::KIND)
+        self.kind_at(place) == Some(DebeziumSettings::KIND)
     }
 
     /// Returns SQL's name for the format of a topic's records, if the settings imply one.
@@ -120,18 +127,27 @@ impl Scenario {
         }
     }
 
-    /// Returns the medium of each topic that has one.
-    pub fn media(&self) -> impl Iterator<Item = Medium> {
-        self.topic_places().filter_map(|place| place.medium)
+    /// Whether input records lie in files on the disks of `role`.
+    pub fn stores_input_on(&self, role: Role) -> bool {
+        match role {
+            Role::Worker | Role::Supervisor => self.topic_in(Medium::LocalFiles).is_some(),
+            Role::Store => {
+                self.topic_in(Medium::StoredFiles).is_some()
+                    || self.cluster.kind_of("broker") == GrowingFileSettings::KIND
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether a fault on a process of `role` can destroy records permanently. Misdirected writes
+    /// and rotten reads can damage any file, and only stores have replicas to fall back on.
+    pub fn loses_input(&self, fault: ActionKind, role: Role) -> bool {
+        let damages = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
+        self.stores_input_on(role)
+            && (fault.harm() == Harm::LostDisk || damages && role != Role::Store)
     }
 
     pub fn topic_in(&self, medium: Medium) -> Option<TopicPlace<'_>> {
         self.topic_places().find(|place| place.medium == Some(medium))
-    }
-
-    /// Returns the medium that `broker` provides. With acking, it also keeps the offsets of the
-    /// topics that lie in no system.
-    pub fn broker_medium(&self) -> Medium {
-        self.media().find(|medium| medium.is_on_broker()).unwrap_or(Medium::Topic)
     }
 }

@@ -94,7 +94,7 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
             let is_follower = matches!(target, Target::Follower(_));
             if exists && (!is_follower || window.scenario.cluster.coordinators.min > 1) {
                 // Named services are involved in the same phases as the receiver.
-                if role == Role::Receiver && !window.scenario.cluster.services.is_empty() {
+                if role == Role::Receiver && window.scenario.cluster.members(Role::Service) > 0 {
                     add(on.clone(), &Target::Any(Role::Service), Role::Service);
                 }
                 add(on, &target, role);

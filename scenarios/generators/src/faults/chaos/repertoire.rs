@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use stormglass_cluster::probes::Site;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{
-    Action, ActionKind, ActionSpec, Among, Medium, PowerDomain, Role, Scenario, Shape, Shutdown,
-    Target, Ways, allocating_role,
+    Action, ActionKind, ActionSpec, Among, PowerDomain, Role, Scenario, Shape, Shutdown, Target,
+    Ways, allocating_role,
 };
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
@@ -196,8 +196,7 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
         ActionKind::Rewind => {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
-            let without_offsets = [Medium::Queue, Medium::GrowingFiles, Medium::Database];
-            let has_offsets = !without_offsets.contains(&scenario.broker_medium());
+            let has_offsets = scenario.cluster.is_kafka(Role::Broker);
             let template = FaultTemplate { action, target: Target::Any(Role::Broker) };
             Vec::from_iter((scenario.cluster.brokers == 1 && has_offsets).then_some(template))
         }
@@ -257,8 +256,9 @@ impl TemplateBuilder<'_> {
         let follower = (self.0.cluster.coordinators.min > 1).then_some(Target::Follower(None));
         let others = [Role::Worker, Role::Supervisor, Role::Broker, Role::Store, Role::Receiver];
         let targets = std::iter::once(Target::Leader).chain(follower);
-        let table = (self.0.cluster.table_nodes > 0).then_some(Target::Any(Role::Table));
-        let service = (!self.0.cluster.services.is_empty()).then_some(Target::Any(Role::Service));
+        let table = (self.0.cluster.members(Role::Table) > 0).then_some(Target::Any(Role::Table));
+        let service =
+            (self.0.cluster.members(Role::Service) > 0).then_some(Target::Any(Role::Service));
         let targets = targets.chain(others.map(Target::Any)).chain(table).chain(service);
         targets.map(|target| FaultTemplate { action: action(&target), target }).collect()
     }
@@ -292,17 +292,17 @@ impl TemplateBuilder<'_> {
         if cluster.brokers > 1 {
             pairs.push((Target::Any(Role::Broker), Target::Any(Role::Broker)));
         }
-        if cluster.table_nodes > 0 {
+        if cluster.members(Role::Table) > 0 {
             pairs.push((worker(), Target::Any(Role::Table)));
         }
-        if cluster.table_nodes > 1 {
+        if cluster.members(Role::Table) > 1 {
             pairs.push((Target::Any(Role::Table), Target::Any(Role::Table)));
         }
-        if !cluster.services.is_empty() {
+        if cluster.members(Role::Service) > 0 {
             pairs.push((worker(), Target::Any(Role::Service)));
             pairs.push((Target::Leader, Target::Any(Role::Service)));
         }
-        for (name, _) in cluster.services.iter().filter(|(_, service)| service.nodes > 1) {
+        for (name, _) in cluster.named_services().filter(|(_, service)| service.nodes > 1) {
             let member = Target::Service(name.clone(), None);
             pairs.push((member.clone(), member));
         }

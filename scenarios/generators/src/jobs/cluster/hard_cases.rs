@@ -16,7 +16,7 @@ const NO_RETRIES: &str = "checkpoint.retries = 0";
 const FREQUENT_CHECKPOINTS: &str = "checkpoint.interval = '300ms'";
 const TOLERANT: &str = "checkpoint.tolerated-failures = 1000";
 const SAVEPOINT: &str = "operation += { at = '50%', savepoint = {} }";
-const SLOW_REPAIR: &str = "table.repair-interval = '2s'";
+const SLOW_REPAIR: &str = "services.table.repair-interval = '2s'";
 /// For cases whose faults may meet no message. A run is judged only if a fault takes effect.
 const CERTAIN_FAULT: &str = "fault += { at = '80%', crash = { who = 'leader', down = '100ms' } }";
 const LINK_STALLS: &str = "fault += { at = '20%', every = '1500ms', times = 3, cut = { from = \
@@ -158,15 +158,15 @@ pub(super) const SERVICE_CASES: &[ClusterOption] = options! {
     ],
     "replicas cannot reach each other", 5, "hint-counts" if has_three_replicas: [
         SLOW_REPAIR,
-        "table.timeout = '300ms'",
+        "services.table.timeout = '300ms'",
         "fault += { at = '20%', cut = { from = 'table-1', to = 'table-2', for = '4s' } }",
         "fault += { at = '20%', cut = { from = 'table-1', to = 'table-3', for = '2s' } }",
         "fault += { at = '40%', cut = { from = 'table-2', to = 'table-3', for = '3s' } }",
     ],
     "replicas miss different writes", 10, "first-answer-counts" if reads_replicas: [
         SLOW_REPAIR,
-        "table.write = 'quorum'",
-        "table.read = 'quorum'",
+        "services.table.write = 'quorum'",
+        "services.table.read = 'quorum'",
         "fault += { at = '20%', every = '1500ms', times = 3, crash = { who = 'table-1', down = \
          '900ms' } }",
         "fault += { at = '25%', every = '1500ms', times = 3, crash = { who = 'table-2', down = \
@@ -174,8 +174,8 @@ pub(super) const SERVICE_CASES: &[ClusterOption] = options! {
     ],
     "a replica returns empty", 10, "empty-replica-answers" if reads_replicas: [
         SLOW_REPAIR,
-        "table.write = 'all'",
-        "table.read = 'one'",
+        "services.table.write = 'all'",
+        "services.table.read = 'one'",
         "fault += { at = '30%..60%', wipe-and-rejoin = { who = 'table-1', down = '10ms' } }",
         "fault += { at = '30%..60%', wipe-and-rejoin = { who = 'table-2', down = '10ms' } }",
     ],
@@ -249,11 +249,11 @@ fn requeues_failed_records(draft: &Draft<'_>) -> bool {
 }
 
 fn publishes_to_queue(draft: &Draft<'_>) -> bool {
-    draft.sets("sink.queue")
+    draft.sets("services.receiver.remove-duplicates")
 }
 
 fn has_three_replicas(draft: &Draft<'_>) -> bool {
-    draft.sets("cluster.table-nodes") && draft.accepted().cluster.table_nodes == 3
+    draft.accepted().cluster.services.get("table").is_some_and(|table| table.nodes == 3)
 }
 
 fn reads_replicas(draft: &Draft<'_>) -> bool {

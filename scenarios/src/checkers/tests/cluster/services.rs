@@ -13,7 +13,8 @@ use crate::checkers::checker::ServiceAddresses;
 use crate::checkers::tests::with_settings;
 
 const NODES: [NodeId; 3] = [NodeId::new(1, 1), NodeId::new(2, 1), NodeId::new(3, 1)];
-const TABLE: &[&str] = &["cluster.table-nodes=3", "topology.sinks.publish=idempotent"];
+const TABLE: &[&str] =
+    &["services.table={ kind='cassandra', nodes=3 }", "topology.sinks.publish=idempotent"];
 
 /// Starts a word count in which the service of a component runs on [`NODES`]. Also returns the
 /// first task of that component.
@@ -56,7 +57,7 @@ fn replicas_get_in_sync_again() {
 
 #[test]
 fn a_restored_sink_leaves_no_transaction() {
-    let start = || start_service("publish", &["sink.database=true"]);
+    let start = || start_service("publish", &["services.receiver.kind=postgres"]);
     let ((_, task), generation, id) = (start(), Generation(1), CheckpointId(1));
     let prepared = O::PreCommitted { task, generation, checkpoint: id, records: 1 };
     let aborted = O::TransactionAborted { task, generation, checkpoint: Some(id), records: 1 };
@@ -72,7 +73,7 @@ fn a_restored_sink_leaves_no_transaction() {
 #[test]
 fn a_covered_record_is_acknowledged() {
     for is_settled in [false, true] {
-        let (mut history, task) = start_service("words", &["input.medium=queue"]);
+        let (mut history, task) = start_service("words", &["services.broker.kind=rabbitmq"]);
         let component = history.checkers.dataflow.topology.component_of(task).id;
         let (generation, root, kind) = (Generation(1), Root(0), CheckpointKind::Checkpoint);
         let delivered = QueueBrokerEvent::Delivered { task, generation, root, returns: 0 };

@@ -6,8 +6,8 @@ use stormglass_format::scenario::EventKind::{
     Fenced, FileRenamed, FileSynced, FileWritten, MessageSent, PreCommitted, Published, Refused,
 };
 use stormglass_format::scenario::{
-    EventKind, EventTriggerSpec, Medium, Phase, ProtocolKind, RecoveryMechanism, Role, Scenario,
-    Target, TriggerEvent,
+    EventKind, EventTriggerSpec, Phase, ProtocolKind, RecoveryMechanism, Role, Scenario, Target,
+    TriggerEvent,
 };
 use stormglass_sim::units::{Between, Text};
 
@@ -147,7 +147,7 @@ pub(super) fn coordinators(scenario: &Scenario) -> System {
 
 fn stores(scenario: &Scenario) -> Option<System> {
     let holds_state = scenario.recovery.steps().contains(&EventKind::CheckpointAcked);
-    let holds_input = scenario.media().any(|medium| medium.is_stored_on(Role::Store));
+    let holds_input = scenario.stores_input_on(Role::Store);
     let mut system = System::new(Target::Any(Role::Store), scenario);
     system.weight = MIDDLE_WEIGHT * system.members.len().min(2) as u64;
     system.peers = vec![Target::Any(Role::Worker), Target::Leader];
@@ -194,14 +194,13 @@ fn service(binding: &ServiceBinding, scenario: &Scenario, topology: &Topology) -
 }
 
 fn service_weight(system: &System, scenario: &Scenario) -> u64 {
-    let is_usual_sink = !scenario.sink.database && scenario.sink.queue.is_none();
     match system.role {
         _ if system.members.len() > 1 => HIGH_WEIGHT,
-        Role::Broker if scenario.broker_medium() != Medium::Topic => HIGH_WEIGHT,
+        Role::Broker if !scenario.cluster.is_kafka(Role::Broker) => HIGH_WEIGHT,
         // With acking, the broker also holds the offsets.
         Role::Broker if scenario.recovery.uses_acking() => MIDDLE_WEIGHT,
         Role::Broker => LOW_WEIGHT,
-        Role::Receiver if is_usual_sink => MIDDLE_WEIGHT,
+        Role::Receiver if scenario.cluster.is_kafka(Role::Receiver) => MIDDLE_WEIGHT,
         _ => HIGH_WEIGHT,
     }
 }
