@@ -68,21 +68,19 @@ fn a_dump_ends_only_after_a_line() {
 }
 
 #[test]
-#[cfg(feature = "parquet")]
 fn parquet_needs_its_footer() {
     assert_eq!(valid_prefixes("zstd.parquet", 0, &["footer before byte"]), [3]);
 }
 
 #[test]
-#[cfg(feature = "protobuf")]
 fn protobuf_ends_only_after_a_message() {
     assert_eq!(valid_prefixes("orders.pb", 1, &["message at byte"]), [1, 2, 3]);
 }
 
 #[test]
 fn a_build_without_a_format_says_how_to_get_it() {
-    for name in ["zstd.parquet", "orders.pb"] {
+    for name in ["null.avro", "zstd.parquet", "orders.pb"] {
         let error = counter(name, Decoders::default())(&bytes_of(name)).unwrap_err();
-        assert!(error.to_string().contains("--features parquet,protobuf"), "{error}");
+        assert!(error.to_string().contains("--all-features"), "{error}");
     }
 }

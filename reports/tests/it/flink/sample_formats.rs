@@ -46,8 +46,9 @@ fn each_format_gives_the_same_rows() {
     let parquet = "snappy.parquet gzip.parquet zstd.parquet lz4.parquet duckdb.parquet";
     for (format, files, is_built) in [
         ("json", "json.kcat console.txt", true),
-        ("avro", "null.avro deflate.avro snappy.avro zstandard.avro avro.txt", true),
-        ("debezium-json", "null.avro", true),
+        ("avro", "null.avro deflate.avro snappy.avro zstandard.avro", cfg!(feature = "avro")),
+        ("avro", "avro.txt", true),
+        ("debezium-json", "null.avro", cfg!(feature = "avro")),
         ("json", parquet, cfg!(feature = "parquet")),
         ("protobuf", "orders.pb orders.kcat", cfg!(feature = "protobuf")),
     ] {
@@ -79,6 +80,7 @@ fn dumps_have_key_partition_time_and_headers() {
 }
 
 #[test]
+#[cfg(feature = "avro")]
 fn the_column_decides_how_a_value_is_read() {
     let folder = samples("types");
     let read = |columns| select(&folder, "*", &kafka(columns, "avro"), "null.avro");
@@ -134,6 +136,7 @@ fn offsets_are_not_renumbered_where_that_changes_the_records_that_are_read() {
 }
 
 #[test]
+#[cfg(feature = "avro")]
 fn a_table_of_files_reads_its_own_path() {
     let folder = samples("path");
     std::fs::create_dir_all(folder.path("data/shop=north")).unwrap();
@@ -146,6 +149,7 @@ fn a_table_of_files_reads_its_own_path() {
 }
 
 #[test]
+#[cfg(feature = "avro")]
 fn a_sample_gives_one_run_wherever_it_is_named_and_its_case_replays() {
     let folder = samples("named");
     folder.write(
@@ -170,6 +174,7 @@ fn a_sample_gives_one_run_wherever_it_is_named_and_its_case_replays() {
 }
 
 #[test]
+#[cfg(feature = "avro")]
 fn a_pinned_case_names_the_files_that_it_needs() {
     let folder = samples("pin");
     let job = "CREATE TABLE c WITH ('connector' = 'print') AS SELECT id FROM t;";

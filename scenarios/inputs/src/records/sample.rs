@@ -96,7 +96,7 @@ impl Sample<'_> {
     }
 
     fn lacks_decoder(self, format: &str) -> Diagnostic {
-        let help = "use a released program, or build it with `--features parquet,protobuf`";
+        let help = "use a released program, or build it with `--all-features`";
         self.error(format!("this is {format}, which this build cannot read"), help)
     }
 
