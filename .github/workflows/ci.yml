@@ -16,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
       - uses: dtolnay/rust-toolchain@1.95.0
@@ -31,13 +31,3 @@ jobs:
           java-version: "17"
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
-      - name: Pack the guide
-        working-directory: target
-        run: |
-          tar -czf stormglass-guide.tar.gz book
-          sha256sum stormglass-guide.tar.gz > stormglass-guide.tar.gz.sha256
-      - uses: actions/upload-artifact@v6
-        with:
-          name: guide
-          path: target/stormglass-guide.*
-          if-no-files-found: error

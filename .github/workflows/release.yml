@@ -16,6 +16,9 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  full:
+    uses: ./.github/workflows/full.yml
+
   build:
     strategy:
       fail-fast: false
@@ -40,7 +43,7 @@ jobs:
 
   draft:
     if: github.ref_type == 'tag'
-    needs: [ci, build]
+    needs: [ci, full, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

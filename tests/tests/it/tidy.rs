@@ -194,7 +194,7 @@ fn f() { m::b::f() }",
             &[("sim/src/a.rs", concat!("fn f() { unimple", "mented!() }"))],
             &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: seeds\"]"))],
             &[
-                (".ci/run", "cargo test --workspace $features -- --include-ignored"),
+                (".ci/common.sh", "--workspace --all-features --run-ignored=only"),
                 ("sim/src/a.rs", concat!("#[ig", "nore = \"flaky\"]")),
             ],
             &[("sim/Cargo.toml", "[lib]\ntest = false"), ("sim/src/a.rs", "#[test]\nfn a() {}")],
@@ -590,10 +590,9 @@ fn finished(tree: &[Source]) -> Vec<String> {
 /// Reports ignored tests, except slow ones that CI runs.
 fn ignored_tests(tree: &[Source]) -> Vec<String> {
     let (ignore, slow) = (concat!("#[ig", "nore"), concat!("#[ig", "nore = \"slow: "));
-    let ci = tree.iter().find(|source| source.path == ".ci/run");
-    let runs_slow = ci.is_some_and(|ci| {
-        ci.text.contains("cargo test --workspace $features -- --include-ignored")
-    });
+    let ci = tree.iter().find(|source| source.path == ".ci/common.sh");
+    let runs_slow =
+        ci.is_some_and(|ci| ci.text.contains("--workspace --all-features --run-ignored=only"));
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {
         for (number, line) in source.lines() {

@@ -36,6 +36,16 @@ fn a_script_needs_no_flink_unless_asked_and_its_final_table_agrees_with_the_verd
 }
 
 #[test]
+fn a_script_survives_a_crash_on_each_flink() {
+    for project in Project::on_both("script") {
+        write_job(&project.folder, "SELECT k, SUM(v) AS total FROM a GROUP BY k", &[(2, 1); 20]);
+        let output = project.stormglass(&format!("{RUN} --rows rows --final"));
+        assert_names(&output, 0, &["holds", "on Flink"]);
+        assert!(project.folder.read("rows").contains(r#""total":40"#));
+    }
+}
+
+#[test]
 fn a_wrong_table_names_flink_and_its_case_needs_a_permission() {
     let Some(project) = Project::new("wrong-table", &FLINK_2) else { return };
     let maximum_of_minimum = "SELECT MAX(v) FROM (
