@@ -105,15 +105,20 @@ fn a_barrier_does_not_wait_behind_a_large_fetch() {
 }
 
 #[test]
-#[ignore = "slow: jobs that do not finish"]
-fn saved_jobs_that_were_false_alarms_are_not_broken() {
+#[ignore = "slow: long jobs"]
+fn saved_jobs_that_were_false_alarms_hold() {
     run_saved("audited-script", 414, None);
     run_saved("error-of-a-replay", 953, None);
     run_saved("timers-after-the-last-checkpoint", 276, None);
+    run_saved("slow-uploads", 103_512, None);
+}
+
+#[test]
+#[ignore = "slow: jobs that do not finish"]
+fn saved_jobs_that_their_settings_starve_are_not_judged() {
     run_saved("held-by-alignment", 296, Some("held-by-alignment"));
     run_saved("held-without-checkpoints", 9_761_766, Some("held-by-alignment"));
     run_saved("slow-object-store", 843, Some("overloaded"));
-    run_saved("slow-uploads", 103_512, None);
     let outcome = run_saved("uploads-removed-in-back-off", 9_831_898, Some("old-job-unjudged"));
     assert!(
         outcome.upgrades.iter().any(|facts| facts.verdict == "not judged (timeouts-too-short)")

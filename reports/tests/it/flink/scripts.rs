@@ -413,8 +413,8 @@ fn the_buffer_of_an_interval_join_counts_once_as_memory() {
 }
 
 #[test]
-#[ignore = "slow: a campaign for each recorded job"]
-fn recorded_jobs_raise_no_false_alarm_under_random_faults() {
+#[ignore = "slow: a campaign for each of the recordings `job-*`"]
+fn recorded_applications_raise_no_false_alarm_under_random_faults() {
     let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/flink-jobs");
     let (folder, mut jobs) = (Folder::new("scripts-recorded"), 0);
     for entry in std::fs::read_dir(cases).unwrap().map(Result::unwrap) {
@@ -428,7 +428,7 @@ fn recorded_jobs_raise_no_false_alarm_under_random_faults() {
             jobs += 1;
         }
     }
-    assert!(jobs >= 13, "{jobs}");
+    assert!(jobs >= 15, "{jobs}");
 }
 
 #[test]

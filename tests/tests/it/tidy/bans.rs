@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -98,7 +99,9 @@ fn clippy_refuses_every_entry_and_nothing_else() {
     let cargo = || Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     let installed = cargo().args(["clippy", "--version"]).output();
     if !installed.is_ok_and(|output| output.status.success()) {
-        println!("clippy is not installed: whether it refuses what it should is not tested");
+        assert!(std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "clippy is not installed");
+        // Unlike `eprintln`, this is shown for a test that passes.
+        _ = writeln!(std::io::stderr(), "skipped: a test needs clippy");
         return;
     }
     let dir = prepare_fixture();
