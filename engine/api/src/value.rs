@@ -505,12 +505,6 @@ fn size_of_items(mut items: &[Value]) -> u64 {
 /// The fingerprint of a row of values.
 #[inline(always)]
 pub fn fingerprint(values: &[Value]) -> u64 {
-    fingerprint_of(values.iter())
-}
-
-/// The [`fingerprint`] of the row that these values would form.
-#[inline(always)]
-pub(crate) fn fingerprint_of<'a>(values: impl Iterator<Item = &'a Value>) -> u64 {
     let mut hasher = QuickMixer::new(0);
     for value in values {
         value.hash_into(&mut hasher);

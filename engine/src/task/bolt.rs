@@ -264,11 +264,6 @@ impl BoltTask {
             }
             cx.prefetch(tuples.clone().map(|(head, _)| head.hash));
             let grouping = &component.inputs[input].grouping;
-            if let Some(recorder) = recorder
-                && recorder.has_many_keys()
-            {
-                recorder.announce(grouping, tuples.clone(), &mut cx);
-            }
             let broadcast = matches!(grouping, Grouping::All);
             let Stream { fields, name: stream, .. } = &emitter.streams[usize::from(stream.0)];
             let (root, id) = (Root(0), MessageId::default());

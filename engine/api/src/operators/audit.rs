@@ -18,9 +18,6 @@ use crate::topology::stream::DEFAULT_STREAM;
 use crate::tuple::Tuple;
 use crate::value::{Value, fingerprint};
 
-/// Number of keys of a long list that are loaded into the CPU cache together.
-pub const PREFETCHED_KEYS: usize = 32;
-
 /// The keys that are audited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeySample {
@@ -61,8 +58,6 @@ pub struct AuditEvent {
 pub enum AuditEventKind {
     Call(Call),
     Silent(SilentCalls),
-    /// The fingerprints of the keys of the next calls. They serve only to fill the CPU cache.
-    Upcoming(Vec<u64>),
     /// A spout has read a record. The intermediate tuples are its decoded rows.
     Read {
         root: Root,

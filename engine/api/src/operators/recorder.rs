@@ -13,8 +13,8 @@ use crate::component::{
 use crate::grouping::java;
 use crate::ids::{CheckpointId, Root, TaskId};
 use crate::operators::audit::{
-    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeyFacts, KeySample, PREFETCHED_KEYS,
-    Reading, SavedKey, SilentCalls, TupleOrigin,
+    AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeyFacts, KeySample, Reading, SavedKey,
+    SilentCalls, TupleOrigin,
 };
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
@@ -24,14 +24,8 @@ use crate::state_table::operator::OperatorState;
 use crate::time::{BEGINNING, LateKind, TimeDomain, Timer};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, Grouping};
-use crate::tuple::{Head, MessageId, Tuple};
-use crate::value::{
-    Value, fingerprint, fingerprint_of, prefetch_header, prefetch_object, prefetch_values,
-    rows_equal,
-};
-
-/// Number of a task's audited keys below which announcing them is not expected to save time.
-const MIN_ANNOUNCED_KEYS: usize = 16;
+use crate::tuple::{MessageId, Tuple};
+use crate::value::{Value, fingerprint, rows_equal};
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug)]
@@ -186,34 +180,6 @@ impl Recorder {
         self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
     }
 
-    /// Whether to [announce](Recorder::announce) a batch. A sample has too few keys in each.
-    #[inline]
-    pub fn has_many_keys(&self) -> bool {
-        self.sample == KeySample::All && self.unsaved.len() + self.saved.len() >= MIN_ANNOUNCED_KEYS
-    }
-
-    /// Reports the keys of the next tuples of an input, so that their cache misses overlap.
-    #[inline(never)]
-    pub fn announce<'a>(
-        &mut self,
-        grouping: &Grouping,
-        tuples: impl Iterator<Item = (&'a Head, &'a [Value])>,
-        host: &mut dyn RecordingHost,
-    ) {
-        let Grouping::Fields(fields) = grouping else { return };
-        let mut hashes = Vec::with_capacity(tuples.size_hint().0);
-        for (_, values) in tuples {
-            hashes.push(fingerprint_of(fields.iter().map(|at| &values[usize::from(*at)])));
-        }
-        if hashes.len() < 2 {
-            return;
-        }
-        for set in [&self.unsaved, &self.saved] {
-            hashes.iter().filter_map(|hash| set.iter_hash(*hash).next()).for_each(prefetch_object);
-        }
-        host.report_audit(&self.event(AuditEventKind::Upcoming(hashes)));
-    }
-
     /// Executes a tuple that it [wants](Recorder::wants). The host must [flush](Recorder::flush)
     /// after consecutive tuples, also if the task fails. Only a panic may skip that: it ends the
     /// run with a violation or an exceeded limit.
@@ -309,12 +275,8 @@ impl Recorder {
         let mut keys = Vec::with_capacity(self.unsaved.len());
         self.is_last_unsaved = false;
         // A remote backend may have dropped an unchanged row from its cache.
-        let rows = self.unsaved.iter().filter_map(|key| Some((key, state.cells(key.values())?)));
-        for chunk in Vec::from_iter(rows).chunks(PREFETCHED_KEYS) {
-            let cells = chunk.iter().flat_map(|(_, cells)| *cells);
-            cells.clone().for_each(prefetch_header);
-            cells.map(Value::items).filter(|items| !items.is_empty()).for_each(prefetch_values);
-            for &(key, cells) in chunk {
+        for key in &self.unsaved {
+            if let Some(cells) = state.cells(key.values()) {
                 keys.push(SavedKey { key: key.clone(), state: fingerprint(cells) });
             }
         }

@@ -24,7 +24,7 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
 use crate::hard_input::{HardInputCounts, HardInputProbe};
-use crate::specification::{AppliedRule, Cause, KeyPart, Mismatch, Rule, Specification, Step};
+use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 
 mod task;
 mod versions;
@@ -412,7 +412,6 @@ impl OperatorAudit {
             AuditEventKind::Silent(calls) => {
                 let (call, mut at) = (&calls.shared, 0);
                 let slot = task.admit(call, &*self.initial, &self.versions);
-                task.skip_upcoming(calls.roots.len() - 1);
                 while let Some(values) = calls.tuples_from(at).next() {
                     let ignored = match self.rules.hard_inputs {
                         None => task.count_ignored(slot, calls, at),
@@ -426,9 +425,6 @@ impl OperatorAudit {
                     note_overdue(task);
                     at += ignored.max(1);
                 }
-            }
-            AuditEventKind::Upcoming(hashes) => {
-                task.prefetch_hashes(hashes.iter().copied(), KeyPart::NewestInputs);
             }
             AuditEventKind::Read { root, effects } => {
                 let slot = task.find(&[]).unwrap_or_else(|| {

@@ -8,7 +8,7 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::time::LateKind;
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, prefetch_object};
+use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
 
 use crate::hard_input::HardInputProbe;
@@ -74,9 +74,6 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
         0
     }
 
-    /// Starts to load a part of the key's memory into the CPU cache.
-    fn prefetch(&self, _: KeyPart) {}
-
     /// Forgets what Flink keeps only in memory.
     fn clear_cache(&mut self) {}
 
@@ -88,23 +85,6 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
 }
 
 stormglass_api::cloneable!(pub Specification: SpecificationClone);
-
-/// Memory to which a [`Specification`] points.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum KeyPart {
-    /// The inputs that the next tuple is likely to need.
-    NewestInputs,
-    AllInputs,
-}
-
-/// Loads keys into the CPU cache. Each pass follows one pointer of all, so that the misses overlap.
-pub(crate) fn prefetch_keys<'a>(
-    keys: impl Iterator<Item = &'a dyn Specification> + Clone,
-    inputs: KeyPart,
-) {
-    keys.clone().for_each(prefetch_object);
-    keys.for_each(|key| key.prefetch(inputs));
-}
 
 /// The demands of a [`Specification`] between two steps.
 #[derive(Clone, Copy, Debug)]

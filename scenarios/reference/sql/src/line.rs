@@ -2,12 +2,9 @@
 
 use std::ops::Range;
 
-use stormglass_api::value::{Value, prefetch_values};
+use stormglass_api::value::Value;
 
 use crate::cell::{Cell, Origin};
-
-/// Number of lines or rows that a loop prefetches before it reads them.
-pub(crate) const LOOK_AHEAD: usize = 16;
 
 /// Stands for at most one row of a table.
 #[derive(Clone, Debug, Default)]
@@ -113,10 +110,6 @@ impl Line {
             if is_certain { line } else { line.doubted(origin) }
         };
         (0..lists.iter().map(Vec::len).max().unwrap_or(0)).map(line).collect()
-    }
-
-    pub(crate) fn prefetch_cells(&self) {
-        prefetch_values(&self.cells);
     }
 
     pub(crate) fn is_certain(&self) -> bool {

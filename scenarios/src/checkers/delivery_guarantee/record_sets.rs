@@ -7,7 +7,6 @@ use hashbrown::HashTable;
 use smallvec::SmallVec;
 use stormglass_api::ids::{Child, Partition, Root};
 use stormglass_api::topology::{Component, ComponentKind};
-use stormglass_api::value::prefetch_object;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::hash::QuickMixer;
 
@@ -247,19 +246,6 @@ impl TupleSet {
     /// Replaces the contents with those of `from`, keeping `allowed_repeats`.
     pub(crate) fn inherit(&mut self, from: &TupleSet) {
         self.partitions.clone_from(&from.partitions);
-    }
-    /// Whether there are enough child numbers for [`TupleSet::prefetch`] to save time.
-    pub(crate) fn is_large(&self) -> bool {
-        self.partitions.iter().any(|tuples| tuples.others.len() > 64)
-    }
-    #[inline]
-    pub(crate) fn prefetch(&self, root: Root, child: Child) {
-        if let Some(tuples) = self.partitions.get(usize::from(root.partition().0))
-            // A comparison of the key would wait for the memory.
-            && let Some(entry) = tuples.others.find(hash_layer((child, 0)), |_| true)
-        {
-            prefetch_object(entry);
-        }
     }
     /// Adds a tuple. Returns false if it has already occurred as often as allowed.
     #[inline(always)]

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
 use stormglass_api::component::{ComponentError, Outcome};
-use stormglass_api::value::{Value, prefetch_values};
+use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::eval_arithmetic;
@@ -239,10 +239,6 @@ impl Summary {
 }
 
 impl Group {
-    pub(crate) fn prefetch(&self) {
-        prefetch_values(&self.arguments);
-    }
-
     /// Adds or retracts rows for the calls that their summary covers.
     pub(crate) fn add_summary(&mut self, calls: Calls<'_>, rows: &Summary, weight: i64) -> Outcome {
         self.rows += weight * rows.rows;

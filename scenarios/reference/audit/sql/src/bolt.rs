@@ -10,7 +10,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, rows_equal};
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
-    AppliedRule, Cause, KeyPart, KeyStatus, Mismatch, Rule, Specification, Step,
+    AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
 };
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
@@ -179,10 +179,6 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
             count += 1;
         }
         count
-    }
-
-    fn prefetch(&self, inputs: KeyPart) {
-        self.key.model.model.prefetch(inputs);
     }
 
     fn clear_cache(&mut self) {

@@ -4,9 +4,8 @@ use std::cmp::Ordering;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::prefetch_values;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::{Due, KeyPart};
+use stormglass_audit::specification::Due;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::deduplicate::{KeepFirstRow, KeepLastRow};
@@ -78,10 +77,6 @@ impl Model for LastRow {
 
     fn is_empty(&self) -> bool {
         self.row.is_none()
-    }
-
-    fn prefetch(&self, _: KeyPart) {
-        self.row.iter().for_each(|row| prefetch_values(row));
     }
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
-use stormglass_api::value::{Value, fingerprint, prefetch_values, rows_equal};
+use stormglass_api::value::{Value, fingerprint, rows_equal};
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::{Due, KeyPart, Rule};
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::group::GroupAggregate;
@@ -143,11 +143,6 @@ impl Model for UpdatingGroup {
 
     fn is_empty(&self) -> bool {
         self.output.is_none()
-    }
-
-    fn prefetch(&self, _: KeyPart) {
-        self.group.prefetch();
-        self.output.iter().for_each(|row| prefetch_values(row));
     }
 }
 

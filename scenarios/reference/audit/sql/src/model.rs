@@ -8,7 +8,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::{Value, rows_equal};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::{AppliedRule, Due, KeyPart, KeyStatus, Rule, Step};
+use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule, Step};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_operators::bolt::{InputChange, decode_kind};
@@ -52,9 +52,6 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     fn is_empty(&self) -> bool;
 
     fn clear_cache(&mut self) {}
-
-    /// Starts to load inputs into the CPU cache. Only the model itself is there already.
-    fn prefetch(&self, _: KeyPart) {}
 
     /// Whether rows wait that keep the key from expiring.
     fn defers_expiry(&self) -> bool {

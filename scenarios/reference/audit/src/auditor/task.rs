@@ -5,15 +5,13 @@ use std::collections::{BTreeSet, VecDeque};
 use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::operators::audit::{
-    AuditedKey, Call, Effects, KeyFacts, PREFETCHED_KEYS, SavedKey, SilentCalls,
+    AuditedKey, Call, Effects, KeyFacts, SavedKey, SilentCalls,
 };
 use stormglass_api::time::TimeDomain;
-use stormglass_api::value::{Value, compare_keys, fingerprint, prefetch_object, rows_equal};
+use stormglass_api::value::{Value, compare_keys, fingerprint, rows_equal};
 
 use super::versions::{StateId, VersionId, Versions};
-use crate::specification::{
-    AppliedRule, Due, KeyPart, KeyStatus, Mismatch, Rule, Specification, Step, prefetch_keys,
-};
+use crate::specification::{AppliedRule, Due, KeyStatus, Mismatch, Rule, Specification, Step};
 
 /// Number of a task's last changelog transactions that can fail to commit.
 const OPEN_TRANSACTIONS: usize = 64;
@@ -73,8 +71,6 @@ pub(super) struct TaskAudit {
     free_slots: Vec<Slot>,
     /// Tried first, because an operator with one key is audited for each tuple.
     last_admitted: Option<Slot>,
-    /// The likely slots of the next keys, in reverse order. None of them is free.
-    upcoming: Vec<Option<Slot>>,
     /// The keys by the time at which they are due, in event time and in processing time.
     due: [BTreeSet<(i64, Slot)>; 2],
     /// The first time of `due` in event time, which is read after each tuple.
@@ -95,30 +91,9 @@ impl TaskAudit {
         self.first_due_watermark
     }
 
-    /// Prepares to find the keys with these fingerprints next, and loads them into the CPU cache.
-    #[inline(never)]
-    pub(super) fn prefetch_hashes(
-        &mut self,
-        hashes: impl DoubleEndedIterator<Item = u64>,
-        inputs: KeyPart,
-    ) {
-        self.upcoming.clear();
-        self.upcoming.extend(hashes.rev().map(|hash| self.slots.iter_hash(hash).next().copied()));
-        self.prefetch_slots(self.upcoming.iter().flatten(), inputs);
-    }
-
-    fn prefetch_slots<'a>(&self, slots: impl Iterator<Item = &'a Slot> + Clone, inputs: KeyPart) {
-        let keys = slots.map(|slot| &self.keys[*slot]);
-        keys.clone().for_each(prefetch_object);
-        prefetch_keys(keys.filter_map(|live| live.specification.as_deref()), inputs);
-    }
-
     #[inline(always)]
-    pub(super) fn find(&mut self, key: &[Value]) -> Option<Slot> {
-        if let [.., Some(next), _] = self.upcoming[..] {
-            prefetch_object(&self.keys[next]);
-        }
-        match self.upcoming.pop().unwrap_or(self.last_admitted) {
+    pub(super) fn find(&self, key: &[Value]) -> Option<Slot> {
+        match self.last_admitted {
             Some(slot) if rows_equal(self.keys[slot].key.values(), key) => Some(slot),
             _ => self.search(key),
         }
@@ -176,17 +151,11 @@ impl TaskAudit {
         entry.expect("the key is live").remove();
         self.free_slots.push(slot);
         self.last_admitted = None;
-        self.upcoming.clear();
     }
 
     /// Whether the inputs of a key so far are known.
     pub(super) fn is_known(&self, slot: Slot) -> bool {
         self.keys[slot].specification.is_some()
-    }
-
-    /// Skips the slots of announced calls that need no search.
-    pub(super) fn skip_upcoming(&mut self, calls: usize) {
-        self.upcoming.truncate(self.upcoming.len().saturating_sub(calls));
     }
 
     /// See [`Specification::count_ignored`].
@@ -217,16 +186,12 @@ impl TaskAudit {
         let mut round = std::mem::take(&mut self.round);
         let key_of = |slot: &Slot| self.keys[*slot].key.values();
         round.slots.sort_unstable_by(|a, b| compare_keys(key_of(a), key_of(b)));
-        for chunk in round.slots.chunks(PREFETCHED_KEYS) {
-            self.prefetch_slots(chunk.iter(), KeyPart::AllInputs);
-            for &slot in chunk {
-                let live = &mut self.keys[slot];
-                let effects =
-                    &mut round.effects[live.fired.take().expect("it has joined the round")];
-                let key = live.key.clone();
-                check(self, slot, key.values(), effects)?;
-                effects.clear();
-            }
+        for &slot in &round.slots {
+            let live = &mut self.keys[slot];
+            let effects = &mut round.effects[live.fired.take().expect("it has joined the round")];
+            let key = live.key.clone();
+            check(self, slot, key.values(), effects)?;
+            effects.clear();
         }
         round.slots.clear();
         self.round = round;
@@ -289,17 +254,13 @@ impl TaskAudit {
         versions: &mut Versions,
     ) {
         let mut replaced = std::mem::take(&mut self.replaced);
-        for chunk in keys.chunks(PREFETCHED_KEYS) {
-            let hashes = chunk.iter().map(|saved| saved.key.fingerprint());
-            self.prefetch_hashes(hashes, KeyPart::AllInputs);
-            for saved in chunk {
-                let id = StateId { key: saved.key.fingerprint(), state: saved.state };
-                if let Some(slot) = self.find(saved.key.values())
-                    && let live = &mut self.keys[slot]
-                    && let Some(specification) = &live.specification
-                {
-                    replaced.extend(live.version.replace(versions.save(id, &**specification)));
-                }
+        for saved in keys {
+            let id = StateId { key: saved.key.fingerprint(), state: saved.state };
+            if let Some(slot) = self.find(saved.key.values())
+                && let live = &mut self.keys[slot]
+                && let Some(specification) = &live.specification
+            {
+                replaced.extend(live.version.replace(versions.save(id, &**specification)));
             }
         }
         if checkpoint.is_some() || !replaced.is_empty() {

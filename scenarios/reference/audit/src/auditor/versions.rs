@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
-use stormglass_api::operators::audit::PREFETCHED_KEYS;
 
-use crate::specification::{KeyPart, Specification, prefetch_keys};
+use crate::specification::Specification;
 
 /// The fingerprints of a key and of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,18 +74,13 @@ impl Versions {
 
     /// Forgets each version, unless it is pinned or its state has been saved again.
     pub(super) fn forget(&mut self, versions: &[VersionId]) {
-        for chunk in versions.chunks(PREFETCHED_KEYS) {
-            let mut removed = Vec::with_capacity(chunk.len());
-            for &VersionId { state, serial } in chunk {
-                if serial > self.last_pinned
-                    && let Ok(entry) =
-                        self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
-                {
-                    removed.push(entry.remove().0.specification);
-                }
+        for &VersionId { state, serial } in versions {
+            if serial > self.last_pinned
+                && let Ok(entry) =
+                    self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
+            {
+                entry.remove();
             }
-            // Their destructors read them.
-            prefetch_keys(removed.iter().map(|key| &**key), KeyPart::AllInputs);
         }
     }
 

@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use hashbrown::HashTable;
-use stormglass_api::value::{Value, prefetch_object, prefetch_values};
+use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::cell::{Cell, Pick, Possible, hash_values};
-use crate::line::{LOOK_AHEAD, Line};
+use crate::line::Line;
 
 pub(super) struct FoundRows<'a> {
     /// Distinct. Their order decides which of them an open line gets.
@@ -51,8 +51,6 @@ impl<'a> FoundRows<'a> {
         let hash = |(row, _): &(&[Value], usize)| hash_values(row.iter());
         let mut by_hash = HashTable::with_capacity(rows.len());
         for (at, row) in rows.iter().enumerate() {
-            rows.get(at + 2 * LOOK_AHEAD).inspect(|later| prefetch_object(**later));
-            rows.get(at + LOOK_AHEAD).inspect(|later| prefetch_values(later));
             let entry = (row.as_slice(), at);
             by_hash.insert_unique(hash(&entry), entry, hash);
         }
@@ -61,17 +59,13 @@ impl<'a> FoundRows<'a> {
 
     /// Returns the row that equals each of these exact lines.
     pub(super) fn positions(&self, lines: &[&Line]) -> Vec<Option<usize>> {
-        let values = |at: usize| lines[at].cells.iter().filter_map(Cell::exact);
-        let hashes = Vec::from_iter((0..lines.len()).map(|at| hash_values(values(at))));
-        let position = |at: usize| {
-            if let Some(later) = hashes.get(at + LOOK_AHEAD) {
-                lines[at + LOOK_AHEAD].prefetch_cells();
-                self.by_hash.iter_hash(*later).for_each(|(row, _)| prefetch_values(row));
-            }
-            let (_, index) = self.by_hash.find(hashes[at], |(row, _)| row.iter().eq(values(at)))?;
+        let position = |line: &&Line| {
+            let values = || line.cells.iter().filter_map(Cell::exact);
+            let (_, index) =
+                self.by_hash.find(hash_values(values()), |(row, _)| row.iter().eq(values()))?;
             Some(*index)
         };
-        (0..lines.len()).map(position).collect()
+        lines.iter().map(position).collect()
     }
 
     pub(super) fn has(&mut self, cells: &[Cell]) -> bool {

@@ -7,7 +7,7 @@ use stormglass_sql_syntax::Ident;
 
 use super::formula::{Formula, all_hold, eval_all};
 use crate::cell::{Cell, NULL};
-use crate::line::{LOOK_AHEAD, Line, Truth};
+use crate::line::{Line, Truth};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Grid {
@@ -100,9 +100,8 @@ impl Grid {
     }
 
     pub(super) fn project(&mut self, formulas: &[Formula], scope: Scope) {
-        for at in 0..self.lines.len() {
-            self.lines.get(at + LOOK_AHEAD).inspect(|later| later.prefetch_cells());
-            self.lines[at].cells = eval_all(formulas, &self.lines[at].cells);
+        for line in &mut self.lines {
+            line.cells = eval_all(formulas, &line.cells);
         }
         self.scope = scope;
     }

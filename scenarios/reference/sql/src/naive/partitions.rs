@@ -1,12 +1,11 @@
 //! Groups lines by keys that can be open.
 
 use hashbrown::HashTable;
-use stormglass_api::value::prefetch_object;
 use stormglass_sql_functions::types::SqlType;
 
 use super::order::SortColumn;
 use crate::cell::{Cell, Origin, combinations, hash_values};
-use crate::line::{LOOK_AHEAD, Line};
+use crate::line::Line;
 
 /// Lines that share no key with those of other parts.
 pub(super) struct Part {
@@ -41,7 +40,6 @@ pub(super) fn by_equal_cells(
     // Each group with an exact key has the cells of its first line.
     let (mut exact, mut groups) = (HashTable::<(&[Cell], Vec<u32>)>::new(), Vec::new());
     for (Line { cells, .. }, number) in lines.iter().zip(0_u32..) {
-        lines.get(number as usize + LOOK_AHEAD).inspect(|later| later.prefetch_cells());
         if columns.iter().any(|at| cells[*at].exact().is_none()) {
             groups.push(vec![number]);
             continue;
@@ -57,16 +55,8 @@ pub(super) fn by_equal_cells(
     groups.dedup_by(|later, first| {
         key(later[0]).eq(key(first[0])).then(|| first.append(later)).is_some()
     });
-    let (order, mut end) = (groups.concat(), 0);
     groups.into_iter().map(move |group| {
-        end += group.len();
-        Vec::from_iter((end - group.len()..end).map(|at| {
-            // The lines of a group lie far apart, and so do their cells.
-            let later = |distance: usize| Some(&lines[*order.get(at + distance)? as usize]);
-            later(2 * LOOK_AHEAD).inspect(|line| prefetch_object(*line));
-            later(LOOK_AHEAD).inspect(|line| line.prefetch_cells());
-            std::mem::take(&mut lines[order[at] as usize])
-        }))
+        Vec::from_iter(group.iter().map(|at| std::mem::take(&mut lines[*at as usize])))
     })
 }
 

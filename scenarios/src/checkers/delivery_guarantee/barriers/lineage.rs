@@ -178,11 +178,7 @@ impl Lineage {
         effects.total += outputs.len() as u64;
         let applied = effects.applied.first_mut()?;
         let mut duplicate = None;
-        let mut later = outputs.get(8..).filter(|_| applied.is_large()).unwrap_or_default().iter();
         for &(root, child, _) in outputs {
-            if let Some(&(root, child, _)) = later.next() {
-                applied.prefetch(root, child);
-            }
             let child = if tracks_children { child } else { Child::ROOT };
             let is_new = applied.insert(root, child);
             effects.duplicates += u64::from(!is_new && tracks_children);

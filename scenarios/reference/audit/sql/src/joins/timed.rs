@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{END, LateKind};
-use stormglass_api::value::{Value, prefetch, prefetch_values};
+use stormglass_api::value::Value;
 use stormglass_audit::hard_inputs;
-use stormglass_audit::specification::{Due, KeyPart, Rule};
+use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::interval::{IntervalJoin, PREFIX};
@@ -245,16 +245,6 @@ impl Model for Interval {
     fn max_state_items(&self, join: &IntervalJoin) -> Option<usize> {
         let items = |side: usize| self.rows[side].len() * (PREFIX + join.spec.widths[side]);
         join.times.map(|_| items(0) + items(1))
-    }
-
-    fn prefetch(&self, inputs: KeyPart) {
-        self.rows.iter().filter(|rows| !rows.is_empty()).for_each(|rows| prefetch_values(rows));
-        if inputs == KeyPart::AllInputs {
-            // A clone and a clean-up change the reference count, which precedes the values.
-            for old in self.rows.iter().flat_map(|rows| rows.iter().take(4)) {
-                prefetch(old.row.as_ptr().wrapping_byte_sub(16));
-            }
-        }
     }
 }
 

@@ -3,9 +3,9 @@
 use smallvec::SmallVec;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, prefetch_values, remove_values};
+use stormglass_api::value::{Value, remove_values};
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::specification::{Due, KeyPart};
+use stormglass_audit::specification::Due;
 use stormglass_sql_functions::cast;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::slices::SliceAggregate;
@@ -18,8 +18,6 @@ use crate::model::{Expectation, Incoming, Model};
 
 /// Number of slices up to which each window merges them anew.
 const MAX_MERGED: i64 = 32;
-/// Number of last results among which the slice of a new row is expected.
-const NEWEST_RESULTS: usize = 4;
 
 /// Whether [`ShortHop`] is a model of an operator.
 pub(crate) fn is_short(SliceAggregate { slicing, calls }: &SliceAggregate) -> bool {
@@ -115,10 +113,5 @@ impl Model for ShortHop {
 
     fn is_empty(&self) -> bool {
         self.ends.is_empty()
-    }
-
-    fn prefetch(&self, inputs: KeyPart) {
-        let older = self.results.len().saturating_sub(NEWEST_RESULTS);
-        prefetch_values(&self.results[if inputs == KeyPart::AllInputs { 0 } else { older }..]);
     }
 }
