@@ -355,10 +355,7 @@ impl BoltHarness {
             answer: request.and(self.answer.take()),
         };
         match &mut self.recorder {
-            Some(recorder) => {
-                recorder.execute(&mut *self.bolt, &tuple, &mut cx)?;
-                recorder.flush(&mut cx);
-            }
+            Some(recorder) => recorder.execute(&mut *self.bolt, &tuple, &mut cx)?,
             None => self.bolt.execute(&tuple, &mut cx)?,
         }
         if !component.manual_ack && !self.output.failed.contains(&self.executed) {

@@ -298,14 +298,10 @@ impl BoltTask {
                     });
                 }
                 if outcome.is_err() || cx.has_failed() {
-                    recorder.iter_mut().for_each(|recorder| recorder.flush(&mut cx));
                     let error = outcome.err().unwrap_or_else(ComponentError::failed);
                     fail(error, &mut self.child_error, &mut cx)?;
                 }
                 cx.finish_tuple(head, from);
-            }
-            if let Some(recorder) = recorder {
-                recorder.flush(&mut cx);
             }
             // One tuple per batch is enough to find the mistake, and keeps the loop fast.
             if self.lookups.is_none() && !tuple.values.is_empty() {

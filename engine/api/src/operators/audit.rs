@@ -7,7 +7,6 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
-use core::slice::Chunks;
 
 use smol_str::SmolStr;
 use stormglass_sim::hash::Mixer;
@@ -15,7 +14,6 @@ use stormglass_sim::hash::Mixer;
 use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
 use crate::time::{LateKind, TimeDomain};
 use crate::topology::stream::DEFAULT_STREAM;
-use crate::tuple::Tuple;
 use crate::value::{Value, fingerprint};
 
 /// The keys that are audited.
@@ -57,7 +55,6 @@ pub struct AuditEvent {
 #[derive(Clone, Debug)]
 pub enum AuditEventKind {
     Call(Call),
-    Silent(SilentCalls),
     /// A spout has read a record. The intermediate tuples are its decoded rows.
     Read {
         root: Root,
@@ -133,55 +130,6 @@ pub struct Call {
     pub restored: Option<u64>,
     pub state: KeyFacts,
     pub effects: Effects,
-}
-
-/// Consecutive tuples without effects. Each has the key of the call before it, and leaves the facts
-/// about its state unchanged. These are most tuples of an operator with one key, such as a top-N.
-#[derive(Clone, Debug, Default)]
-pub struct SilentCalls {
-    /// The key and those facts.
-    pub shared: Call,
-    /// Index of the bolt's subscription.
-    pub input: usize,
-    pub roots: Vec<Root>,
-    /// Number of values of a tuple.
-    width: usize,
-    /// The tuples, followed by values of earlier ones that are to be overwritten.
-    values: Vec<Value>,
-}
-
-impl SilentCalls {
-    /// The tuples from the one with this index on.
-    #[inline]
-    pub fn tuples_from(&self, index: usize) -> Chunks<'_, Value> {
-        self.values[index * self.width..self.roots.len() * self.width].chunks(self.width)
-    }
-
-    /// Adds a tuple. Returns false if it is empty, or differs from the others in input or width.
-    #[inline(always)]
-    pub(crate) fn try_push(&mut self, call: &Call, tuple: &Tuple<'_>) -> bool {
-        if self.roots.is_empty() {
-            self.begin(call, tuple);
-        }
-        if self.width == 0 || (self.input, self.width) != (tuple.input, tuple.values.len()) {
-            return false;
-        }
-        let start = self.roots.len() * self.width;
-        if self.values.len() < start + self.width {
-            self.values.resize(start + self.width, Value::Null);
-        }
-        for (old, new) in self.values[start..].iter_mut().zip(tuple.values) {
-            old.clone_from(new);
-        }
-        self.roots.push(tuple.root);
-        true
-    }
-
-    fn begin(&mut self, call: &Call, tuple: &Tuple<'_>) {
-        self.shared.key.clone_from(&call.key);
-        self.shared.state = call.state;
-        (self.input, self.width) = (tuple.input, tuple.values.len());
-    }
 }
 
 /// The facts about a key's state after a call.

@@ -14,7 +14,7 @@ use crate::grouping::java;
 use crate::ids::{CheckpointId, Root, TaskId};
 use crate::operators::audit::{
     AuditEvent, AuditEventKind, AuditedKey, Call, Effects, KeyFacts, KeySample, Reading, SavedKey,
-    SilentCalls, TupleOrigin,
+    TupleOrigin,
 };
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
@@ -102,14 +102,6 @@ pub struct Recorder {
     last_call: AuditEvent,
     /// Whether the key of that call is known to be in `unsaved`.
     is_last_unsaved: bool,
-    /// The event of the silent calls since then that are not yet reported.
-    silent: AuditEvent,
-}
-
-#[inline]
-fn silent_of(event: &mut AuditEvent) -> &mut SilentCalls {
-    let AuditEventKind::Silent(calls) = &mut event.kind else { unreachable!("its kind is fixed") };
-    calls
 }
 
 #[inline]
@@ -155,7 +147,6 @@ impl Recorder {
             saved: HashTable::new(),
             is_last_unsaved: false,
             last_call: blank_event(component, task, AuditEventKind::Call(Call::default())),
-            silent: blank_event(component, task, AuditEventKind::Silent(SilentCalls::default())),
         }))
     }
 
@@ -165,11 +156,6 @@ impl Recorder {
         self.is_last_unsaved = false;
         self.unsaved.clear();
         self.saved.clear();
-        self.assert_flushed();
-    }
-
-    fn assert_flushed(&mut self) {
-        assert!(silent_of(&mut self.silent).roots.is_empty(), "the host flushes after its tuples");
     }
 
     /// Whether the next call, whose key has this hash, is audited.
@@ -180,9 +166,7 @@ impl Recorder {
         self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
     }
 
-    /// Executes a tuple that it [wants](Recorder::wants). The host must [flush](Recorder::flush)
-    /// after consecutive tuples, also if the task fails. Only a panic may skip that: it ends the
-    /// run with a violation or an exceeded limit.
+    /// Executes a tuple that it [wants](Recorder::wants).
     ///
     /// # Errors
     /// The bolt's. The call is then not reported, because the task fails.
@@ -198,34 +182,15 @@ impl Recorder {
             _ => &[],
         };
         self.begin_call(fields.iter().map(|at| &tuple.values[usize::from(*at)]));
-        let repeats_key = self.is_last_unsaved;
-        if !repeats_key {
-            self.look_up_key(host, None);
-        }
+        self.look_up_key(host, None);
         let call = call_of(&mut self.last_call);
         let mut cx = RecordingContext { inner: &mut *host, effects: &mut call.effects };
         if let Err(error) = bolt.execute(tuple, &mut cx) {
             self.is_last_unsaved = false;
-            self.flush(host);
             return Err(error);
         }
-        let state = host.task_state();
-        let facts = state.facts(if self.has_state { state.cells(&call.key) } else { None });
-        let is_silent = repeats_key && call.effects.is_empty() && facts == call.state;
-        if !(is_silent && silent_of(&mut self.silent).try_push(call, tuple)) {
-            call.state = facts;
-            self.end_call(Some(tuple), host);
-        }
+        self.end_call(Some(tuple), host);
         Ok(())
-    }
-
-    /// Reports the [`SilentCalls`] so far.
-    #[inline]
-    pub fn flush(&mut self, host: &mut dyn RecordingHost) {
-        if !silent_of(&mut self.silent).roots.is_empty() {
-            report(&mut self.silent, host);
-            silent_of(&mut self.silent).roots.clear();
-        }
     }
 
     /// Fires a timer of any key.
@@ -248,10 +213,6 @@ impl Recorder {
             timer,
             &mut RecordingContext { inner: &mut *host, effects: &mut call.effects },
         )?;
-        if self.has_state {
-            let state = host.task_state();
-            call.state = state.facts(state.cells(&call.key));
-        }
         self.end_call(None, host);
         Ok(())
     }
@@ -317,8 +278,11 @@ impl Recorder {
 
     /// Reports the call for a tuple, or else for a timer.
     fn end_call(&mut self, tuple: Option<&Tuple<'_>>, host: &mut dyn RecordingHost) {
-        self.flush(host);
         let call = call_of(&mut self.last_call);
+        if self.has_state {
+            let state = host.task_state();
+            call.state = state.facts(state.cells(&call.key));
+        }
         call.origin = tuple.map(|&Tuple { input, root, .. }| TupleOrigin { input, root });
         if let Some(tuple) = tuple {
             overwrite(&mut call.values, tuple.values.iter());
@@ -335,7 +299,6 @@ impl Recorder {
     }
 
     fn event(&mut self, kind: AuditEventKind) -> AuditEvent {
-        self.assert_flushed();
         let is_first = !core::mem::replace(&mut self.has_reported, true);
         let AuditEvent { component, task, .. } = self.last_call;
         AuditEvent { component, task, is_first, watermark: BEGINNING, clock: 0, kind }

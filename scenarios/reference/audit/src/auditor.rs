@@ -389,11 +389,6 @@ impl OperatorAudit {
         }
         let task = instance_of(&mut self.instances, process, event);
         let watermark = event.watermark.max(self.lost_watermark);
-        let mut note_overdue = |task: &TaskAudit| {
-            if let Some(due) = task.first_due_watermark().filter(|due| *due <= watermark) {
-                add_overdue(&mut self.overdue, watermark, due);
-            }
-        };
         match &event.kind {
             AuditEventKind::Call(call) => {
                 let slot = task.admit(call, &*self.initial, &self.versions);
@@ -407,23 +402,10 @@ impl OperatorAudit {
                 };
                 let tuple = tuple_of(topology, event.component, origin, &call.values);
                 check_tuple(task, slot, event, call, &tuple, watermark, &mut self.rules)?;
-                note_overdue(task);
-            }
-            AuditEventKind::Silent(calls) => {
-                let (call, mut at) = (&calls.shared, 0);
-                let slot = task.admit(call, &*self.initial, &self.versions);
-                while let Some(values) = calls.tuples_from(at).next() {
-                    let ignored = match self.rules.hard_inputs {
-                        None => task.count_ignored(slot, calls, at),
-                        Some(_) => 0,
-                    };
-                    if ignored == 0 {
-                        let origin = TupleOrigin { input: calls.input, root: calls.roots[at] };
-                        let tuple = tuple_of(topology, event.component, origin, values);
-                        check_tuple(task, slot, event, call, &tuple, watermark, &mut self.rules)?;
-                    }
-                    note_overdue(task);
-                    at += ignored.max(1);
+                if let Some(due) = task.first_due_watermark()
+                    && due <= watermark
+                {
+                    add_overdue(&mut self.overdue, watermark, due);
                 }
             }
             AuditEventKind::Read { root, effects } => {

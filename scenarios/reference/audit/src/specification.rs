@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::fmt::Debug;
-use std::slice::Chunks;
 
 use stormglass_api::ids::Root;
 use stormglass_api::operators::audit::Effects;
@@ -67,12 +66,6 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch>;
 
     fn status(&self) -> KeyStatus;
-
-    /// Returns a number of first tuples that must have no effects, apply no rule and leave the key
-    /// as it is, on any input and at any time. For these it replaces `check`.
-    fn count_ignored(&self, _tuples: Chunks<'_, Value>) -> usize {
-        0
-    }
 
     /// Forgets what Flink keeps only in memory.
     fn clear_cache(&mut self) {}

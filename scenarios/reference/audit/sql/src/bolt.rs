@@ -1,7 +1,6 @@
 //! The specification of a bolt or spout, with the steps that are chained to it.
 
 use std::any::Any;
-use std::slice::Chunks;
 use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
@@ -164,21 +163,6 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
 
     fn status(&self) -> KeyStatus {
         self.key.status(&self.bolt.definition.operator)
-    }
-
-    fn count_ignored(&self, tuples: Chunks<'_, Value>) -> usize {
-        let Configured { model, settings } = &self.key.model;
-        if !self.bolt.is_direct() {
-            return 0;
-        }
-        let mut count = 0;
-        for tuple in tuples {
-            if !model.ignores(settings, decode_kind(&tuple[0]), &tuple[1..]) {
-                break;
-            }
-            count += 1;
-        }
-        count
     }
 
     fn clear_cache(&mut self) {

@@ -35,11 +35,6 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
         cx: &mut Expectation<'_>,
     ) -> Outcome;
 
-    /// Whether `on_change` is known to do nothing for this change, on any side and at any time.
-    fn ignores(&self, _: &Self::Settings, _: RowKind, _row: &[Value]) -> bool {
-        false
-    }
-
     /// Called after the watermark or the clock has advanced, at the latest when the key is due.
     fn on_time(&mut self, _: &Self::Settings, _: &mut Expectation<'_>) -> Outcome {
         Ok(())

@@ -407,18 +407,6 @@ impl Model for Ranking {
         Ok(())
     }
 
-    fn ignores(&self, top: &TopN, kind: RowKind, row: &[Value]) -> bool {
-        if top.window_end.is_some() || top.ttl.is_some() {
-            return false;
-        }
-        if !kind.adds() {
-            return !matches!(top.strategy, RankStrategy::Retract);
-        }
-        self.is_out_of_reach(top, row)
-            && (matches!(top.strategy, RankStrategy::AppendOnly)
-                || scanned_key(top).is_some_and(|key| self.scan(top, key, row).is_none()))
-    }
-
     fn on_time(&mut self, top: &TopN, cx: &mut Expectation<'_>) -> Outcome {
         if self.closes.is_some_and(|closes| closes <= cx.watermark) {
             for (index, entry) in std::mem::take(self).first.iter().enumerate().skip(offset(top)) {

@@ -17,7 +17,6 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::{STRING, SqlType};
 use stormglass_sql_operators::bolt::{InputChange, PassThrough};
 use stormglass_sql_operators::definition::{BoltDefinition, OperatorDefinition, SqlOperator};
-use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::stateless::Step as ChainStep;
 use stormglass_sql_operators::window::WindowAssigner;
@@ -29,7 +28,6 @@ use crate::bolt::specification;
 use crate::chain::ChainReplay;
 use crate::changes::{compare, project};
 use crate::model::{AnyModel, Comparison, Expectation, Model, configured};
-use crate::rankings::Ranking;
 use crate::selection::Selection;
 use crate::windows::Overlapping;
 use crate::windows::hopping::{ShortHop, is_short};
@@ -277,50 +275,6 @@ proptest! {
         prop_assert_eq!(Selection::new(3, &steps).unwrap().agrees(&effects), emitted == expected);
     }
 
-    #[test]
-    fn a_ranking_ignores_only_changes_without_consequences(
-        strategy in prop::sample::select(vec![
-            RankStrategy::AppendOnly,
-            RankStrategy::Retract,
-            RankStrategy::UpdateFast(vec![0]),
-            RankStrategy::UpdateStoreAll(vec![0]),
-        ]),
-        (to, newest_first) in (1..4_i64, any::<bool>()),
-        changes in vec((0..4_usize, prop::array::uniform2(0..5_i64)), 0..20),
-    ) {
-        let top = TopN {
-            order: vec![Order { column: 1, ty: TYPES[0], descending: false, nulls_first: true }],
-            newest_first,
-            width: 2,
-            from: 1,
-            to,
-            needs_row_number: false,
-            strategy,
-            window_end: None,
-            zone: None,
-            ttl: None,
-        };
-        let (mut model, effects) = (Ranking::default(), Effects::default());
-        for (kind, row) in changes {
-            let (change, row) = (RowKind::ALL[kind], &row.map(Value::Int)[..]);
-            let before = model.ignores(&top, change, row).then(|| format!("{model:?}"));
-            let mut cx = Expectation {
-                comparison: Comparison::Deferred,
-                step: &step_with(&effects),
-                watermark: 0,
-                clock: 0,
-                changes: Vec::new(),
-                late: Vec::new(),
-                rules: &mut Vec::new(),
-                chain: ChainReplay::new(&[], &effects, 0, None),
-            };
-            model.on_change(&top, InputChange { side: 0, change, row }, &mut cx).unwrap();
-            if let Some(before) = before {
-                prop_assert!(cx.is_empty() && cx.rules.is_empty());
-                prop_assert_eq!(before, format!("{model:?}"));
-            }
-        }
-    }
 
     #[test]
     fn integers_are_ordered_as_floats_are(

@@ -4,9 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashTable;
 use stormglass_api::ids::CheckpointId;
-use stormglass_api::operators::audit::{
-    AuditedKey, Call, Effects, KeyFacts, SavedKey, SilentCalls,
-};
+use stormglass_api::operators::audit::{AuditedKey, Call, Effects, KeyFacts, SavedKey};
 use stormglass_api::time::TimeDomain;
 use stormglass_api::value::{Value, compare_keys, fingerprint, rows_equal};
 
@@ -156,12 +154,6 @@ impl TaskAudit {
     /// Whether the inputs of a key so far are known.
     pub(super) fn is_known(&self, slot: Slot) -> bool {
         self.keys[slot].specification.is_some()
-    }
-
-    /// See [`Specification::count_ignored`].
-    pub(super) fn count_ignored(&self, slot: Slot, calls: &SilentCalls, from: usize) -> usize {
-        let specification = self.keys[slot].specification.as_deref();
-        specification.map_or(0, |key| key.count_ignored(calls.tuples_from(from)))
     }
 
     /// Keeps the effects of a timer until the end of its round.
