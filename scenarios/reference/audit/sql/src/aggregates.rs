@@ -129,14 +129,6 @@ impl Group {
         head.iter().cloned().chain((0..calls.list.len()).map(|at| self.result(calls, at))).collect()
     }
 
-    /// Overwrites the results in a row from [`Group::row_after`].
-    pub(crate) fn refresh(&self, row: &mut [Value], calls: Calls<'_>) {
-        let head = row.len() - calls.list.len();
-        for (at, value) in row[head..].iter_mut().enumerate() {
-            *value = self.result(calls, at);
-        }
-    }
-
     fn prepare(&mut self, calls: Calls<'_>) {
         if self.arguments.is_empty() {
             self.arguments = calls.list.iter().map(|_| Arguments::default()).collect();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, rows_equal};
+use stormglass_api::value::Value;
 use stormglass_audit::hard_input::HardInput;
 use stormglass_audit::specification::{
     AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
@@ -18,17 +18,15 @@ use stormglass_sql_operators::definition::{BoltDefinition, SpoutDefinition, SqlO
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};
-use crate::model::{AnyModel, Comparison, Configured, Expectation, Model, OutputOrder, configured};
+use crate::model::{AnyModel, Configured, Expectation, Model, OutputOrder, configured};
 use crate::retention::RetainedKey;
-use crate::selection::Selection;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
 /// Gives each operator the model of the first row that fits its settings.
 macro_rules! models {
     ($settings:ident; $($operator:ident $(if $condition:expr)? => $model:ty,)*) => {
         pub(crate) fn specification(definition: &BoltDefinition) -> Box<dyn Specification> {
-            let selection = Selection::new(definition.types.len(), &definition.steps);
-            let bolt = Arc::new(AuditedBolt { definition: definition.clone(), selection });
+            let bolt = Arc::new(definition.clone());
             match &definition.operator.kind {
                 $(SqlOperator::$operator($settings) $(if $condition)? => {
                     let key = RetainedKey::new(configured::<$model>($settings));
@@ -73,96 +71,58 @@ models! {
     FirstRowWins => sinks::OldestWins,
 }
 
-/// The part of a specification that all keys share.
-#[derive(Debug)]
-struct AuditedBolt {
-    definition: BoltDefinition,
-    selection: Option<Selection>,
-}
-
-impl AuditedBolt {
-    /// Whether each change reaches the model at once, and has no other consequence.
-    fn is_direct(&self) -> bool {
-        self.definition.operator.batch.is_none() && self.definition.operator.ttl.is_none()
-    }
-
-    #[cold]
-    fn has_operator_of(&self, other: &AuditedBolt) -> bool {
-        self.definition.operator == other.definition.operator
-    }
-
-    #[inline(never)]
-    fn check(
-        &self,
-        key: &mut RetainedKey,
-        step: &Step<'_>,
-        rules: &mut Vec<AppliedRule>,
-    ) -> Result<(), Mismatch> {
-        let BoltDefinition { operator, sides, types, steps } = &self.definition;
-        let Step { watermark, clock, effects, probe, .. } = *step;
-        let (is_direct, selection) = (self.is_direct(), self.selection.as_ref());
-        let mut cx = Expectation {
-            step,
-            watermark,
-            clock,
-            changes: Vec::new(),
-            comparison: if is_direct { Comparison::Immediate } else { Comparison::Deferred },
-            late: Vec::new(),
-            rules,
-            chain: ChainReplay::new(steps, effects, clock, probe),
-        };
-        let outcome = match step.cause {
-            Cause::Tuple(tuple) => {
-                let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
-                // A change that must pass as it is, and did, needs no copy.
-                if matches!(operator.kind, SqlOperator::PassThrough(_))
-                    && is_direct
-                    && probe.is_none()
-                    && effects.intermediate().len() == 1
-                    && intermediate_changes(effects)
-                        .all(|(kind, passed)| kind == change && rows_equal(passed, row))
-                {
-                    check_chain(&mut cx.chain, selection, types, cx.rules)?;
-                    return step.check_late_reports(&[]);
-                }
-                let input = InputChange { side: sides[tuple.input], change, row };
-                key.on_change(operator, input, &mut cx)
-            }
-            Cause::Watermark | Cause::Clock => key.on_time(operator, &mut cx),
-            Cause::Record(_) => unreachable!("only spouts read records"),
-        };
-        if outcome.is_ok() && effects.is_empty() && cx.is_empty() {
-            return Ok(());
+fn check_bolt(
+    definition: &BoltDefinition,
+    key: &mut RetainedKey,
+    step: &Step<'_>,
+    rules: &mut Vec<AppliedRule>,
+) -> Result<(), Mismatch> {
+    let BoltDefinition { operator, sides, types, steps } = definition;
+    let Step { watermark, clock, effects, probe, .. } = *step;
+    let mut cx = Expectation {
+        step,
+        watermark,
+        clock,
+        changes: Vec::new(),
+        late: Vec::new(),
+        rules,
+        chain: ChainReplay::new(steps, effects, clock, probe),
+    };
+    let outcome = match step.cause {
+        Cause::Tuple(tuple) => {
+            let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
+            let input = InputChange { side: sides[tuple.input], change, row };
+            key.on_change(operator, input, &mut cx)
         }
-        let agrees = match cx.comparison {
-            Comparison::Passed => cx.changes.is_empty(),
-            _ => agree(&cx.changes, effects, &key.model),
-        };
-        if outcome.is_err() || !agrees {
-            let tuple =
-                |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
-            let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
-            return Err(mismatch(expected, &Vec::from_iter(effects.intermediate()), types));
-        }
-        check_chain(&mut cx.chain, selection, types, cx.rules)?;
-        step.check_late_reports(&cx.late)
+        Cause::Watermark | Cause::Clock => key.on_time(operator, &mut cx),
+        Cause::Record(_) => unreachable!("only spouts read records"),
+    };
+    if outcome.is_ok() && effects.is_empty() && cx.is_empty() {
+        return Ok(());
     }
+    if outcome.is_err() || !agree(&cx.changes, effects, &key.model) {
+        let tuple = |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
+        let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
+        return Err(mismatch(expected, &Vec::from_iter(effects.intermediate()), types));
+    }
+    check_chain(&mut cx.chain, types, cx.rules)?;
+    step.check_late_reports(&cx.late)
 }
 
 /// Contains its model, which saves a cache miss for each step and an allocation for each clone.
 #[derive(Clone, Debug)]
 struct BoltSpecification<C> {
-    bolt: Arc<AuditedBolt>,
+    bolt: Arc<BoltDefinition>,
     key: RetainedKey<C>,
 }
 
 impl<M: Model> Specification for BoltSpecification<Configured<M>> {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
-        self.bolt.check(&mut self.key, step, rules)
+        check_bolt(&self.bolt, &mut self.key, step, rules)
     }
 
     fn status(&self) -> KeyStatus {
-        self.key.status(&self.bolt.definition.operator)
+        self.key.status(&self.bolt.operator)
     }
 
     fn clear_cache(&mut self) {
@@ -173,7 +133,7 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
     /// they call this job's functions.
     fn adopt(&mut self, old: &dyn Any) -> bool {
         let Some(old) = old.downcast_ref::<Self>() else { return false };
-        let is_same = old.bolt.has_operator_of(&self.bolt);
+        let is_same = old.bolt.operator == self.bolt.operator;
         if is_same {
             let settings = Arc::clone(&self.key.model.settings);
             self.key = old.key.clone();
@@ -186,13 +146,11 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
 #[derive(Clone, Debug)]
 pub(crate) struct SpoutSpecification {
     definition: SpoutDefinition,
-    selection: Option<Selection>,
 }
 
 impl SpoutSpecification {
     pub(crate) fn new(definition: &SpoutDefinition) -> Self {
-        let selection = Selection::new(definition.types.len(), &definition.steps);
-        SpoutSpecification { definition: definition.clone(), selection }
+        SpoutSpecification { definition: definition.clone() }
     }
 }
 
@@ -200,7 +158,7 @@ impl Specification for SpoutSpecification {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         let SpoutDefinition { types, steps } = &self.definition;
         let mut chain = ChainReplay::new(steps, step.effects, step.clock, step.probe);
-        check_chain(&mut chain, self.selection.as_ref(), types, rules)
+        check_chain(&mut chain, types, rules)
     }
 
     fn status(&self) -> KeyStatus {
@@ -211,13 +169,9 @@ impl Specification for SpoutSpecification {
 /// Compares the emitted tuples with the results of a chain, whose inputs have these types.
 fn check_chain(
     chain: &mut ChainReplay<'_>,
-    selection: Option<&Selection>,
     types: &[SqlType],
     rules: &mut Vec<AppliedRule>,
 ) -> Result<(), Mismatch> {
-    if selection.is_some_and(|selection| selection.agrees(chain.effects)) {
-        return Ok(());
-    }
     let outcome = chain.advance_to(usize::MAX);
     if chain.environment.dropped.get() > 0 {
         rules.push(AppliedRule { rule: Rule::DroppedChange, side: 0 });

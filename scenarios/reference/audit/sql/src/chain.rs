@@ -1,16 +1,15 @@
 //! The stateless steps, applied one by one and without fusing.
 
 use std::cell::{Cell, RefCell};
-use std::mem::ManuallyDrop;
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, clear_row, push_row, rows_equal, truncate_row};
+use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::hard_inputs;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
-use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::decode_kind;
 use stormglass_sql_operators::join::JoinType;
@@ -99,37 +98,17 @@ impl<'a> ChainReplay<'a> {
                 continue;
             }
             let is_named = matches!(self.steps.last(), Some(Step::Format(..)));
-            let is_kind = |head: &Value| match is_named {
-                true => head.as_str() == Some(kind.name()),
-                false => *head == tuple[0],
-            };
-            let mut compare = |row: &[Value], tail: &[Value]| -> Outcome {
-                let is_equal = |emitted: &[Value]| {
-                    emitted.len() == 1 + row.len() + tail.len()
-                        && is_kind(&emitted[0])
-                        && rows_equal(&emitted[1..][..row.len()], row)
-                        && rows_equal(&emitted[1 + row.len()..], tail)
-                };
-                if self.differing.is_empty()
-                    && self.effects.emitted_at(self.matched).is_some_and(is_equal)
-                {
+            let head = if is_named { kind.name().into() } else { tuple[0].clone() };
+            apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
+                let emitted =
+                    self.effects.emitted_at(self.matched).and_then(<[Value]>::split_first);
+                if self.differing.is_empty() && emitted == Some((&head, row)) {
                     self.matched += 1;
                 } else {
-                    let head = if is_named { kind.name().into() } else { tuple[0].clone() };
-                    self.differing.push([&[head][..], row, tail].concat());
+                    self.differing.push([std::slice::from_ref(&head), row].concat());
                 }
                 Ok(())
-            };
-            let (input, environment) = (&tuple[1..], &self.environment);
-            match self.steps {
-                // No step reads the row with its bounds, so it needs no copy.
-                [steps @ .., Step::Windows(column, shape)] => {
-                    apply(steps, input, environment, &mut |row| {
-                        assign_windows(shape, &row[*column], environment, |tail| compare(row, tail))
-                    })?;
-                }
-                steps => apply(steps, input, environment, &mut |row| compare(row, &[]))?,
-            }
+            })?;
         }
         Ok(())
     }
@@ -167,38 +146,29 @@ pub(crate) fn apply(
     environment: &RecordedEnvironment<'_>,
     emit: Consumer<'_>,
 ) -> Outcome {
-    let (steps, row) = apply_cuts(steps, row);
     let Some((step, rest)) = steps.split_first() else { return emit(row) };
-    let next = &mut |row: &[Value]| match rest {
-        [] => emit(row),
-        _ => apply(rest, row, environment, emit),
-    };
+    let next = &mut |row: &[Value]| apply(rest, row, environment, emit);
     let eval = |expr: &Expression| expr.eval_in(row, environment);
     match step {
         Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
         Step::Filter(_) | Step::DropUpdateBefore => next(row),
-        Step::Project(exprs) => {
-            let mut results = Vec::with_capacity(exprs.len());
-            for expr in exprs {
-                expr.eval_ref(row, environment, &mut None)?.push_to(&mut results);
-            }
-            next(&results).map(|()| clear_row(&mut results))
-        }
+        Step::Project(exprs) => next(&exprs.iter().map(eval).collect::<Outcome<Vec<_>>>()?),
         Step::Extend(exprs) => {
-            let mut row = copy(row, exprs.len());
+            let mut row = row.to_vec();
             for expr in exprs {
                 row.push(expr.eval_in(&row, environment)?);
             }
             next(&row)
         }
         Step::Windows(column, shape) => {
-            let mut extended = copy(row, 3);
-            assign_windows(shape, &row[*column], environment, |bounds| {
-                truncate_row(&mut extended, row.len());
-                push_row(&mut extended, bounds);
-                next(&extended)
-            })?;
-            clear_row(&mut extended);
+            let Some(time) = row[*column].as_int() else { return Ok(()) };
+            if let Some(probe) = environment.probe {
+                note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
+            }
+            for window in windows_around(shape, time) {
+                let bounds = [window.start, window.end, window_time(shape, window.end)];
+                next(&concat(row, &bounds.map(Value::Int)))?;
+            }
             Ok(())
         }
         Step::Repeat(times) => (0..eval(times)?.as_int().unwrap_or(0)).try_for_each(|_| next(row)),
@@ -218,66 +188,11 @@ pub(crate) fn apply(
             row.map_or(Ok(()), |row| next(&row))
         }
         Step::Format(columns, _) => {
-            let mut row = copy(&row[..columns.len()], 0);
+            let mut row = row[..columns.len()].to_vec();
             format_row(&mut row, columns);
             next(&row)
         }
     }
-}
-
-/// Emits the start, the end and the time of each window that contains a time.
-fn assign_windows(
-    shape: &WindowAssigner,
-    time: &Value,
-    environment: &RecordedEnvironment<'_>,
-    mut emit: impl FnMut(&[Value]) -> Outcome,
-) -> Outcome {
-    let Some(time) = time.as_int() else { return Ok(()) };
-    if let Some(probe) = environment.probe {
-        note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
-    }
-    for window in windows_around(shape, time) {
-        let last = window_time(shape, window.end);
-        // Integers need no destructor.
-        let bounds = ManuallyDrop::new([Value::Int(window.start), window.end.into(), last.into()]);
-        emit(&bounds[..])?;
-    }
-    Ok(())
-}
-
-/// Applies the first steps that only pass on a part of the row. Returns the others and that part.
-#[inline]
-fn apply_cuts<'a>(mut steps: &'a [Step], mut row: &'a [Value]) -> (&'a [Step], &'a [Value]) {
-    while let Some((step, rest)) = steps.split_first() {
-        row = match step {
-            Step::DropUpdateBefore => row,
-            Step::Project(exprs) if let Some(columns) = adjacent_columns(exprs) => &row[columns],
-            Step::Format(columns, _) if are_shown_unchanged(columns) => &row[..columns.len()],
-            _ => break,
-        };
-        steps = rest;
-    }
-    (steps, row)
-}
-
-pub(crate) fn are_shown_unchanged(columns: &[(String, SqlType)]) -> bool {
-    columns.iter().all(|(_, ty)| ty.is_integer() || ty.is_text())
-}
-
-/// Returns the columns of a projection that only cuts a part out of its row.
-fn adjacent_columns(exprs: &[Expression]) -> Option<std::ops::Range<usize>> {
-    let Node::Column(first) = exprs.first()?.node else { return None };
-    let mut places = exprs.iter().zip(first..);
-    let are_adjacent =
-        places.all(|(expr, place)| matches!(expr.node, Node::Column(at) if at == place));
-    are_adjacent.then_some(first..first + exprs.len())
-}
-
-/// Returns a copy of a row with room for more values.
-fn copy(row: &[Value], room: usize) -> Vec<Value> {
-    let mut copy = Vec::with_capacity(row.len() + room);
-    push_row(&mut copy, row);
-    copy
 }
 
 /// Whether a row satisfies an optional condition.

@@ -61,16 +61,8 @@ impl Model for LastRow {
         };
         if replaces {
             self.repeats = keep.repeats_after_update && self.row.is_some();
-            if let (Some(old), Some(new)) = (&mut self.row, new) {
-                cx.emit_only_update(old, new, &[]);
-                match Row::get_mut(old) {
-                    Some(values) if values.len() == new.len() => values.clone_from_slice(new),
-                    _ => *old = new.into(),
-                }
-            } else {
-                let new = new.map(Row::from);
-                cx.replace(std::mem::replace(&mut self.row, new.clone()), new);
-            }
+            let new = new.map(Row::from);
+            cx.replace(std::mem::replace(&mut self.row, new.clone()), new);
         }
         Ok(())
     }

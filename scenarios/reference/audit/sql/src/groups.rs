@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
-use stormglass_api::value::{Value, fingerprint, rows_equal};
+use stormglass_api::value::{Value, fingerprint};
 use stormglass_audit::hard_inputs;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
@@ -115,27 +115,13 @@ impl Model for UpdatingGroup {
         )? {
             cx.report(Rule::Expiry, 0);
         }
-        // An equal row renews the state of the next operator.
-        let repeats =
-            || -> Outcome<bool> { Ok(ttl.is_some() || aggregate.feeds_variance(input.row)?) };
-        // A correct retraction serves as the copy of the old row.
-        let retracted = cx.next_observed();
-        if self.group.rows != 0
-            && let Some(output) = self.output.as_mut().and_then(Row::get_mut)
-            && rows_equal(retracted, output)
-        {
-            self.group.refresh(output, calls);
-            if !rows_equal(retracted, output) || repeats()? {
-                cx.emit_only_update(retracted, output, &[]);
-            }
-            return Ok(());
-        }
         let before = self.output.take();
         match self.group.rows {
             0 => *self = Self::default(),
             _ => self.output = Some(self.group.row_after(cx.step.key, calls)),
         }
-        if before != self.output || repeats()? {
+        // An equal row renews the state of the next operator.
+        if before != self.output || ttl.is_some() || aggregate.feeds_variance(input.row)? {
             cx.replace(before, self.output.clone());
         }
         Ok(())

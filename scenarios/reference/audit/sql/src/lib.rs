@@ -10,7 +10,7 @@
 //!   `deduplications` and `sinks`. Several use the `aggregates`. A top-N can expire by `ties`.
 //! * `retention` adds a time to live or mini-batches to a model.
 //! * `bolt` compares the changes with those of the operator, and then the results of its `chain` of
-//!   stateless steps. Most chains are only a `selection` of columns.
+//!   stateless steps.
 
 use std::any::Any;
 
@@ -29,7 +29,6 @@ mod model;
 mod over;
 mod rankings;
 mod retention;
-mod selection;
 mod sinks;
 mod stateless;
 #[cfg(test)]

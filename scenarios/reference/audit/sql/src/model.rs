@@ -6,15 +6,15 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
-use stormglass_api::value::{Value, rows_equal};
+use stormglass_api::value::Value;
 use stormglass_audit::hard_input::{HardInput, HardInputProbe};
 use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule, Step};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
-use stormglass_sql_operators::bolt::{InputChange, decode_kind};
+use stormglass_sql_operators::bolt::InputChange;
 
 use crate::chain::{ChainReplay, RecordedEnvironment};
-use crate::changes::{Change, Row, concat};
+use crate::changes::{Change, Row};
 
 /// The inputs of one key that can still matter, and the changes that follow from them.
 ///
@@ -168,17 +168,6 @@ pub(crate) enum OutputOrder {
     PerRow,
 }
 
-/// The time at which the expected changes are compared with the operator's.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Comparison {
-    /// After the step, because a mini-batch or a time to live reads them.
-    Deferred,
-    /// As soon as all are known.
-    Immediate,
-    /// The changes were equal, and needed no copy.
-    Passed,
-}
-
 /// The facts of one step, and the changes that a model expects from it.
 pub(crate) struct Expectation<'a> {
     pub(crate) step: &'a Step<'a>,
@@ -187,7 +176,6 @@ pub(crate) struct Expectation<'a> {
     /// The wall clock in nanoseconds.
     pub(crate) clock: i64,
     pub(crate) changes: Vec<Change>,
-    pub(crate) comparison: Comparison,
     /// The late rows that the operator must report.
     pub(crate) late: Vec<LateKind>,
     pub(crate) rules: &'a mut Vec<AppliedRule>,
@@ -202,29 +190,6 @@ impl<'a> Expectation<'a> {
 
     pub(crate) fn emit(&mut self, kind: RowKind, row: impl Into<Row>) {
         self.changes.push(Change { kind, row: row.into() });
-    }
-
-    /// Expects an update as the only output of an input. `tail` follows both rows.
-    #[inline]
-    pub(crate) fn emit_only_update(&mut self, before: &[Value], after: &[Value], tail: &[Value]) {
-        let effects = self.chain.effects;
-        let is_at = |at: usize, kind: RowKind, row: &[Value]| {
-            effects.intermediate_at(at).is_some_and(|tuple| {
-                decode_kind(&tuple[0]) == kind
-                    && tuple[1..]
-                        .split_at_checked(row.len())
-                        .is_some_and(|(head, rest)| rows_equal(head, row) && rows_equal(rest, tail))
-            })
-        };
-        if self.comparison == Comparison::Immediate
-            && effects.intermediate().len() == 2
-            && is_at(0, RowKind::UpdateBefore, before)
-            && is_at(1, RowKind::UpdateAfter, after)
-        {
-            self.comparison = Comparison::Passed;
-        } else {
-            self.replace(Some(concat(before, tail)), Some(concat(after, tail)));
-        }
     }
 
     /// Expects the insert, update or delete that turns one version of a row into the next.

@@ -117,7 +117,10 @@ impl Ranking {
         let arrival = self.next_arrival(top);
         let entry = Arc::make_mut(&mut self.first[index]);
         if index >= offset(top) {
-            cx.emit_only_update(&entry.row, row, &[row_number(top, index)]);
+            cx.replace(
+                Some(with_number(top, &entry.row, index)),
+                Some(with_number(top, row, index)),
+            );
         }
         entry.row.clone_from_slice(row);
         entry.arrival = arrival;

@@ -27,8 +27,7 @@ use crate::aggregates::{Calls, Group};
 use crate::bolt::specification;
 use crate::chain::ChainReplay;
 use crate::changes::{compare, project};
-use crate::model::{AnyModel, Comparison, Expectation, Model, configured};
-use crate::selection::Selection;
+use crate::model::{AnyModel, Expectation, configured};
 use crate::windows::Overlapping;
 use crate::windows::hopping::{ShortHop, is_short};
 
@@ -89,43 +88,6 @@ fn tuple(kind: i64, row: &[Value]) -> Vec<Value> {
 }
 
 proptest! {
-    #[test]
-    fn an_update_passes_at_once_only_if_its_copies_would(
-        (before, after, tail) in (rows(), rows(), rows()),
-        (damage, at, column) in (0..6, 0..2_usize, 0..6_usize),
-    ) {
-        let right = [(RowKind::UpdateBefore, &before), (RowKind::UpdateAfter, &after)]
-            .map(|(kind, row)| (kind, [&row[..], &tail[..]].concat()));
-        let mut actual = right.to_vec();
-        match damage {
-            0 => actual[at].0 = RowKind::Insert,
-            1 => actual[at].1[column] = Value::Int(9),
-            2 => actual[at].1.truncate(column),
-            3 => actual.truncate(at),
-            4 => actual.push(right[at].clone()),
-            _ => {}
-        }
-        let mut effects = Effects::default();
-        for (kind, row) in &actual {
-            let code = RowKind::ALL.iter().position(|other| other == kind).unwrap();
-            effects.push_intermediate(Value::Int(code as i64), row);
-        }
-        let mut cx = Expectation {
-            step: &step_with(&effects),
-            watermark: 0,
-            clock: 0,
-            changes: Vec::new(),
-            comparison: Comparison::Immediate,
-            late: Vec::new(),
-            rules: &mut Vec::new(),
-            chain: ChainReplay::new(&[], &effects, 0, None),
-        };
-        cx.emit_only_update(&before, &after, &tail);
-        prop_assert_eq!(cx.comparison == Comparison::Passed, actual == right);
-        let copies = cx.changes.iter().map(|change| (change.kind, change.row.to_vec()));
-        prop_assert!(actual == right || copies.eq(right));
-    }
-
     /// An event without a row moves the watermark, also backwards as a restart does.
     #[test]
     fn summaries_of_slices_give_the_windows_of_their_rows(
@@ -148,7 +110,6 @@ proptest! {
             }
             let answers = Vec::from_iter(models.iter_mut().map(|model| {
                 let mut cx = Expectation {
-                    comparison: Comparison::Deferred,
                     step: &step_with(&effects),
                     watermark,
                     clock: 0,
@@ -218,63 +179,6 @@ proptest! {
         prop_assert_eq!(fast.is_ok(), is_right);
         prop_assert_eq!(fast, general);
     }
-
-    /// One value of the last emitted tuple may be wrong, or surplus.
-    #[test]
-    fn windows_at_the_end_of_a_chain_are_compared_as_others_are(
-        slices in 1..4_i64,
-        row in rows(),
-        wrong in prop::option::of(0..8_usize),
-    ) {
-        let windows = hop(slices, &[], false).slicing.windows;
-        let steps = [ChainStep::Windows(0, windows), ChainStep::DropUpdateBefore];
-        let replay = |steps: &[ChainStep], effects: &Effects| {
-            let mut chain = ChainReplay::new(steps, effects, 0, None);
-            chain.advance_to(usize::MAX).unwrap();
-            (chain.agrees(), chain.outputs())
-        };
-        let mut effects = Effects::default();
-        effects.push_intermediate(Value::Int(0), &row);
-        let (_, expected) = replay(&steps, &effects);
-        let mut emitted = expected.clone();
-        if let (Some(last), Some(at)) = (emitted.last_mut(), wrong) {
-            last.resize(last.len().max(at + 1), Value::Null);
-            last[at] = Value::Int(99);
-        }
-        emitted.iter().for_each(|tuple| effects.push_emitted("default", tuple));
-        prop_assert_eq!(replay(&steps[..1], &effects), (emitted == expected, expected));
-    }
-
-    #[test]
-    fn a_selection_accepts_only_the_results_of_its_steps(
-        steps in vec((0..3, prop::array::uniform3(0..4_usize)), 0..4),
-        is_formatted in any::<bool>(),
-        changes in vec((0..4_i64, rows()), 0..3),
-        (damage, at) in (0..5, 0..5_usize),
-    ) {
-        let leaf = |at| if at < 3 { column(at) } else { Expression::literal(7_i64, TYPES[0]) };
-        let mut steps = Vec::from_iter(steps.into_iter().map(|(kind, leaves)| match kind {
-            0 => ChainStep::Project(leaves.map(leaf).into()),
-            1 => ChainStep::Extend(leaves.map(leaf).into()),
-            _ => ChainStep::DropUpdateBefore,
-        }));
-        steps.extend(is_formatted.then(|| ChainStep::Format(vec![("a".into(), STRING); 2], None)));
-        let mut effects = Effects::default();
-        changes.iter().for_each(|(kind, row)| effects.push_intermediate(Value::Int(*kind), row));
-        let mut chain = ChainReplay::new(&steps, &effects, 0, None);
-        chain.advance_to(usize::MAX).unwrap();
-        let (expected, mut emitted) = (chain.outputs(), chain.outputs());
-        match (damage, emitted.last_mut()) {
-            (0, Some(last)) if at < last.len() => last[at] = Value::Int(99),
-            (1, Some(last)) => last.resize(at, Value::Null),
-            (2, _) => emitted.truncate(at),
-            (3, _) => emitted.extend_from_within(..),
-            _ => {}
-        }
-        emitted.iter().for_each(|tuple| effects.push_emitted("default", tuple));
-        prop_assert_eq!(Selection::new(3, &steps).unwrap().agrees(&effects), emitted == expected);
-    }
-
 
     #[test]
     fn integers_are_ordered_as_floats_are(
