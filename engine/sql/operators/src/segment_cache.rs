@@ -2,21 +2,60 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::mem::{forget, take};
 use std::sync::{Arc, PoisonError};
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::{Value, push_new};
+use stormglass_api::value::{Value, prefetch, push_new};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
 use crate::bolt::encode_kind;
-use crate::stateless::chain::columns::TupleBlock;
 
 /// Number of cached segments. An oracle that is further behind the tasks parses again.
 const CAPACITY: usize = 64;
+
+/// Consecutive tuples of one width.
+struct TupleBlock {
+    values: Vec<Value>,
+    width: usize,
+    has_heap_values: bool,
+}
+
+impl TupleBlock {
+    /// Only the values in `heap_columns` may own memory.
+    fn new(
+        values: Vec<Value>,
+        width: usize,
+        mut heap_columns: impl Iterator<Item = usize>,
+    ) -> Self {
+        let has_heap_values =
+            heap_columns.any(|at| values.chunks_exact(width).any(|tuple| tuple[at].owns_memory()));
+        TupleBlock { values, width, has_heap_values }
+    }
+
+    /// Returns a tuple, and prefetches one that comes a few later.
+    #[inline(always)]
+    fn get(&self, at: usize) -> Option<&[Value]> {
+        let tuple = self.values.get(at * self.width..)?.get(..self.width)?;
+        for bytes in [768, 832, 896] {
+            prefetch(tuple.as_ptr().wrapping_byte_add(bytes));
+        }
+        Some(tuple)
+    }
+}
+
+/// Skips the destructors of inline values, which have left the CPU cache by now.
+impl Drop for TupleBlock {
+    fn drop(&mut self) {
+        if !self.has_heap_values {
+            take(&mut self.values).into_iter().for_each(forget);
+        }
+    }
+}
 
 /// The changes in the records of a segment, up to the first record that does not fit the table.
 #[derive(Clone)]
@@ -29,8 +68,6 @@ pub struct ParsedSegment {
     regular: usize,
     /// Start of each later parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
-    /// The one tuple that the spout emits for each parsed record, if that is known in advance.
-    pub(crate) results: Option<Arc<TupleBlock>>,
 }
 
 impl ParsedSegment {
@@ -64,12 +101,7 @@ impl ParsedSegment {
             !ty.is_integer() && !ty.is_timestamp()
         });
         let tuples = Arc::new(TupleBlock::new(tuples, width, heap_columns));
-        ParsedSegment { first, records, tuples, regular, starts, results: None }
-    }
-
-    /// Returns the tuples, if each parsed record has exactly one.
-    pub(crate) fn regular_tuples(&self) -> Option<&Arc<TupleBlock>> {
-        self.starts.is_empty().then_some(&self.tuples)
+        ParsedSegment { first, records, tuples, regular, starts }
     }
 
     /// Whether these records are part of the segment.
@@ -85,11 +117,6 @@ impl ParsedSegment {
         let Some(later) = at.checked_sub(self.regular) else { return self.tuples.get(at) };
         let [start, end] = *self.starts.get(later..)?.first_chunk()?;
         Some(&self.tuples.values[start..end])
-    }
-
-    #[inline(always)]
-    pub(crate) fn result_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
-        self.results.as_ref()?.get(self.index_of(record, offset)?)
     }
 
     #[inline(always)]
@@ -109,29 +136,19 @@ impl fmt::Debug for ParsedSegment {
 #[expect(clippy::disallowed_types, reason = "a cache of a pure function: no run can observe it")]
 type Shared<T> = Arc<std::sync::Mutex<T>>;
 
-/// The segments of one table that were parsed last, newest first. Clones share them, with the
-/// results of a spout's steps. So a spout with other steps needs its own cache.
+/// The segments of one table that were parsed last, newest first. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct RowCache(Shared<VecDeque<ParsedSegment>>);
 
 impl RowCache {
     /// Returns the parsed segment of some records. The clock and random numbers read as 0.
-    /// `prepare` completes a new segment for all of its readers.
-    pub fn get(
-        &self,
-        table: &Table,
-        partition: Partition,
-        records: &RecordRange,
-        prepare: impl FnOnce(&mut ParsedSegment),
-    ) -> ParsedSegment {
+    pub fn get(&self, table: &Table, partition: Partition, records: &RecordRange) -> ParsedSegment {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = lock().iter().find(|rows| rows.contains(partition, records)) {
             return found.clone();
         }
         let (offset, segment) = records.segment();
-        let mut parsed =
-            ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));
-        prepare(&mut parsed);
+        let parsed = ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));
         let mut cached = lock();
         cached.truncate(CAPACITY - 1);
         cached.push_front(parsed.clone());

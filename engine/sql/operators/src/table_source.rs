@@ -22,7 +22,6 @@ use crate::definition::SpoutDefinition;
 use crate::segment_cache::{ParsedSegment, RowCache};
 use crate::stateless::Step;
 use crate::stateless::chain::Chain;
-use crate::stateless::chain::columns::TupleBlock;
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
@@ -75,63 +74,6 @@ impl TableSpout {
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         })
     }
-
-    /// Applies the steps to a whole segment. See [`Chain::apply_all`].
-    fn results(&mut self, parsed: &ParsedSegment) -> Option<Arc<TupleBlock>> {
-        let input = parsed.regular_tuples()?;
-        if !self.has_steps() {
-            return Some(Arc::clone(input));
-        }
-        let results = self.steps.apply_all(input)?;
-        let mut tuples = input.values.chunks_exact(input.width);
-        tuples.all(|tuple| self.check_event_time(&tuple[1..]).is_ok()).then(|| Arc::new(results))
-    }
-
-    /// Emits the results of a record that are not known in advance.
-    #[inline(never)]
-    fn apply_steps(
-        &mut self,
-        record: &Record,
-        position: Root,
-        out: &mut dyn SpoutContext,
-    ) -> Outcome {
-        if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
-            && let Some(tuples) = parsed.tuples_of(record, position.offset())
-        {
-            let mut tuples = tuples.chunks(1 + self.table.columns.len());
-            tuples.clone().try_for_each(|tuple| self.check_event_time(&tuple[1..]))?;
-            if let Some(effects) = out.audited() {
-                for tuple in tuples.clone() {
-                    effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
-                }
-            }
-            if self.skips_record(position, out) {
-                return Ok(());
-            }
-            return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
-        }
-        self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
-        let timed = self.rows.iter().try_for_each(|(_, row)| self.check_event_time(row));
-        timed.inspect_err(|_| self.rows.clear())?;
-        if self.splits_key_changes
-            && let [(first, before), (second, after)] = &mut self.rows[..]
-            && *first == RowKind::UpdateBefore
-            && self.table.key.iter().any(|at| before[*at] != after[*at])
-        {
-            (*first, *second) = (RowKind::Delete, RowKind::Insert);
-        }
-        if let Some(effects) = out.audited() {
-            // The readings so far belong to computed columns, not to the steps.
-            effects.readings.clear();
-            for (kind, row) in &self.rows {
-                effects.push_intermediate(encode_kind(*kind), row);
-            }
-        }
-        if self.skips_record(position, out) {
-            self.rows.clear();
-        }
-        self.rows.drain(..).try_for_each(|(kind, row)| self.steps.emit(kind, &row, out))
-    }
 }
 
 impl Spout for TableSpout {
@@ -170,38 +112,47 @@ impl Spout for TableSpout {
         {
             return;
         }
-        // Each reader evaluates expressions itself, with memos of its own.
-        let is_shared = self.steps.only_copies();
-        let (cache, table) = (cache.clone(), Arc::clone(&self.table));
-        let mut parsed = cache.get(&table, partition, records, |parsed| {
-            if is_shared {
-                parsed.results = self.results(parsed);
-            }
-        });
+        let parsed = cache.get(&self.table, partition, records);
         self.parsed.resize(self.parsed.len().max(at + 1), None);
-        // The next results can take the memory of the last.
-        self.parsed[at] = None;
-        if !is_shared {
-            parsed.results = self.results(&parsed);
-        }
         self.parsed[at] = Some(parsed);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let position = out.position();
         if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
-            && let Some(result) = parsed.result_of(record, position.offset())
+            && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {
-            if self.has_steps()
-                && let Some(effects) = out.audited()
-                && let Some(tuple) = parsed.tuples_of(record, position.offset())
-            {
-                effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
+            let mut tuples = tuples.chunks(1 + self.table.columns.len());
+            tuples.clone().try_for_each(|tuple| self.check_event_time(&tuple[1..]))?;
+            if let Some(effects) = out.audited() {
+                for tuple in tuples.clone() {
+                    effects.push_intermediate(tuple[0].clone(), &tuple[1..]);
+                }
             }
-            if !self.skips_record(position, out) {
-                out.emit(result);
+            if self.skips_record(position, out) {
+                return Ok(());
             }
-            return Ok(());
+            return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
         }
-        self.apply_steps(record, position, out)
+        self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
+        let timed = self.rows.iter().try_for_each(|(_, row)| self.check_event_time(row));
+        timed.inspect_err(|_| self.rows.clear())?;
+        if self.splits_key_changes
+            && let [(first, before), (second, after)] = &mut self.rows[..]
+            && *first == RowKind::UpdateBefore
+            && self.table.key.iter().any(|at| before[*at] != after[*at])
+        {
+            (*first, *second) = (RowKind::Delete, RowKind::Insert);
+        }
+        if let Some(effects) = out.audited() {
+            // The readings so far belong to computed columns, not to the steps.
+            effects.readings.clear();
+            for (kind, row) in &self.rows {
+                effects.push_intermediate(encode_kind(*kind), row);
+            }
+        }
+        if self.skips_record(position, out) {
+            self.rows.clear();
+        }
+        self.rows.drain(..).try_for_each(|(kind, row)| self.steps.emit(kind, &row, out))
     }
 }

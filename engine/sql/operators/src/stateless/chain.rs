@@ -2,7 +2,7 @@
 //!
 //! Consecutive steps that select, append or compute columns become one stage, as in Flink's `Calc`.
 //! It has a tuple for each kind of change, and overwrites only the values that depend on the row.
-//! So a row needs no allocation and no destructor. `columns` applies one stage to many rows.
+//! So a row needs no allocation and no destructor.
 
 use std::sync::Arc;
 
@@ -23,8 +23,6 @@ use super::{SinkEncoder, Step, drops_update_before};
 use crate::bolt::{decode_kind, encode_kind};
 use crate::join::JoinType;
 use crate::window::WindowAssigner;
-
-pub(crate) mod columns;
 
 /// Steps that are prepared for execution.
 #[derive(Clone, Debug)]
@@ -600,34 +598,6 @@ mod tests {
                 [[Value::from("1.50")]]
             );
         }
-    }
-
-    #[test]
-    fn steps_by_column_have_the_results_of_single_rows() {
-        let mut applied = 0;
-        for seed in 0..500 {
-            let mut dice = Dice::new(seed, &[]);
-            let (mut first, width) = step(2, &mut dice);
-            if let Step::Windows(_, windows) = &mut first {
-                windows.size = [2, 4][dice.below(2) as usize];
-            }
-            let format = Step::Format(vec![("a".into(), SqlType::Timestamp(3)); width], None);
-            let mut chain = Chain::new(2, [first, format][..=dice.below(2) as usize].to_vec());
-            let mut value = || match dice.below(200) as i64 {
-                199 => Value::Null,
-                number => Value::Int(number),
-            };
-            let values = (0..40).flat_map(|_| [encode_kind(RowKind::Insert), value(), value()]);
-            let input = columns::TupleBlock::new(values.collect(), 3, 0..3);
-            let Some(results) = chain.apply_all(&input) else { continue };
-            let clock = CountingClock::default();
-            for at in 0..40 {
-                let expected = chain.rows(&input.get(at).unwrap()[1..], &clock).unwrap();
-                assert_eq!(expected, [&results.get(at).unwrap()[1..]], "{chain:?}");
-            }
-            applied += 1;
-        }
-        assert!(applied > 100, "{applied}");
     }
 
     #[test]
