@@ -5,7 +5,7 @@
 //! * [`types`] defines the types of values, and [`column`](mod@column) the columns of rows.
 //! * [`cast`], [`decimal`] and [`datetime`] convert and compare values.
 //! * An [`expression`] is a typed tree of operations. It calls [`scalar`] functions, which match
-//!   patterns with `regex`. For many rows it is [`compiled`].
+//!   patterns with `regex`.
 //! * [`aggregate`] functions fold rows into accumulators.
 //! * A [`user_function`] runs its code, or else a `stand_in`.
 //! * [`dice`] are random numbers outside of a run.
@@ -13,7 +13,6 @@
 pub mod aggregate;
 pub mod cast;
 pub mod column;
-pub mod compiled;
 pub mod datetime;
 pub mod decimal;
 pub mod dice;

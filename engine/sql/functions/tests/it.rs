@@ -3,17 +3,15 @@
 //! These are the recorded expressions that need no parser and no planner, so that a change of a
 //! function is tested at once. The crate `stormglass-reference-sql` tests all of them.
 //!
-//! Compiled expressions and other fast paths have the results of the general code.
+//! Fast paths have the results of the general code.
 
 use proptest::prelude::*;
 use proptest::sample::select;
 use regex_lite::Regex;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
-use stormglass_sql_functions::compiled::CompiledExpression;
-use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::{Expression, Operation, eval_arithmetic};
-use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::{FLINK_EXPRESSIONS, cast, datetime, decimal, scalar};
 
 const LITERAL: &str = r"(?:TIMESTAMP |DATE )?'(?:[^']|'')*'|-?\d{1,9}\b";
@@ -77,81 +75,13 @@ fn words() -> impl Strategy<Value = i64> {
     prop_oneof![-3_i64..4, edges, (any::<i64>(), 0..64).prop_map(|(word, shift)| word >> shift)]
 }
 
-fn exact_types() -> impl Strategy<Value = SqlType> {
-    use SqlType::{BigInt, Decimal, Int, TinyInt};
-    select(vec![TinyInt, Int, BigInt, Decimal(3, 0), Decimal(5, 2), Decimal(19, 4), Decimal(38, 9)])
-}
-
 fn floats() -> impl Strategy<Value = f64> {
     let edges = select(vec![0.0, -0.0, 0.1, 1.0, 1e300, f64::INFINITY, f64::NAN]);
     prop_oneof![edges, -9.0..9.0]
 }
 
-/// Numbers and conditions over a row of three exact numbers, two texts and a float.
-fn expressions() -> impl Strategy<Value = Expression> {
-    use Arithmetic::{Divide, Minus, Plus, Remainder, Times};
-    let column = (0_usize..3, exact_types()).prop_map(|(at, ty)| Expression::column(at, ty));
-    let float_types = || select(vec![SqlType::Float, SqlType::Double]);
-    let leaf = prop_oneof![
-        6 => column,
-        2 => float_types().prop_map(|ty| Expression::column(5, ty)),
-        1 => floats().prop_map(|number| Expression::literal(number, SqlType::Double)),
-        1 => (words(), exact_types()).prop_map(|(word, ty)| Expression::literal(word, ty)),
-    ];
-    let number = leaf.prop_recursive(2, 8, 2, move |inner| {
-        let operators = select(vec![Plus, Minus, Times, Divide, Remainder]);
-        let arithmetic = (inner.clone(), operators, inner.clone()).prop_map(|(a, op, b)| {
-            let Some(ty) = a.ty.arithmetic_type(op, b.ty) else { return a };
-            Expression::call(Operation::Arithmetic(op), vec![a, b], ty)
-        });
-        let types = prop_oneof![4 => exact_types(), 1 => float_types()];
-        prop_oneof![arithmetic, (inner, types).prop_map(|(arg, ty)| arg.cast(ty))]
-    });
-    (prop::array::uniform2(number.boxed()), any::<[bool; 3]>(), 0..9).prop_map(
-        |([a, b], results, kind)| {
-            let compare = |a, b| Expression::predicate(Operation::Compare(results), vec![a, b]);
-            let (ty, b) = (a.ty, b.cast(a.ty));
-            let conditions = vec![
-                compare(a.clone(), b.clone()),
-                compare(Expression::column(3, STRING), Expression::literal("b", STRING)).negated(),
-                Expression::predicate(Operation::IsNull, vec![Expression::column(2, ty)]).negated(),
-            ];
-            match kind {
-                0 => Expression::predicate(Operation::And, conditions),
-                1 => Expression::predicate(Operation::Or, conditions[..2].to_vec()),
-                2 => Expression::predicate(Operation::Is(results[0]), vec![compare(a, b)]),
-                3 => Expression::call(Operation::Case, vec![conditions[0].clone(), a, b], ty),
-                4 => Expression::call(Operation::Coalesce, vec![a, b], ty),
-                5 => {
-                    let ty = if results[0] { SqlType::Date } else { SqlType::Timestamp(3) };
-                    let args =
-                        vec![Expression::column(0, ty), Expression::column(1, SqlType::Interval)];
-                    Expression::call(Operation::Arithmetic(Minus), args, ty)
-                }
-                6 => compare(Expression::column(3, STRING), Expression::column(4, STRING)),
-                _ => a,
-            }
-        },
-    )
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
-
-    #[test]
-    fn compiled_expressions_have_the_results_of_the_interpreter(
-        expression in expressions(),
-        numbers in prop::array::uniform3(prop::option::weighted(0.9, words())),
-        text in select(vec![Value::Null, "a".into(), "b".into(), "ba".into()]),
-        float in floats(),
-    ) {
-        let mut row = numbers.map(|number| number.map_or(Value::Null, Value::Int)).to_vec();
-        row.extend([text, "b".into(), float.into()]);
-        let (compiled, mut found) = (CompiledExpression::new(expression.clone()), Value::Null);
-        let mut memo = vec![Value::Null; compiled.memo_len()];
-        let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut memo, &mut found);
-        prop_assert_eq!(outcome.ok().map(|()| found), expression.eval(&row).ok());
-    }
 
     #[test]
     fn a_timestamp_is_the_same_with_its_numbers_in_other_places(
@@ -199,24 +129,6 @@ proptest! {
     }
 
     #[test]
-    fn a_memo_changes_no_result(
-        rows in prop::collection::vec(prop::array::uniform2(118_i32..132), 12),
-        second in 0_usize..2,
-    ) {
-        let ty = SqlType::TinyInt;
-        let args = [0, second].map(|at| Expression::column(at, STRING).cast(ty)).to_vec();
-        let sum = Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, ty);
-        let compiled = CompiledExpression::new(sum.clone());
-        let mut memo = vec![Value::Null; compiled.memo_len()];
-        prop_assert_eq!(memo.is_empty(), second == 1);
-        for row in rows {
-            let (row, mut found) = (row.map(|n| Value::from(n.to_string())), Value::Null);
-            let outcome = compiled.eval_into(&row, &FixedEnvironment, &mut memo, &mut found);
-            prop_assert_eq!(outcome.ok().map(|()| found), sum.eval(&row).ok());
-        }
-    }
-
-    #[test]
     fn short_quotients_are_rounded_as_long_ones(
         a in words(),
         b in words().prop_filter("a divisor", |b| *b != 0),
@@ -248,21 +160,6 @@ proptest! {
         cast::format_value(&mut value, ty);
         prop_assert_eq!(value, Value::from(text));
     }
-}
-
-#[test]
-fn arithmetic_on_decimals_needs_no_interpreter() {
-    let args = vec![Expression::column(0, SqlType::Decimal(5, 2)), literal("3")];
-    let sum =
-        Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Decimal(13, 2));
-    assert_eq!(CompiledExpression::new(sum).word(&[Value::Int(150)]), Some(450));
-}
-
-#[test]
-fn arithmetic_on_floats_needs_no_interpreter() {
-    let args = vec![Expression::column(0, SqlType::Double), literal("3")];
-    let sum = Expression::call(Operation::Arithmetic(Arithmetic::Plus), args, SqlType::Double);
-    assert_eq!(CompiledExpression::new(sum).word(&[0.5.into()]), Some(3.5_f64.to_bits() as i64));
 }
 
 #[test]

@@ -6,9 +6,9 @@ use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row, truncate_row};
-use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
@@ -34,7 +34,7 @@ pub struct JoinSpec {
     /// Per key column: whether null equals null.
     pub null_safe: Vec<bool>,
     /// The non-equi condition, over the columns of both sides.
-    pub on: Option<CompiledExpression>,
+    pub on: Option<Expression>,
     pub widths: [usize; 2],
 }
 
@@ -82,7 +82,7 @@ impl JoinSpec {
         let start = buffer.len();
         buffer.reserve(row.len() + other.len());
         self.push_both(side, row, Some(other), buffer);
-        let holds = on.holds(&buffer[start..], &FixedEnvironment);
+        let holds = on.holds_in(&buffer[start..], &FixedEnvironment);
         truncate_row(buffer, start);
         holds
     }

@@ -11,7 +11,6 @@ use stormglass_api::component::{Collector, ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, clear_row, push_row};
 use stormglass_sql_functions::cast::format_value;
-use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::datetime::TimestampFormatter;
 use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
 use stormglass_sql_functions::expression::{Expression, Node};
@@ -42,15 +41,10 @@ pub struct Chain {
 #[derive(Debug)]
 enum Stage {
     Calc(Calc),
-    Filter(CompiledExpression),
+    Filter(Expression),
     Repeat(Expression),
     Unnest(Box<Unnest>),
-    LookUp {
-        rows: Arc<[Vec<Value>]>,
-        on: Option<CompiledExpression>,
-        join_type: JoinType,
-        width: usize,
-    },
+    LookUp { rows: Arc<[Vec<Value>]>, on: Option<Expression>, join_type: JoinType, width: usize },
 }
 
 /// Builds a tuple from a row. The fields take effect in their order.
@@ -71,7 +65,7 @@ struct Writes {
     columns: Vec<(usize, usize)>,
     bounds: Vec<(usize, usize)>,
     literals: Vec<(usize, Value)>,
-    computed: Vec<(usize, Arc<CompiledExpression>)>,
+    computed: Vec<(usize, Arc<Expression>)>,
     /// Whether a tuple needs [`Calc::compute`].
     computes: bool,
     /// Number of values in an emitted tuple.
@@ -82,7 +76,7 @@ struct Writes {
 enum Output {
     Column(usize),
     Literal(Value),
-    Computed(Arc<CompiledExpression>),
+    Computed(Arc<Expression>),
     /// An index into start, end and time of the window.
     Window(usize),
 }
@@ -101,7 +95,7 @@ impl Output {
         match expr.node {
             Node::Column(at) => Output::Column(at),
             Node::Literal(value) => Output::Literal(value),
-            _ => Output::Computed(Arc::new(CompiledExpression::new(expr))),
+            _ => Output::Computed(Arc::new(expr)),
         }
     }
 
@@ -144,7 +138,7 @@ impl Calc {
         (self.ends_with_outputs() && pending.next().is_none()).then_some(fused)
     }
 
-    /// Fills in `writes`. Returns a tuple for each kind of change, followed by the memos.
+    /// Fills in `writes`. Returns a tuple for each kind of change.
     fn prepare(&mut self) -> Vec<Value> {
         let (writes, format) = (&mut self.writes, self.format.as_ref());
         let mut tuple = vec![Value::Null; 1 + self.outputs.len()];
@@ -172,8 +166,6 @@ impl Calc {
             };
             tuples.extend_from_slice(&tuple);
         }
-        let memos: usize = writes.computed.iter().map(|(_, expr)| expr.memo_len()).sum();
-        tuples.resize(tuples.len() + memos, Value::Null);
         tuples
     }
 
@@ -187,7 +179,6 @@ impl Calc {
         tuples: &'a mut [Value],
     ) -> Outcome<Option<&'a [Value]>> {
         let len = 1 + self.outputs.len();
-        let (tuples, memos) = tuples.split_at_mut(RowKind::ALL.len() * len);
         let tuple = &mut tuples[pass.change as usize * len..][..len];
         for &(to, from) in &self.writes.columns {
             tuple[to].clone_from(&row[from]);
@@ -198,7 +189,7 @@ impl Calc {
                 other => other.set(Value::Int(window[from])),
             }
         }
-        let is_kept = !self.writes.computes || self.compute(pass, row, tuple, memos)?;
+        let is_kept = !self.writes.computes || self.compute(pass, row, tuple)?;
         Ok(is_kept.then_some(&tuple[..self.writes.len]))
     }
 
@@ -209,11 +200,9 @@ impl Calc {
         pass: &mut ChainPass<'_>,
         row: &[Value],
         tuple: &mut [Value],
-        mut memos: &mut [Value],
     ) -> Outcome<bool> {
         for (to, expr) in &self.writes.computed {
-            let memo = memos.split_off_mut(..expr.memo_len()).expect("each output has its memo");
-            expr.eval_into(row, pass.environment, memo, &mut tuple[*to])?;
+            tuple[*to].set(expr.eval_in(row, pass.environment)?);
         }
         // Constraints and formats change values in place.
         for (to, literal) in &self.writes.literals {
@@ -293,7 +282,7 @@ impl StageBuilder {
                 let format = Some(SinkFormat { encoder, width: self.width, formatted });
                 Stage::Calc(Calc { format, ..calc })
             }
-            Step::Filter(condition) => Stage::Filter(CompiledExpression::new(condition)),
+            Step::Filter(condition) => Stage::Filter(condition),
             Step::Repeat(times) => Stage::Repeat(times),
             Step::Unnest(unnest) => {
                 self.width += unnest.width;
@@ -301,7 +290,7 @@ impl StageBuilder {
             }
             Step::LookUp { rows, on, join_type, width } => {
                 self.width += if join_type.has_right_columns() { width } else { 0 };
-                Stage::LookUp { rows, on: on.map(CompiledExpression::new), join_type, width }
+                Stage::LookUp { rows, on, join_type, width }
             }
         };
         self.stages.push(stage);
@@ -453,7 +442,7 @@ impl ChainPass<'_> {
                     calculate(&[start, end, last])
                 })
             }
-            Stage::Filter(condition) => match condition.holds(row, environment)? {
+            Stage::Filter(condition) => match condition.holds_in(row, environment)? {
                 true => self.apply(rest, row, tuples, emit),
                 false => Ok(()),
             },
@@ -473,7 +462,7 @@ impl ChainPass<'_> {
                 push_row(joined, row);
                 for other in rows.iter() {
                     push_row(joined, other);
-                    if on.as_ref().map_or(Ok(true), |on| on.holds(joined, environment))? {
+                    if on.as_ref().map_or(Ok(true), |on| on.holds_in(joined, environment))? {
                         has_match = true;
                         if join_type.has_right_columns() {
                             self.apply(rest, joined, tuples, emit)?;

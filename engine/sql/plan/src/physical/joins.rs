@@ -2,7 +2,6 @@
 
 use stormglass_api::state::cell::Ttl;
 use stormglass_sql_functions::column::{Column, Role};
-use stormglass_sql_functions::compiled::CompiledExpression;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::definition::OperatorDefinition;
 use stormglass_sql_operators::join::interval::IntervalJoin;
@@ -162,7 +161,7 @@ impl PhysicalPlanner<'_> {
         let spec = JoinSpec {
             keys: [left_keys, right_keys],
             null_safe: conditions.null_safe,
-            on: Expression::conjunction(residual.collect()).map(CompiledExpression::new),
+            on: Expression::conjunction(residual.collect()),
             widths: [left.width(), right.width()],
         };
         let all_steps = removal.into_iter().chain(steps.to_vec()).collect();

@@ -26,9 +26,7 @@ fn are_partners(spec: &JoinSpec, side: usize, row: &[Value], other: &[Value]) ->
         *value == other[spec.keys[1 - side][at]] && (*is_null_safe || *value != Value::Null)
     });
     match &spec.on {
-        Some(on) if has_equal_keys => {
-            Ok(on.source().eval(&joined(side, row, other))? == Value::Bool(true))
-        }
+        Some(on) if has_equal_keys => Ok(on.eval(&joined(side, row, other))? == Value::Bool(true)),
         _ => Ok(has_equal_keys),
     }
 }

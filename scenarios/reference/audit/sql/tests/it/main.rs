@@ -233,7 +233,7 @@ fn no_specification_calls_the_code_that_it_checks() {
             continue;
         }
         let code = std::fs::read_to_string(&path).unwrap();
-        for name in ["compare_rows", "compiled::", "Chain::", "calls.update", "push_results"] {
+        for name in ["compare_rows", "Chain::", "calls.update", "push_results"] {
             assert!(!code.contains(name), "{} uses `{name}`", path.display());
         }
     }
