@@ -24,7 +24,7 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::campaign::job_count;
-use stormglass_harness::output::to_json;
+use stormglass_harness::output::{Unwritable, to_json};
 pub(crate) use stormglass_harness::progress;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
@@ -95,7 +95,8 @@ fn create_output_folder(folder: &Path) -> Result<(), Error> {
     match std::fs::read_dir(folder).map(|mut entries| entries.next().is_some()) {
         Ok(true) => Err(problem("this folder is not empty").help("name a new one").into()),
         Ok(false) => Ok(()),
-        Err(_) => std::fs::create_dir_all(folder)
-            .map_err(|error| Error::unwritable(files::unwritable(folder, &error))),
+        Err(_) => {
+            std::fs::create_dir_all(folder).map_err(|error| Unwritable::new(folder, &error).into())
+        }
     }
 }

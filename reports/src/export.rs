@@ -20,7 +20,7 @@ use stormglass_studies::failure::explain::lives;
 use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;
 use crate::command::result::CommandResult;
-use crate::files::{Output, STDOUT, diagnostic};
+use crate::files::{Output, STDOUT};
 use crate::html;
 use crate::summary::Report;
 use crate::text::rows;
@@ -180,7 +180,7 @@ impl OutputArgs {
         } else {
             rows::change_lines(sinks, &window).for_each(|line| output.write(line.as_bytes()));
         }
-        result.record_write_error(output.finish_and_report().map_err(diagnostic));
+        result.record_write_error(output.finish_and_report());
     }
 
     /// Writes the rows and the HTML page, if requested, and renames the exports into place.
@@ -195,10 +195,10 @@ impl OutputArgs {
             }
             let terminal = report.terminal.verbose();
             output.write(html::page(&Report { outcome: &outcome, terminal, ..*report }).as_bytes());
-            result.record_write_error(output.finish_and_report().map_err(diagnostic));
+            result.record_write_error(output.finish_and_report());
         }
         for (_, output) in outputs.0 {
-            result.record_write_error(output.finish_and_report().map_err(diagnostic));
+            result.record_write_error(output.finish_and_report());
         }
     }
 

@@ -11,7 +11,6 @@ use stormglass_format::secrets::Secrets;
 use stormglass_generators::jobs;
 use stormglass_harness::campaign::manifest::SavedScenario;
 use stormglass_harness::case_file::{self, RUNS_FOLDER};
-use stormglass_harness::output::{self, Unwritable};
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
 use stormglass_multilang::Programs;
@@ -37,7 +36,7 @@ mod text;
 pub mod version;
 
 pub(crate) use stormglass_format::scenario::folder_of;
-pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};
+pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error, write};
 
 /// Location of a scenario's input files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -334,21 +333,14 @@ pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
 /// # Errors
 /// If it cannot be written.
 pub fn write_case(case: &Case, path: &Path) -> Result<(), Diagnostic> {
-    write_as_is(&stamped(case), path)
+    case_file::write(path, &stamped(case).to_json())
+        .map_err(|error| Diagnostic::new(&error.path, error.message))
 }
 
 pub(crate) fn stamped(case: &Case) -> Case {
     let mut case = case.clone();
     case.header.program = version::program();
     case
-}
-
-/// Writes a case without changing it, and creates its folder.
-///
-/// # Errors
-/// If it cannot be written.
-pub(crate) fn write_as_is(case: &Case, path: &Path) -> Result<(), Diagnostic> {
-    case_file::write(path, &case.to_json()).map_err(diagnostic)
 }
 
 /// Returns the default path of a run's case.
@@ -375,17 +367,4 @@ pub(crate) fn with_source(problem: Diagnostic, source: &str) -> Diagnostic {
         true => Diagnostic { source: source.to_string(), ..problem },
         false => problem,
     }
-}
-
-pub(crate) fn unwritable(path: &Path, error: &std::io::Error) -> Diagnostic {
-    diagnostic(Unwritable::new(path, error))
-}
-
-pub(crate) fn diagnostic(error: Unwritable) -> Diagnostic {
-    Diagnostic::new(&error.path, error.message)
-}
-
-/// Writes a whole file atomically.
-pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), Diagnostic> {
-    output::write(path, bytes).map_err(diagnostic)
 }

@@ -3,8 +3,9 @@
 use std::error::Error;
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
+use std::path::Path;
 
-use crate::output::Unwritable;
+use crate::output::{self, Unwritable};
 use crate::text::page::Style;
 
 /// The ways in which a command ends. Help, manual and guide print [`ExitStatus::meaning`].
@@ -111,6 +112,11 @@ impl CommandResult {
         }
         crate::stderr::write(format_args!("{}", self.notes));
         self.exit
+    }
+
+    /// Writes a file that accompanies the text, and records the error, if any.
+    pub fn write_file(&mut self, path: &Path, text: &str) {
+        self.record_write_error(output::write(path, text.as_bytes()));
     }
 
     /// Records the error, if any, from writing an output. A broken invariant still determines the

@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::case_file;
 
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files::describe_io_error;
@@ -153,7 +154,7 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let template = if args.protocol { &PROTOCOL } else { &TOPOLOGY };
     let files = crate_files(template, &name, &dependency(template, args.git.as_deref(), source)?);
     for (path, text) in files.into_iter().chain(lock_file(source)) {
-        write(&folder.join(path), &text).map_err(Error::unwritable)?;
+        case_file::write(&folder.join(path), &text)?;
     }
     let (Template { contents, next, .. }, folder) = (template, shell::quote(&args.name));
     let text =
@@ -187,7 +188,7 @@ fn maven_project(folder: &Path) -> Result<CommandResult, Error> {
 fn write_project(folder: &Path, files: &[(&str, &str)], gitignore: &str) -> Result<(), Error> {
     check_folder(folder)?;
     for (path, text) in files.iter().chain(&[(".gitignore", gitignore)]) {
-        write(&folder.join(path), text).map_err(Error::unwritable)?;
+        case_file::write(&folder.join(path), text)?;
     }
     Ok(())
 }
@@ -294,14 +295,4 @@ fn check_folder(folder: &Path) -> Result<(), Diagnostic> {
             Err(problem(&format!("cannot be used as a folder: {}", describe_io_error(&error))))
         }
     }
-}
-
-fn write(path: &Path, text: &str) -> Result<(), Diagnostic> {
-    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-    created.and_then(|()| std::fs::write(path, text)).map_err(|error| {
-        Diagnostic::new(
-            &path.display().to_string(),
-            format!("cannot be written: {}", describe_io_error(&error)),
-        )
-    })
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::SourceText;
+use stormglass_harness::case_file;
 use stormglass_harness::help::heading;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
@@ -70,7 +71,7 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
     }
     case.story =
         args.story.clone().or(case.story.clone()).or_else(|| regression::describe_bugs(&case));
-    files::write_as_is(&case, &path).map_err(Error::unwritable)?;
+    case_file::write(&path, &case.to_json())?;
     let mut text = page(&case, &invariant, &result, &path, registry);
     let needed = Vec::from_iter(needed.into_inner()).join(", ");
     if !needed.is_empty() {

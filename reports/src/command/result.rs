@@ -30,12 +30,6 @@ pub struct Error {
     pub exit: ExitStatus,
 }
 
-impl Error {
-    pub fn unwritable(problem: Diagnostic) -> Error {
-        Error { problem: Box::new(problem), exit: ExitStatus::Unwritable }
-    }
-}
-
 impl From<Diagnostic> for Error {
     fn from(problem: Diagnostic) -> Error {
         let exit = if problem.is_unjudged { ExitStatus::CouldNotJudge } else { ExitStatus::Usage };
@@ -45,7 +39,7 @@ impl From<Diagnostic> for Error {
 
 impl From<Unwritable> for Error {
     fn from(Unwritable { path, message }: Unwritable) -> Error {
-        Error::unwritable(Diagnostic::new(&path, message))
+        Error { problem: Box::new(Diagnostic::new(&path, message)), exit: ExitStatus::Unwritable }
     }
 }
 

@@ -9,7 +9,7 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
-use super::describe_io_error;
+use super::text::unreadable;
 use crate::page::printable;
 use crate::shell;
 use crate::stderr::note;
@@ -24,10 +24,7 @@ pub(super) fn implied_scenario(
     read: &FileReader<'_>,
     registry: &Registry,
 ) -> Result<Scenario, Diagnostic> {
-    if let Err(error) = std::fs::metadata(file) {
-        let message = format!("cannot be read: {}", describe_io_error(&error));
-        return Err(Diagnostic::new(file, message));
-    }
+    std::fs::metadata(file).map_err(|error| unreadable(file.as_ref(), &error))?;
     let registry = registry.clone().with_programs(Programs::allowed());
     let text = format!("topology.jar.file = {}\n", TreeNode::from(file));
     let scenario = Scenario::parse_job(&text, file, settings, read, &registry)?;

@@ -10,10 +10,12 @@ use stormglass_harness::output::describe_io_error;
 /// # Errors
 /// If it cannot be read.
 pub fn read(path: &Path) -> Result<String, Diagnostic> {
-    std::fs::read_to_string(path).map(|text| text.replace("\r\n", "\n")).map_err(|error| {
-        Diagnostic::new(
-            &path.display().to_string(),
-            format!("cannot be read: {}", describe_io_error(&error)),
-        )
-    })
+    std::fs::read_to_string(path)
+        .map(|text| text.replace("\r\n", "\n"))
+        .map_err(|error| unreadable(path, &error))
+}
+
+pub(super) fn unreadable(path: &Path, error: &std::io::Error) -> Diagnostic {
+    let message = format!("cannot be read: {}", describe_io_error(error));
+    Diagnostic::new(&path.display().to_string(), message)
 }

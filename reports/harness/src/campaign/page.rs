@@ -31,18 +31,16 @@ pub(super) fn report(
         false => page(args.coverage || terminal.is_verbose(), terminal),
     };
     let mut result = CommandResult::new(text, summary.verdict().0);
-    let mut write =
-        |path: &Path, text: &str| result.record_write_error(output::write(path, text.as_bytes()));
     if let Some(path) = &args.junit {
         let suite = |results: &SubjectResults| {
             junit::suite(&results.tally, results.time, &results.failures)
         };
-        write(path, &junit::xml(all.iter().map(suite)));
+        result.write_file(path, &junit::xml(all.iter().map(suite)));
     }
     if let Some(folder) = folder {
         let report = page(true, Terminal::NONE);
-        write(&folder.join("report.txt"), &report);
-        write(&folder.join("index.html"), &html(all, &summary, &report));
+        result.write_file(&folder.join("report.txt"), &report);
+        result.write_file(&folder.join("index.html"), &html(all, &summary, &report));
     }
     result
 }

@@ -232,7 +232,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         if args.json { page::json(&report) } else { page::page(&report, Terminal::of_stdout()) };
     let mut result = CommandResult::new(text, report.exit);
     if let Some(path) = &args.junit {
-        result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
+        result.write_file(path, &page::junit(&report));
     }
     for (finding, reported) in
         sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)

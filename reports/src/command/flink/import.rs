@@ -85,9 +85,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     let locate = |problem| files::with_source(problem, &source);
     let recording = recording.map_err(locate)?.without_secrets();
     let job = FlinkJob::new(&recording).map_err(locate)?;
-    let write = |name: &str, text: &str| {
-        files::write(&args.out.join(name), text.as_bytes()).map_err(Error::unwritable)
-    };
+    let write = |name: &str, text: &str| files::write(&args.out.join(name), text.as_bytes());
     write("answers.json", &to_json(&recording))?;
     let failures = failure_history(&job);
     if !failures.is_empty() {

@@ -234,13 +234,11 @@ pub fn review(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, E
 }
 
 fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandResult) {
-    let mut write =
-        |path: &Path, text: String| result.record_write_error(files::write(path, text.as_bytes()));
     if let Some(path) = &args.markdown {
-        write(path, render::markdown(report, Terminal::of_stdout().is_verbose()));
+        result.write_file(path, &render::markdown(report, Terminal::of_stdout().is_verbose()));
     }
     if let Some(path) = &args.check.junit {
-        write(path, render::junit(report));
+        result.write_file(path, &render::junit(report));
     }
     if let Some(path) = &args.sarif {
         let repository = Repository::of_project(&report.new).ok();
@@ -248,6 +246,6 @@ fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandRes
             let inner = repository.as_ref().and_then(|it| it.inner_path(file.as_ref()));
             inner.unwrap_or(file.into()).display().to_string().replace('\\', "/")
         };
-        write(path, render::sarif(report, &path_of));
+        result.write_file(path, &render::sarif(report, &path_of));
     }
 }

@@ -10,7 +10,7 @@ use stormglass_studies::failure::case::Lines;
 
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::command::to_json;
-use crate::{files, shell};
+use crate::shell;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,7 +51,7 @@ pub(super) fn default_path(job: &Scenario, finding: &str) -> PathBuf {
 
 /// Writes a case, and notes the command that explains it.
 pub(super) fn write_case(path: &Path, case: &serde_json::Value, result: &mut CommandResult) {
-    let written = case_file::write(path, &to_json(case)).map_err(files::diagnostic);
+    let written = case_file::write(path, &to_json(case));
     if written.is_ok() {
         let command = shell::command(&["explain".to_string(), path.display().to_string()]);
         result.notes += &format!("case: {command}\n");

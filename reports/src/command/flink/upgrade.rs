@@ -134,7 +134,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         write_case(&path, &case.to_json(&report), &mut result);
     }
     if let Some(path) = &args.junit {
-        result.record_write_error(files::write(path, render::junit(&report).as_bytes()));
+        result.write_file(path, &render::junit(&report));
     }
     Ok(result)
 }

@@ -76,7 +76,7 @@ pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandRes
     let mut text = page(&costs, &measured, needs_fit, Terminal::of_stdout());
     match &args.out {
         Some(path) => {
-            files::write(path, profile.as_bytes()).map_err(Error::unwritable)?;
+            files::write(path, profile.as_bytes())?;
             let path = path.display();
             text += &format!("\nThe costs are in {path}. Use them with --set {path}\n");
         }

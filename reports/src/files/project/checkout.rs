@@ -10,8 +10,7 @@ use stormglass_format::scenario::is_script;
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_scenarios::catalog;
 
-use crate::files::describe_io_error;
-use crate::files::text::read;
+use crate::files::text::{read, unreadable};
 
 pub(super) const PROJECT_FILE: &str = "stormglass.toml";
 /// Folders of tools, which are not searched.
@@ -103,10 +102,8 @@ impl Checkout {
         let (mut files, mut folders) = (Vec::new(), vec![join(top, "")]);
         let mut seen = std::collections::BTreeSet::new();
         while let Some(folder) = folders.pop() {
-            let unreadable = |error: std::io::Error| {
-                Diagnostic::new(&folder, format!("cannot be read: {}", describe_io_error(&error)))
-                    .help("name a folder without it")
-            };
+            let unreadable =
+                |error| unreadable(folder.as_ref(), &error).help("name a folder without it");
             if !seen.insert(self.real(&folder).canonicalize().map_err(unreadable)?) {
                 continue;
             }

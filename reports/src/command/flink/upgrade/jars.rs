@@ -47,7 +47,7 @@ pub(super) fn upgrade(
     let mut result = CommandResult::new(text, report.exit);
     result.record_write_error(saved.map(|_| ()));
     if let Some(path) = &args.junit {
-        result.record_write_error(files::write(path, report.junit(args).as_bytes()));
+        result.write_file(path, &report.junit(args));
     }
     Ok(result)
 }
