@@ -14,7 +14,7 @@ use stormglass_sim::time::Span;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant};
 
-use crate::page::{Align, Style, Table, labelled, wrap};
+use crate::page::{Align, Style, Table, labelled};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
@@ -205,11 +205,9 @@ impl Report<'_> {
 
     fn headline(&self) -> String {
         let (style, sentence) = self.verdict_sentence();
-        let name = self.verdict_label();
-        let text = wrap(&format!("{name}: {sentence}"), self.terminal.width() - 2).join("\n  ");
         let assumed = checkpoints::assumption(self.scenario, checkpoints::TURN_OFF);
         let assumed = assumed.map(|text| self.terminal.line("assumed", &text)).unwrap_or_default();
-        self.terminal.styled(style, name) + &text[name.len()..] + "\n" + &assumed
+        self.terminal.headline(style, self.verdict_label(), &sentence) + &assumed
     }
 
     fn run_line(&self) -> String {

@@ -11,14 +11,14 @@ use crate::text::page::Style;
 /// The ways in which a command ends. Help, manual and guide print [`ExitStatus::meaning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitStatus {
-    Holds,
-    Broken,
-    CouldNotJudge,
-    Usage,
-    Internal,
-    Unwritable,
-    Interrupted,
-    Terminated,
+    Holds = 0,
+    Broken = 1,
+    CouldNotJudge = 2,
+    Usage = 64,
+    Internal = 70,
+    Unwritable = 74,
+    Interrupted = 130,
+    Terminated = 143,
 }
 
 impl ExitStatus {
@@ -65,26 +65,17 @@ impl ExitStatus {
         }
     }
 
-    /// Returns the word for a verdict, and its style.
-    pub(crate) const fn word(self) -> (&'static str, Style) {
+    /// Returns the style of a verdict.
+    pub const fn style(self) -> Style {
         match self {
-            ExitStatus::Holds => ("holds", Style::Green),
-            ExitStatus::Broken => ("broken", Style::Red),
-            _ => ("not judged", Style::Yellow),
+            ExitStatus::Holds => Style::Green,
+            ExitStatus::Broken => Style::Red,
+            _ => Style::Yellow,
         }
     }
 
     pub const fn code(self) -> u8 {
-        match self {
-            ExitStatus::Holds => 0,
-            ExitStatus::Broken => 1,
-            ExitStatus::CouldNotJudge => 2,
-            ExitStatus::Usage => 64,
-            ExitStatus::Internal => 70,
-            ExitStatus::Unwritable => 74,
-            ExitStatus::Interrupted => 130,
-            ExitStatus::Terminated => 143,
-        }
+        self as u8
     }
 }
 

@@ -122,13 +122,13 @@ fn replay_pinned(folder: &Path, registry: &Registry) -> Result<CommandResult, Di
         };
         failures.push(format!("{}: {}\n", path.display(), failure.trim_end()));
     }
-    let (verdict, exit) = match failures.len() {
-        0 => ("holds", ExitStatus::Holds),
-        _ if has_regressed => ("broken", ExitStatus::Broken),
-        _ => ("not judged", ExitStatus::CouldNotJudge),
+    let exit = match failures.len() {
+        0 => ExitStatus::Holds,
+        _ if has_regressed => ExitStatus::Broken,
+        _ => ExitStatus::CouldNotJudge,
     };
     let (passed, all) = (paths.len() - failures.len(), plural(paths.len() as u64, "pinned case"));
-    let text = format!("{verdict}: {passed} of {all} passed\n{}", failures.concat());
+    let text = format!("{}: {passed} of {all} passed\n{}", exit.label(), failures.concat());
     Ok(CommandResult::new(text, exit))
 }
 

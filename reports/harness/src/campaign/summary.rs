@@ -93,8 +93,7 @@ impl CampaignSummary<'_> {
         };
         let is_hazard = self.tallies.iter().any(|tally| !tally.failures.is_empty())
             && self.tallies.iter().all(has_only_hazards);
-        let (word, style) = status.word();
-        (if is_hazard { "hazard" } else { word }, style, text)
+        (if is_hazard { "hazard" } else { status.label() }, status.style(), text)
     }
 
     /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why

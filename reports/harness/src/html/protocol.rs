@@ -74,10 +74,9 @@ impl ProtocolReport<'_> {
             Section::new("checks", "Settings and checks", &self.omission().unwrap_or_default())
                 .with_labelled(&self.fact_lines()),
         ]);
-        let (word, style) = status.word();
         let document = Document {
             title: format!("{}, seed {}", self.name, outcome.case.seed),
-            verdict: Some((word.to_string(), class(style))),
+            verdict: Some((status.label().to_string(), class(status.style()))),
             headline,
             lead: self.lead(),
             command: command.to_string(),

@@ -126,8 +126,8 @@ impl ProtocolReport<'_> {
     /// Renders the verdict, the failure, the faults and the settings.
     pub fn summary(&self) -> String {
         let (terminal, (status, headline)) = (self.terminal, self.verdict());
-        let (word, style) = status.word();
-        let mut out = format!("{}: {headline}\n{}\n", terminal.styled(style, word), self.lead());
+        let verdict = terminal.styled(status.style(), status.label());
+        let mut out = format!("{verdict}: {headline}\n{}\n", self.lead());
         if let Some(failure) = &self.outcome.failure {
             out += &format!("\n{}", terminal.paragraph(&self.sentence(failure)));
             out.extend(self.operations().map(|table| {

@@ -114,6 +114,12 @@ impl Terminal {
         self.styled(Style::Bold, text) + "\n"
     }
 
+    /// Renders a verdict and its sentence, which is wrapped with a hanging indent.
+    pub fn headline(self, style: Style, verdict: &str, sentence: &str) -> String {
+        let text = wrap(&format!("{verdict}: {sentence}"), self.width - 2).join("\n  ");
+        self.styled(style, verdict) + &text[verdict.len()..] + "\n"
+    }
+
     /// Wraps a text to the full width.
     pub fn wrapped(self, style: Style, text: &str) -> String {
         wrap(text, self.width).iter().map(|line| self.styled(style, line) + "\n").collect()

@@ -16,7 +16,7 @@ use super::render::JunitResult;
 use crate::cli::script::ScriptArgs;
 use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::command::run::save_case;
-use crate::page::{Style, Terminal, printable, wrap};
+use crate::page::{Terminal, printable};
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::text::json::versioned::ResultJson;
@@ -133,14 +133,7 @@ impl<'a> JarUpgrade<'a> {
     }
 
     fn page(&self, terminal: Terminal) -> String {
-        let style = match self.exit {
-            ExitStatus::Holds => Style::Green,
-            ExitStatus::Broken => Style::Red,
-            _ => Style::Yellow,
-        };
-        let headline = format!("{}: {}", self.verdict, self.sentence);
-        let headline = wrap(&headline, terminal.width() - 2).join("\n  ") + "\n";
-        let mut page = headline.replacen(self.verdict, &terminal.styled(style, self.verdict), 1);
+        let mut page = terminal.headline(self.exit.style(), self.verdict, &self.sentence);
         let outcome = self.run.outcome;
         for violation in outcome.violations().iter().filter(|_| !outcome.verdict.is_hazard()) {
             page += &terminal.line("found", &self.run.names().finding(&violation.finding));

@@ -56,14 +56,9 @@ fn rows(start: &StartReport, difference: &SinkDifference, terminal: Terminal) ->
 }
 
 fn verdict(start: &StartReport, terminal: Terminal) -> String {
-    let style = match start.exit {
-        ExitStatus::Holds => Style::Green,
-        ExitStatus::Broken => Style::Red,
-        _ => Style::Yellow,
-    };
     let sentence =
         wrap(&printable(&start.sentence), terminal.width().saturating_sub(12)).join("\n  ");
-    format!("{}: {sentence}\n", terminal.styled(style, start.verdict))
+    format!("{}: {sentence}\n", terminal.styled(start.exit.style(), start.verdict))
 }
 
 fn start(start: &StartReport, terminal: Terminal) -> String {
