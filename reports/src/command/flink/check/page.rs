@@ -1,12 +1,11 @@
 //! A check as text, and as JUnit XML.
 
-use quick_junit::{Report, TestCase, TestCaseStatus, TestSuite};
 use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_flink_rules::HazardKind;
 use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{CheckReport, ReportedHazard};
-use crate::command::result::{ExitStatus, junit_status};
+use crate::command::result::{ExitStatus, junit_case, junit_xml};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
 use crate::summary::script_notes::lines_text;
@@ -159,24 +158,15 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
 
 /// Returns one test case for the script, and one for each hazard. An allowed one is skipped.
 pub(super) fn junit(report: &CheckReport) -> String {
-    let mut suite = TestSuite::new(&report.script);
-    let mut add = |name: &str, mut status: TestCaseStatus, message: &str, text: String| {
-        status.set_message(message).set_description(&text);
-        let mut case = TestCase::new(name, status);
-        case.set_classname(&report.script).set_system_out(text);
-        suite.add_test_case(case);
-    };
-    add("check", junit_status(report.exit), &report.summary, report.warnings.join("\n"));
+    let mut cases =
+        vec![junit_case("check", report.exit, &report.summary, report.warnings.join("\n"))];
     for finding in &report.findings {
-        let status = if finding.allowed {
-            TestCaseStatus::skipped()
-        } else {
-            junit_status(ExitStatus::Broken)
-        };
+        let name = format!("{} in {}", finding.hazard, finding.sink);
+        let exit = if finding.allowed { ExitStatus::CouldNotJudge } else { ExitStatus::Broken };
         let text = hazard(&report.script, finding, Terminal::NONE);
-        add(&format!("{} in {}", finding.hazard, finding.sink), status, &finding.cause, text);
+        cases.push(junit_case(&name, exit, &finding.cause, text));
     }
-    Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+    junit_xml(&report.script, cases)
 }
 
 pub(super) fn json(report: &CheckReport) -> String {

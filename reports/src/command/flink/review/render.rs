@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quick_junit::{Report, TestCase, TestSuite};
 use serde_json::json;
 
 use super::report::{ReviewFinding, ReviewReport, Severity, Topic};
-use crate::command::result::{ExitStatus, junit_status};
+use crate::command::result::{ExitStatus, junit_case, junit_xml};
 use crate::command::to_json;
 use crate::page::{Style, Terminal, printable, wrap};
 use crate::text::json::versioned::ResultJson;
@@ -104,20 +103,14 @@ pub(super) fn sarif(report: &ReviewReport, path_of: &dyn Fn(&str) -> String) -> 
 
 /// Renders one test case for the verdict, and one for each topic.
 pub(super) fn junit(report: &ReviewReport) -> String {
-    let mut suite = TestSuite::new(&report.new);
-    let mut add = |name: &str, severity: Severity, message: &str, text: String| {
-        let mut status = junit_status(severity.exit());
-        status.set_message(message).set_description(&text);
-        let mut case = TestCase::new(name, status);
-        case.set_classname(&report.new).set_system_out(text);
-        suite.add_test_case(case);
-    };
-    add("review", report.severity(), &report.summary(), page(report, Terminal::NONE));
+    let text = page(report, Terminal::NONE);
+    let mut cases = vec![junit_case("review", report.severity().exit(), &report.summary(), text)];
     for findings in report.findings.chunk_by(|one, next| one.topic == next.topic) {
         let text = Vec::from_iter(findings.iter().map(ReviewFinding::sentence)).join("\n");
-        add(findings[0].topic.label(), findings[0].severity, findings[0].headline, text);
+        let first = &findings[0];
+        cases.push(junit_case(first.topic.label(), first.severity.exit(), first.headline, text));
     }
-    Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+    junit_xml(&report.new, cases)
 }
 
 pub(super) fn json(report: &ReviewReport, seed: u64) -> String {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use quick_junit::{Report, TestCase, TestSuite};
+use quick_junit::TestCase;
 use stormglass_flink::upgrade::{SinkDifference, StateEffect};
 
 use super::report::{EffectReport, StartReport, StateReport, UpgradeReport};
-use crate::command::result::{ExitStatus, junit_status};
+use crate::command::result::{ExitStatus, junit_status, junit_xml};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::summary::script_notes::warnings_among;
 use crate::text::json::versioned::{EffectJson, ResultJson};
@@ -211,11 +211,7 @@ impl JunitResult<'_> {
     pub(super) fn to_xml(&self, old: &str, new: &str) -> String {
         let mut status = junit_status(self.exit);
         status.set_type(self.verdict).set_message(self.sentence).set_description(&self.page);
-        let mut case = TestCase::new(format!("upgrade from {old}"), status);
-        case.set_classname(new);
-        let mut suite = TestSuite::new(new);
-        suite.add_test_case(case);
-        Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
+        junit_xml(new, vec![TestCase::new(format!("upgrade from {old}"), status)])
     }
 }
 
