@@ -1,6 +1,6 @@
 //! Version of this program.
 
-use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// Number of hex digits of the commit hash that are shown.
 const COMMIT_DIGITS: usize = 12;
@@ -24,30 +24,16 @@ fn commit() -> Option<String> {
     let commit = from_build.or_else(|| {
         // Cargo sets this variable for the programs that it runs.
         std::env::var_os("CARGO_MANIFEST_DIR")?;
-        head_commit(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.git"))
+        head_commit()
     })?;
     let digits = commit.get(..COMMIT_DIGITS).unwrap_or(&commit);
     digits.chars().all(|c| c.is_ascii_hexdigit()).then(|| digits.to_string())
 }
 
-/// Reads the checked-out commit from the `.git` directory.
-pub(crate) fn head_commit(git: &Path) -> Option<String> {
-    let read = |path: PathBuf| std::fs::read_to_string(path).ok();
-    // In a linked worktree, `.git` is a file that names the real directory.
-    let folder = match read(git.to_path_buf()) {
-        Some(text) => PathBuf::from(text.strip_prefix("gitdir:")?.trim()),
-        None => git.to_path_buf(),
-    };
-    let head = read(folder.join("HEAD"))?;
-    let Some(name) = head.strip_prefix("ref:").map(str::trim) else {
-        return Some(head.trim().to_string());
-    };
-    let common =
-        read(folder.join("commondir")).map_or(folder.clone(), |dir| folder.join(dir.trim()));
-    let loose = [&folder, &common].into_iter().find_map(|dir| read(dir.join(name)));
-    loose.map(|commit| commit.trim().to_string()).or_else(|| {
-        let packed = read(common.join("packed-refs"))?;
-        let line = packed.lines().find(|line| line.ends_with(&format!(" {name}")))?;
-        line.split(' ').next().map(str::to_string)
-    })
+/// Returns `None` if `git` is missing, or the source is no checkout.
+fn head_commit() -> Option<String> {
+    let repository = concat!(env!("CARGO_MANIFEST_DIR"), "/../.git");
+    let git =
+        Command::new("git").args(["--git-dir", repository, "rev-parse", "HEAD"]).output().ok()?;
+    git.status.success().then(|| String::from_utf8_lossy(&git.stdout).into_owned())
 }
