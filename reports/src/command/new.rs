@@ -101,32 +101,43 @@ package."*" = { opt-level = 0, debug = false }"#,
            cargo run -- campaign --bug no-sync    # finds a planted bug, and shrinks the failure",
 };
 
-/// An example that needs only the wheel.
-struct PytestTemplate {
+/// An example that needs no Rust.
+struct PlainTemplate {
     files: &'static [(&'static str, &'static str)],
+    gitignore: &'static str,
     contents: &'static str,
-    libraries: &'static str,
-    job: &'static str,
+    /// The tools that the `next` commands need.
+    environment: &'static str,
+    next: &'static str,
 }
 
-const SQL: PytestTemplate = PytestTemplate {
+const SQL: PlainTemplate = PlainTemplate {
     files: files!("sql": "README.md", "requirements.txt", "job.sql", "test_job.py"),
     contents: "a Flink SQL script, and tests of its rows and its hazards",
-    libraries: "pytest",
-    job: "job.sql",
+    gitignore: "stormglass-runs\n__pycache__\n",
+    environment: "in the Python environment that has the wheel",
+    next: "pip install pytest\n  pytest\n  stormglass run job.sql",
 };
 
-const PYTHON: PytestTemplate = PytestTemplate {
+const PYTHON: PlainTemplate = PlainTemplate {
     files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.yaml",
         "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
         "resources/count.py"),
     contents: "a word count in Python, its Flux file, and a test",
-    libraries: "pystorm==3.1.4 pytest",
-    job: "topology.yaml",
+    gitignore: "stormglass-runs\n__pycache__\n",
+    environment: "in the Python environment that has the wheel",
+    next: "pip install pystorm==3.1.4 pytest\n  pytest\n  stormglass run topology.yaml",
 };
 
-const JAVA_FILES: &[(&str, &str)] = files!("java": "README.md", "pom.xml", "orders.jsonl",
-    "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java");
+const JAVA: PlainTemplate = PlainTemplate {
+    files: files!("java": "README.md", "pom.xml", "orders.jsonl",
+        "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java"),
+    gitignore: "/target\n/stormglass-runs\n",
+    contents: "a Flink job from Kafka to Kafka, its input, and a test",
+    environment: "with a JDK 17 or later and Maven",
+    next: "pip install apache-flink-libraries==2.3.0    # or set FLINK_HOME\n  mvn verify\n  \
+           stormglass run target/job.jar --input orders=orders.jsonl",
+};
 
 /// Names that Rust, Cargo or the dependency on Stormglass already use.
 const RESERVED: &str = "abstract alloc as async await become box break build const continue core \
@@ -143,10 +154,10 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let folder = Path::new(&args.name);
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
     if args.sql || args.python {
-        return pytest_project(folder, if args.sql { &SQL } else { &PYTHON });
+        return plain_project(folder, if args.sql { &SQL } else { &PYTHON });
     }
     if args.java {
-        return maven_project(folder);
+        return plain_project(folder, &JAVA);
     }
     check_name(&name)?;
     check_folder(folder)?;
@@ -162,35 +173,15 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-fn pytest_project(folder: &Path, template: &PytestTemplate) -> Result<CommandResult, Error> {
-    let PytestTemplate { files, contents, libraries, job } = template;
-    write_project(folder, files, "stormglass-runs\n__pycache__\n")?;
-    let folder = shell::quote(&folder.to_string_lossy());
-    let text = format!(
-        "Created {contents}.\n\nNext, in the Python environment that has the wheel:\n  \
-         cd {folder}\n  pip install {libraries}\n  pytest\n  stormglass run {job}\n"
-    );
-    Ok(CommandResult::new(text, ExitStatus::Holds))
-}
-
-fn maven_project(folder: &Path) -> Result<CommandResult, Error> {
-    write_project(folder, JAVA_FILES, "/target\n/stormglass-runs\n")?;
-    let folder = shell::quote(&folder.to_string_lossy());
-    let text = format!(
-        "Created a Flink job from Kafka to Kafka, its input, and a test.\n\n\
-         Next, with a JDK 17 or later and Maven:\n  cd {folder}\n  \
-         pip install apache-flink-libraries==2.3.0    # or set FLINK_HOME\n  mvn verify\n  \
-         stormglass run target/job.jar --input orders=orders.jsonl\n"
-    );
-    Ok(CommandResult::new(text, ExitStatus::Holds))
-}
-
-fn write_project(folder: &Path, files: &[(&str, &str)], gitignore: &str) -> Result<(), Error> {
+fn plain_project(folder: &Path, template: &PlainTemplate) -> Result<CommandResult, Error> {
+    let PlainTemplate { files, gitignore, contents, environment, next } = *template;
     check_folder(folder)?;
     for (path, text) in files.iter().chain(&[(".gitignore", gitignore)]) {
         case_file::write(&folder.join(path), text)?;
     }
-    Ok(())
+    let folder = shell::quote(&folder.to_string_lossy());
+    let text = format!("Created {contents}.\n\nNext, {environment}:\n  cd {folder}\n  {next}\n");
+    Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
 /// Returns the path and contents of each file of a new crate.
