@@ -199,13 +199,12 @@ impl Simulation {
         setup.record.control_events = true;
         setup.record.history = true;
         setup.record.rows = RowRecording::All;
-        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         // Next to the case: `x-7.html` for `x-7.case.json`.
         let html = path.with_extension("").with_extension("html");
         let outputs = OutputArgs { html: Some(html.clone()), ..OutputArgs::default() };
-        let (outcome, files) = outputs.run(setup)?;
+        let (outcome, files) = outputs.run(setup.clone())?;
         let command = replay_command(path);
-        let mut report = Report::new(&scenario, &topology, &outcome, &command);
+        let mut report = Report::of_run(&setup, &outcome, &command);
         report.terminal = Terminal::NONE;
         report.show_timeline = true;
         report.shrunk = case.shrunk;
@@ -214,7 +213,7 @@ impl Simulation {
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);
-        Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
+        Ok(TestRun { outcome, page, guarantee: setup.scenario.guarantee, warnings })
     }
 
     fn try_run(
@@ -227,19 +226,18 @@ impl Simulation {
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.record.rows, setup.record.recovery_time) = (rows, recovery_time);
         setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
-        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-        let (outcome, panic) = panics::capture_panics(|| setup.run());
+        let (outcome, panic) = panics::capture_panics(|| setup.clone().run());
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
         let rerun_command = match outcome.violations() {
             [] => shell::command(&run_arguments(&self.name, seed, settings, &self.bugs)),
-            _ => replay_command(&self.save_case(&scenario, &outcome)?),
+            _ => replay_command(&self.save_case(&setup.scenario, &outcome)?),
         };
-        let mut report = Report::new(&scenario, &topology, &outcome, &rerun_command);
+        let mut report = Report::of_run(&setup, &outcome, &rerun_command);
         report.terminal = Terminal::NONE;
         let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.location));
         let page = report.page() + &panic;
         let warnings = report.names().warnings(&outcome);
-        Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
+        Ok(TestRun { outcome, page, guarantee: setup.scenario.guarantee, warnings })
     }
 
     fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {

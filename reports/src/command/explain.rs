@@ -205,8 +205,7 @@ fn explain_job(
     });
     drop(progress);
     let command = rerun_command(args);
-    let report =
-        Report { shrunk, ..Report::new(&setup.scenario, &setup.topology, &outcome, &command) };
+    let report = Report { shrunk, ..Report::of_run(&setup, &outcome, &command) };
     let explanation = Explanation {
         report,
         records: WrongRecords::find(&report, args.all).unwrap_or_default(),

@@ -58,7 +58,6 @@ pub fn query_state(
     registry: &Registry,
 ) -> Result<CommandResult, Diagnostic> {
     let setup = super::load_setup(&args.scenario, &args.settings, args.seed, registry)?;
-    let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let at = args.at.map_or(Instant::FAR, |at| Instant::ZERO + at);
     let run = |setup: Setup| {
         Run::new(setup.recording(|record| record.rows = RowRecording::All)).finish_with_tables(at)
@@ -83,7 +82,7 @@ pub fn query_state(
             if args.json {
                 list_tables_json(&tables)
             } else {
-                list_tables(&tables, scenario.origin.script())
+                list_tables(&tables, setup.scenario.origin.script())
             }
         }
         Some(query) => {
@@ -91,7 +90,10 @@ pub fn query_state(
                 let table_name =
                     query.get(error.span.clone()).unwrap_or_default().trim_matches('`');
                 let needs_state = !has_state
-                    && topology.find(table_name).is_some_and(|component| component.is_keyed());
+                    && setup
+                        .topology
+                        .find(table_name)
+                        .is_some_and(|component| component.is_keyed());
                 let help = if needs_state { no_state_hint.to_string() } else { error.help };
                 let problem = Diagnostic::new("the query", error.message).help(help);
                 problem.at(SourceLocation::from_range(query, error.span))
@@ -101,7 +103,7 @@ pub fn query_state(
     };
     let exit = status_of(&outcome);
     if exit != ExitStatus::Holds {
-        let report = Report::new(&scenario, &topology, &outcome, "");
+        let report = Report::of_run(&setup, &outcome, "");
         let rerun_args = super::run_arguments(&args.scenario, args.seed, &args.settings, &[]);
         notes += &format!(
             "{}: {}\nThe rows may be incomplete or wrong. The whole report: {}\n",

@@ -1,7 +1,6 @@
 //! `replay`: runs a case again and compares the result with the recorded one.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
@@ -78,12 +77,11 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
     let mut setup = super::case_setup(&case, registry)?;
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
-    let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-    let (outcome, outputs) = args.outputs.run(setup)?;
+    let (outcome, outputs) = args.outputs.run(setup.clone())?;
     run::print_panic_location(&outcome);
     let reproduced = is_reproduced(&case, &outcome);
     let replay_command = shell::replay(&args.case);
-    let report = Report::new(&scenario, &topology, &outcome, &replay_command);
+    let report = Report::of_run(&setup, &outcome, &replay_command);
     let report = Report { shrunk: case.shrunk, show_timeline: args.timeline, ..report };
     let mut result = run::command_result(&report, args.json);
     if args.json {

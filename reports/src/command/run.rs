@@ -141,7 +141,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     setup.bugs = bugs;
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
-    let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+    let scenario = &setup.scenario;
     setup.record.omits_file_digest = !args.json && args.case.is_none();
     let (mut outcome, outputs) = args.outputs.run(setup.clone())?;
     if setup.record.omits_file_digest && !outcome.violations().is_empty() {
@@ -149,10 +149,10 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     }
     print_panic_location(&outcome);
     for (at, task, text) in outcome.children.logs().into_iter().filter(|_| args.logs) {
-        let task = topology.task_name(task);
+        let task = setup.topology.task_name(task);
         note!("{:9.3} s  {task}  {}", at.as_secs_f64(), printable(text.trim_end()));
     }
-    let saved_case = save_case(&scenario, &outcome, args.case.as_deref());
+    let saved_case = save_case(scenario, &outcome, args.case.as_deref());
     let rerun_command = match &saved_case {
         Ok(Some(path))
             if !outcome.violations().is_empty() && can_replay.load(Ordering::Relaxed) =>
@@ -168,7 +168,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         }
         _ => shell::command(&rerun_args(args)),
     };
-    let mut report = Report::new(&scenario, &topology, &outcome, &rerun_command);
+    let mut report = Report::of_run(&setup, &outcome, &rerun_command);
     report.show_timeline = args.timeline;
     report.has_usable_case = saved_case.is_ok() && can_replay.load(Ordering::Relaxed);
     let mut result = command_result(&report, args.json);

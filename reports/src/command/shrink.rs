@@ -125,7 +125,7 @@ impl FailedRun for FailedJob {
         let setup = self.case.setup(&self.registry, &|name| self.files.load(name))?;
         let mut outcome = html::recording(setup.clone()).run();
         lives::complete_trace(&setup, &mut outcome);
-        Ok(html::page(&Report::new(&setup.scenario, &setup.topology, &outcome, replay)))
+        Ok(html::page(&Report::of_run(&setup, &outcome, replay)))
     }
 
     fn json(&self) -> Map<String, Value> {

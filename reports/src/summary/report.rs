@@ -3,6 +3,7 @@
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_verdict::finding::Invariant;
 
@@ -43,6 +44,14 @@ impl<'a> Report<'a> {
             terminal,
             shrunk: None,
         }
+    }
+
+    pub(crate) fn of_run(
+        setup: &'a Setup,
+        outcome: &'a RunOutcome,
+        rerun_command: &'a str,
+    ) -> Self {
+        Report::new(&setup.scenario, &setup.topology, outcome, rerun_command)
     }
 
     pub fn names(&self) -> Names<'_> {

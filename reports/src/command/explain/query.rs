@@ -29,7 +29,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
     progress.show("tracing the run");
     let outcome = lives::run_focused(setup.clone());
     drop(progress);
-    let report = Report::new(&setup.scenario, &setup.topology, &outcome, "");
+    let report = Report::of_run(&setup, &outcome, "");
     let writers = LifeWriter::by_deployment(&report, args.all);
     let Some(writer) = writers.last() else {
         let problem = Diagnostic::new(&args.scenario, "the job never starts");

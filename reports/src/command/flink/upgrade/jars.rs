@@ -1,13 +1,10 @@
 //! `upgrade old.jar new.jar`: one run without faults, with the operation `upgrade` half way.
 
-use std::sync::Arc;
-
 use stormglass_flink::upgrade::{StateEffect, UpgradeAllowance};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, Override};
 use stormglass_multilang::Programs;
 use stormglass_scenarios::outcome::{UpgradeEffect, UpgradedState, Verdict, Why};
-use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_topologies::Registry;
 
@@ -32,12 +29,11 @@ pub(super) fn upgrade(
 ) -> Result<CommandResult, Diagnostic> {
     check_arguments(args)?;
     let registry = registry.clone().with_programs(Programs::allowed());
-    let (scenario, inputs) = files::load_job(&args.old, &settings(args, &registry)?, &registry)?;
-    let setup = Setup::new(&Arc::new(scenario), &registry, &|name| inputs.load(name), args.seed)?;
-    let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-    let outcome = setup.run();
-    let report = JarUpgrade::judge(Report::new(&scenario, &topology, &outcome, ""));
-    let saved = save_case(&scenario, &outcome, args.case.as_deref());
+    let setup =
+        crate::command::load_setup(&args.old, &settings(args, &registry)?, args.seed, &registry)?;
+    let outcome = setup.clone().run();
+    let report = JarUpgrade::judge(Report::of_run(&setup, &outcome, ""));
+    let saved = save_case(&setup.scenario, &outcome, args.case.as_deref());
     let terminal = Terminal::of_stdout();
     let text = match &saved {
         _ if args.json => report.json(),
