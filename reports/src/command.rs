@@ -34,16 +34,11 @@ use stormglass_topologies::Registry;
 use crate::command::result::Error;
 use crate::files::{self, Files};
 use crate::shell;
+use crate::summary::script_notes::distinct;
 
 /// Looks up planted bugs by name and removes duplicates.
 fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
-    let mut bugs = Vec::new();
-    for bug in planted::find_engine_bugs(names)? {
-        if !bugs.contains(&bug) {
-            bugs.push(bug);
-        }
-    }
-    Ok(bugs)
+    Ok(distinct(planted::find_engine_bugs(names)?.into_iter()))
 }
 
 /// Loads the scenario that an argument names, and sets up the run of a seed.

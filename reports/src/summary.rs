@@ -14,7 +14,7 @@ use stormglass_sim::time::Span;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant};
 
-use crate::page::{Align, Style, Table, labelled};
+use crate::page::{Align, Style, Table, join_sections, labelled, labelled_list};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
@@ -64,7 +64,7 @@ impl Report<'_> {
 
     fn full_page(&self) -> String {
         let has_run = self.has_run();
-        let parts = [
+        join_sections([
             self.headline() + &self.run_line(),
             self.last_output_section(),
             self.loss_evidence_section(),
@@ -83,9 +83,7 @@ impl Report<'_> {
             if self.show_timeline { timeline::page(self) } else { String::new() },
             if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
             self.footer(),
-        ];
-        let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-        parts.join("\n")
+        ])
     }
 
     fn last_output_section(&self) -> String {
@@ -130,12 +128,8 @@ impl Report<'_> {
                 (Style::Red, parts.join("; "))
             }
             Verdict::Broken { violations } => {
-                let mut invariants = Vec::new();
-                for name in violations.iter().map(|it| self.invariant_name(it.invariant())) {
-                    if !invariants.contains(&name) {
-                        invariants.push(name);
-                    }
-                }
+                let names = violations.iter().map(|it| self.invariant_name(it.invariant()));
+                let invariants = script_notes::distinct(names);
                 // A script that fails on its own rows cannot finish.
                 let is_stuck = self.scenario.origin.script().is_some()
                     && matches!(&violations[..], [only] if only.invariant() == Invariant::Progress);
@@ -189,8 +183,7 @@ impl Report<'_> {
     }
 
     fn labelled_section(&self, heading: &str, lines: &[(&str, String)]) -> String {
-        let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
-        self.heading(heading) + &lines.collect::<String>()
+        self.heading(heading) + &labelled_list(lines, 2, 14, self.terminal)
     }
 
     pub fn verdict_label(&self) -> &'static str {
@@ -291,7 +284,7 @@ impl Report<'_> {
         for row in self.component_rows() {
             table.row(row);
         }
-        self.heading("Components") + &table.render(2, self.terminal)
+        self.table_section("Components", &table)
     }
 
     /// Returns one row per component, with the columns of [`COMPONENT_COLUMNS`].

@@ -27,7 +27,7 @@ use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
-use crate::page::{Style, Table, Terminal, labelled, printable};
+use crate::page::{Style, Table, Terminal, join_sections, labelled, printable};
 use crate::shell;
 use crate::summary::{Report, failure};
 use crate::text;
@@ -261,7 +261,7 @@ fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Ter
         let note = format!("  ({} omitted; see --all)\n", words::plural(omitted as u64, "line"));
         render(first) + &note + &render(&rest[omitted..])
     };
-    format!("{}\n{body}", terminal.styled(Style::Bold, title))
+    terminal.heading(title) + &body
 }
 
 /// Returns the setup of a scenario or a case, and the shrink statistics of a case.
@@ -347,7 +347,7 @@ impl Explanation<'_> {
         let steps = self.operator_section();
         let shows_chain = self.shows_all || !records_suffice && steps.is_empty();
         let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
-        let parts = [
+        join_sections([
             failure::page(&self.report) + &terminal.details(|| self.job_line()),
             words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
             self.query.iter().map(|query| query.render(query_lines, terminal)).collect::<String>(),
@@ -359,9 +359,7 @@ impl Explanation<'_> {
             self.faults_section(),
             if shows_curve { self.curve_section() } else { String::new() },
             self.report.footer(),
-        ];
-        let parts = parts.into_iter().filter(|part| !part.is_empty());
-        parts.collect::<Vec<_>>().join("\n")
+        ])
     }
 
     /// Names the mechanism, the guarantee and the components, which a shrunk case does not show.

@@ -19,7 +19,7 @@ use crate::command::panics;
 use crate::command::result::{CommandResult, Error};
 use crate::files::{self, Files};
 use crate::html;
-use crate::page::{Style, Terminal};
+use crate::page::{Style, Terminal, join_sections};
 use crate::summary::{Report, failure};
 use crate::text::json::OutcomeJson;
 use crate::text::words::Names;
@@ -105,7 +105,7 @@ impl FailedRun for FailedJob {
         let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
         let lines = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
         let scenario_text: String = lines.map(|line| format!("  {line}\n")).collect();
-        let parts = [
+        join_sections([
             format!(
                 "{} {}\n",
                 terminal.styled(Style::Green, "shrunk:"),
@@ -116,9 +116,7 @@ impl FailedRun for FailedJob {
             report.operations_section(),
             failure::page(&report),
             report.footer(),
-        ];
-        let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-        parts.join("\n")
+        ])
     }
 
     fn html(&self, replay: &str) -> Result<String, CommandError> {

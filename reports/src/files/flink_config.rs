@@ -8,7 +8,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_sql_plan::{FlinkVersion, TableOption};
 
-use crate::page::{Terminal, labelled, printable};
+use crate::page::{Terminal, labelled_list, printable};
 
 /// Returns the statements `SET` of a script that starts with some settings.
 pub(crate) type ScriptSets<'a> = &'a dyn Fn(&[Override]) -> Vec<TableOption>;
@@ -58,9 +58,8 @@ pub(super) fn convert(
         let text = format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself");
         notes.push(("not set", text));
     }
-    let lines =
-        notes.iter().map(|(label, text)| labelled(label, text, 2, 18, Terminal::of_stdout()));
-    let list = format!("{source}\n{}\n", printable(&lines.collect::<String>()));
+    let lines = labelled_list(&notes, 2, 18, Terminal::of_stdout());
+    let list = format!("{source}\n{}\n", printable(&lines));
     Ok((overrides, if notes.is_empty() { String::new() } else { list }))
 }
 

@@ -222,7 +222,7 @@ pub(crate) fn lines_text<'a>(
     Vec::from_iter(files).join(", ")
 }
 
-pub(super) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+pub(crate) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut kept = Vec::new();
     for item in items {
         if !kept.contains(&item) {

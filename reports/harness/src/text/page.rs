@@ -323,3 +323,21 @@ pub fn labelled(
     }
     out
 }
+
+/// Renders each entry as [`labelled`] does.
+pub fn labelled_list(
+    entries: &[(&str, String)],
+    indent: usize,
+    label_width: usize,
+    terminal: Terminal,
+) -> String {
+    entries
+        .iter()
+        .map(|(label, text)| labelled(label, text, indent, label_width, terminal))
+        .collect()
+}
+
+/// Joins the sections that are not empty, with an empty line between them.
+pub fn join_sections(sections: impl IntoIterator<Item = String>) -> String {
+    Vec::from_iter(sections.into_iter().filter(|section| !section.is_empty())).join("\n")
+}

@@ -6,7 +6,7 @@ use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{CheckReport, ReportedHazard};
 use crate::command::result::{ExitStatus, junit_case, junit_xml};
-use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
+use crate::page::{Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
 use crate::summary::script_notes::lines_text;
 use crate::summary::script_notes::warnings_among;
@@ -113,7 +113,7 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
         };
     }
     let names = [""].into_iter().chain(finding.columns.iter().map(String::as_str));
-    let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
+    let mut table = Table::default().texts(&Vec::from_iter(names));
     let mut add = |label: &str, style, mut cells: Vec<String>| {
         cells.resize(finding.columns.len(), String::new());
         let cells = cells.iter().map(|cell| (printable(cell), Style::Plain));
@@ -139,14 +139,11 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
 }
 
 fn state(report: &CheckReport, terminal: Terminal) -> String {
-    let mut table = Table::new(&[
-        ("line", Align::Right),
-        ("operator", Align::Left),
-        (&format!("{STATE_SAMPLE} records"), Align::Right),
-        ("1 day", Align::Right),
-        ("30 days", Align::Right),
-        ("growth", Align::Left),
-    ]);
+    let mut table = Table::default()
+        .numbers(&["line"])
+        .texts(&["operator"])
+        .numbers(&[&format!("{STATE_SAMPLE} records"), "1 day", "30 days"])
+        .texts(&["growth"]);
     for state in &report.state {
         let [sample, day, month] = [state.sample_bytes, state.day_bytes, state.month_bytes]
             .map(|size| size.map_or("unknown".into(), |bytes| quantity(bytes as f64, Unit::Bytes)));

@@ -13,7 +13,7 @@ use stormglass_studies::sweep::grid::Unit;
 use crate::command::studies::advise::causes::overload;
 use crate::command::studies::advise::page::{format_duration, no_recovery};
 use crate::files::flink_config::unused_notes;
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled_list};
 use crate::plot::quantity;
 use crate::text::words::{count, plural};
 
@@ -112,9 +112,8 @@ impl ImportPage<'_> {
 
     pub(super) fn render(&self, terminal: Terminal) -> String {
         let numbers =
-            ["tasks", "busy", "simulated", "busiest", "simulated", "records/s", "simulated"]
-                .map(|name| (name, Align::Right));
-        let mut table = Table::new(&[&[("vertex", Align::Left)], &numbers[..]].concat());
+            ["tasks", "busy", "simulated", "busiest", "simulated", "records/s", "simulated"];
+        let mut table = Table::default().texts(&["vertex"]).numbers(&numbers);
         for row in &self.comparison.vertices {
             let share = |value: f64| format!("{:.0}%", value * 100.0);
             let mut line = vec![row.name.into(), row.tasks.to_string()];
@@ -152,8 +151,7 @@ impl ImportPage<'_> {
         entries.extend(self.setting_notes(terminal));
         let title = terminal
             .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));
-        let entries: String =
-            entries.iter().map(|(label, text)| labelled(label, text, 0, 18, terminal)).collect();
+        let entries = labelled_list(&entries, 0, 18, terminal);
         let mut next = format!(
             "  stormglass advise {scenario} --mtbf 2d --max-recovery 5min --max-latency 2min\n"
         );

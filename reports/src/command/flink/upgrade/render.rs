@@ -7,7 +7,7 @@ use stormglass_flink::upgrade::{SinkDifference, StateEffect};
 
 use super::report::{EffectReport, StartReport, StateReport, UpgradeReport};
 use crate::command::result::{ExitStatus, junit_status, junit_xml};
-use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
+use crate::page::{Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::summary::script_notes::warnings_among;
 use crate::text::json::versioned::{EffectJson, ResultJson};
 use crate::text::words::{plural, unless_empty};
@@ -44,7 +44,7 @@ fn rows(start: &StartReport, difference: &SinkDifference, terminal: Terminal) ->
     let sink = &start.titles[sink];
     let sink = if *is_final_table { format!("{sink} in the end") } else { sink.clone() };
     let names = [sink.as_str(), ""].into_iter().chain(columns.iter().map(String::as_str));
-    let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
+    let mut table = Table::default().texts(&Vec::from_iter(names));
     for (label, sample) in [("unexpected", unexpected), ("missing", missing)] {
         let mut label = format!("{} {label}", sample.count); // Only in the first row.
         for row in &sample.first {

@@ -13,7 +13,7 @@ use stormglass_studies::failover::{
 };
 use stormglass_studies::sweep::grid::Unit;
 
-use crate::page::{Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled_list};
 use crate::plot::quantity;
 use crate::text::words::{self, plural};
 
@@ -35,8 +35,7 @@ impl AdvicePage<'_> {
         let mut out = terminal.wrapped(Style::Bold, &self.title());
         out += &(terminal.wrapped(Style::Plain, &self.job()) + "\n");
         let section = |entries: &[(&str, String)]| {
-            let lines = entries.iter().map(|(label, text)| labelled(label, text, 0, 11, terminal));
-            words::unless_empty("", &String::from_iter(lines), "\n")
+            words::unless_empty("", &labelled_list(entries, 0, 11, terminal), "\n")
         };
         out += &section(&self.causes());
         out += &(self.comparison().render(0, terminal) + "\n");
