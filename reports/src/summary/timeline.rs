@@ -248,21 +248,24 @@ pub fn column_nodes(places: &ClusterLayout, events: &[TimelineEvent]) -> Vec<Nod
 }
 
 fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
-    match places.role_of(node) {
-        Some((Role::Coordinator, number)) => format!("c{number}"),
-        Some((Role::Broker, _)) if places.node(Role::Broker, 2).is_none() => "b".to_string(),
-        Some((Role::Broker, number)) => format!("b{number}"),
-        Some((Role::Store, _)) if places.node(Role::Store, 2).is_none() => "s".to_string(),
-        Some((Role::Store, number)) => format!("s{number}"),
-        Some((Role::Receiver, _)) => "r".to_string(),
-        Some((Role::Supervisor, number)) => format!("u{number}"),
-        Some((Role::Worker, number)) => format!("w{number}"),
-        Some((Role::Client, number)) => format!("q{number}"),
-        Some((Role::Operator, _)) => "o".to_string(),
-        Some((Role::QueryClient, number)) => format!("k{number}"),
-        Some((Role::Table, number)) => format!("t{number}"),
-        Some((Role::Writer, number)) => format!("f{number}"),
-        Some((Role::Service, number)) => format!("x{number}"),
-        None => node.to_string(),
+    let Some((role, number)) = places.role_of(node) else { return node.to_string() };
+    let letter = match role {
+        Role::Coordinator => 'c',
+        Role::Broker => 'b',
+        Role::Store => 's',
+        Role::Receiver => 'r',
+        Role::Supervisor => 'u',
+        Role::Worker => 'w',
+        Role::Client => 'q',
+        Role::Operator => 'o',
+        Role::QueryClient => 'k',
+        Role::Table => 't',
+        Role::Writer => 'f',
+        Role::Service => 'x',
+    };
+    match role {
+        Role::Receiver | Role::Operator => letter.into(),
+        Role::Broker | Role::Store if places.node(role, 2).is_none() => letter.into(),
+        _ => format!("{letter}{number}"),
     }
 }
