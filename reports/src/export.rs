@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{Export, Format, parse_export, shiviz};
 use stormglass_harness::help::heading;
@@ -23,10 +24,9 @@ use crate::command::result::CommandResult;
 use crate::files::{Output, STDOUT};
 use crate::html;
 use crate::summary::Report;
-use crate::text::rows;
 use crate::text::words::Names;
+use crate::text::{facts, rows};
 
-pub mod jsonl;
 pub mod perfetto;
 pub mod prometheus;
 
@@ -86,8 +86,10 @@ impl OutputArgs {
             |formats: &[Format]| self.exports.iter().any(|export| formats.contains(&export.format));
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         setup.record.causes |= needs_buffer;
-        setup.record.rows = setup.record.rows.max(self.row_recording());
-        if setup.topology.is_sql() && setup.log.len() <= MAX_RECORDS_FOR_TABLES {
+        setup.record.rows = setup.record.rows.max(RowRecording::First);
+        if self.rows.is_some()
+            || setup.topology.is_sql() && setup.log.len() <= MAX_RECORDS_FOR_TABLES
+        {
             setup.record.rows = RowRecording::All;
         }
         setup.record.brief_history = !exports_any(&[Format::Perfetto]);
@@ -119,7 +121,8 @@ impl OutputArgs {
                     buffered.extend(needs_buffer.then_some((*stamp, *observation)));
                     for (format, output) in &mut outputs {
                         if *format == Format::Jsonl {
-                            output.write(jsonl::line(stamp, observation, &names).as_bytes());
+                            let object = facts::to_object(stamp, observation, &names);
+                            output.write(format!("{}\n", Value::Object(object)).as_bytes());
                         }
                     }
                 }
@@ -149,15 +152,13 @@ impl OutputArgs {
         Ok((outcome, Outputs(outputs)))
     }
 
-    /// Returns which rows must be recorded for the report and for `--rows`.
-    pub(crate) fn row_recording(&self) -> RowRecording {
-        if self.rows.is_some() { RowRecording::All } else { RowRecording::First }
+    /// Returns the paths of all requested files.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.exports.iter().map(|export| &export.path).chain(&self.rows).chain(&self.html)
     }
 
     fn stdout_output_count(&self) -> usize {
-        let paths =
-            self.exports.iter().map(|export| &export.path).chain(&self.rows).chain(&self.html);
-        paths.filter(|path| *path == Path::new(STDOUT)).count()
+        self.paths().filter(|path| *path == Path::new(STDOUT)).count()
     }
 
     /// Writes the rows of a run, if requested. If any output goes to standard output, the report
@@ -208,8 +209,7 @@ impl OutputArgs {
             return Err(problem.help("write the others to files"));
         }
         let window = self.window();
-        let has_output = self.html.is_some() || self.rows.is_some() || !self.exports.is_empty();
-        if !has_output && window != (Instant::ZERO..Instant::FAR) {
+        if self.paths().count() == 0 && window != (Instant::ZERO..Instant::FAR) {
             let problem = Diagnostic::new("", "--from and --until limit what is written to a file");
             return Err(problem.help("add --html FILE, --rows FILE or --export FORMAT=FILE"));
         }

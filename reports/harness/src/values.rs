@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stormglass_runner::parallel::Shard;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::{Seed, Share, Text};
+use stormglass_sim::units::{Seed, Text};
 
 /// Prefix of a seed that is derived from a commit hash.
 const COMMIT_PREFIX: &str = "commit:";
@@ -125,11 +125,6 @@ pub fn jobs(text: &str) -> Result<usize, String> {
         Ok(jobs) => Ok(jobs),
         Err(_) => Err("write a whole number".to_string()),
     }
-}
-
-/// Parses a share, such as `5%`.
-pub fn share(text: &str) -> Result<Share, String> {
-    unit(text)
 }
 
 /// Parses a number with a unit, in the syntax of scenario files.

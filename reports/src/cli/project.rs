@@ -30,11 +30,6 @@ fn variable(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.into(), value.into()))
 }
 
-/// Returns the settings that add paths to a list of a project.
-fn path_settings(list: &str, paths: &[String]) -> Vec<Override> {
-    paths.iter().map(|path| Override::at(&["project", list], path.as_str())).collect()
-}
-
 impl ProjectArgs {
     pub(crate) fn settings(&self) -> Vec<Override> {
         let lists = [
@@ -43,7 +38,11 @@ impl ProjectArgs {
             ("catalog", &self.catalog),
             ("exclude", &self.exclude),
         ];
-        let mut settings = lists.map(|(list, paths)| path_settings(list, paths)).concat();
+        let mut settings = Vec::new();
+        for (list, paths) in lists {
+            settings
+                .extend(paths.iter().map(|path| Override::at(&["project", list], path.as_str())));
+        }
         for (name, value) in &self.vars {
             settings.push(Override::at(&["project", "vars", name], value.as_str()));
         }

@@ -48,8 +48,7 @@ struct ReplayJson<'a> {
 /// # Errors
 /// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let OutputArgs { html, exports, rows, .. } = &args.outputs;
-    let needs_cluster = args.timeline || html.is_some() || rows.is_some() || !exports.is_empty();
+    let needs_cluster = args.timeline || args.outputs.paths().count() > 0;
     if args.case.is_dir() {
         if needs_cluster || args.json {
             let folder = args.case.display().to_string();

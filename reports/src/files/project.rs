@@ -76,21 +76,21 @@ pub(crate) fn source_name(root: &Path, name: &str) -> String {
     }
 }
 
-fn sources_of(name: &str) -> Option<ProjectSources> {
-    let has_others = !is_script(name) && is_project(name);
-    has_others.then(|| ProjectSources::find(Path::new(""), name, &[]).ok())?
+fn sources_of(name: &str, settings: &[Override]) -> Option<ProjectSources> {
+    if is_script(name) || !is_project(name) {
+        return None;
+    }
+    ProjectSources::find(Path::new(""), name, settings).ok()
 }
 
 /// Returns the facts of a project, each after its place.
 pub(crate) fn facts(name: &str, settings: &[Override]) -> Vec<(String, String)> {
-    let sources = (!is_script(name) && is_project(name))
-        .then(|| ProjectSources::find(Path::new(""), name, settings));
-    sources.and_then(Result::ok).map_or(Vec::new(), |sources| sources.file.located_facts)
+    sources_of(name, settings).map_or(Vec::new(), |sources| sources.file.located_facts)
 }
 
 /// Whether a name is that of a project whose job is a jar.
 pub(crate) fn has_jar(name: &str) -> bool {
-    sources_of(name).is_some_and(|sources| sources.jar.is_some())
+    sources_of(name, &[]).is_some_and(|sources| sources.jar.is_some())
 }
 
 /// Whether a name is that of a project which names no program itself.

@@ -15,6 +15,7 @@ use super::causes::Events;
 use super::job::JobData;
 use super::player::{
     FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData, ViolationJson,
+    micros,
 };
 use crate::summary::Report;
 use crate::summary::timeline::{self, TimelineEvent};
@@ -109,10 +110,6 @@ impl<'a> TaskList<'a> {
         let index = old.and_then(|old| self.names.iter().position(|name| *name == old));
         index.unwrap_or(usize::from(task.0) - 1)
     }
-}
-
-pub(super) const fn micros(at: Instant) -> u64 {
-    at.nanos() / 1_000
 }
 
 fn optional_micros(at: Option<Instant>) -> i64 {

@@ -10,10 +10,10 @@ use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::lives;
 use stormglass_verdict::finding::Violation;
 
-use super::data::{ChartData, fault_effect, micros};
+use super::data::{ChartData, fault_effect};
 use super::document::{Document, Section, TableCell, TableRow, class};
 use super::job::{JobData, RowTables};
-use super::player;
+use super::player::{self, micros};
 use crate::page::Align::{Left, Right};
 use crate::summary::{COMPONENT_COLUMNS, PHASE_IDS, PHASES, RESTART_COLUMNS, Report};
 use crate::text::lives::LifeWriter;

@@ -54,7 +54,7 @@ pub struct MergeArgs {
 #[derive(Clone, Debug, Args)]
 pub struct ReportArgs {
     /// Maximum share of unjudged runs that still gives exit code 0
-    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::unit::<Share>)]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub max_unjudged: Share,
     /// Do not shrink failures

@@ -3,6 +3,7 @@
 use minijinja::value::merge_maps;
 use minijinja::{Value, context};
 use serde::Serialize;
+use stormglass_sim::time::Instant;
 
 use super::causes::Events;
 use super::document::Document;
@@ -33,6 +34,10 @@ pub fn render(
         licences => licences.to_string() + include_str!("../../web/vendor/LICENSES"),
     };
     document.render(template, merge_maps([own, values]))
+}
+
+pub const fn micros(at: Instant) -> u64 {
+    at.nanos() / 1_000
 }
 
 /// The data of `player.js` and `timeline.js`. Times are microseconds since the start of the run,

@@ -11,7 +11,7 @@ use super::causes::Events;
 use super::document::{Document, Section, TableCell, TableRow, class};
 use super::player::{
     self, FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData,
-    ViolationJson,
+    ViolationJson, micros,
 };
 use crate::protocol::report::ProtocolReport;
 use crate::text::lines::LifeLine;
@@ -28,10 +28,6 @@ const LEGEND: [(&str, &str); 5] = [
     ("restore", "note or observation"),
     ("soft", "message or disk"),
 ];
-
-const fn micros(at: Instant) -> u64 {
-    at.0 / 1_000
-}
 
 /// Returns the sign of a kind in the timeline, which also selects its colour.
 const fn sign(kind: EntryKind) -> Option<char> {

@@ -51,7 +51,7 @@ pub struct JobNumbers {
     #[arg(hide_short_help = true)]
     pub workers: u16,
     /// Utilisation of the workers
-    #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = values::share)]
+    #[arg(long, value_name = "SHARE", default_value = "50%", value_parser = values::unit::<Share>)]
     #[arg(hide_short_help = true)]
     pub load: Share,
     /// Time until a new machine replaces a lost one

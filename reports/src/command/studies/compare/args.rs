@@ -42,7 +42,7 @@ pub struct CompareArgs {
     #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub time_limit: Option<Duration>,
     /// Maximum share of a variant's unjudged runs that still gives exit code 0
-    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::unit::<Share>)]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub max_unjudged: Share,
     /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated
