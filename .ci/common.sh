@@ -2,7 +2,6 @@
 
 # A stored text that differs fails; it is never refreshed here.
 export INSTA_UPDATE=no CARGO_INCREMENTAL=0
-unset STORMGLASS_REFRESH
 # A test that lacks a program or a library fails instead of being skipped.
 export STORMGLASS_SKIP_NOTHING=1
 [[ -t 1 ]] || export CARGO_TERM_COLOR=never
