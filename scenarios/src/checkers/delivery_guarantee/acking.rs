@@ -181,8 +181,7 @@ impl ComponentEffects {
 
     fn accounts_for(&self, root: Root) -> bool {
         let effects = if self.rebuilt.is_empty() { &self.applied } else { &self.rebuilt };
-        self.exempt.0[usize::from(root.partition().0)].contains(root.offset())
-            || effects.iter().any(|effects| effects.children(root).next().is_some())
+        self.exempt.contains(root) || effects.iter().any(|effects| effects.has_record(root))
     }
 }
 
@@ -591,9 +590,8 @@ impl AckingChecker {
     /// Whether a record has had no effect on a component, or not all that are required.
     fn lacks_effect(&self, component: ComponentId, root: Root) -> bool {
         let effects = &self.effects[usize::from(component.0)];
-        let has_any = effects.applied.iter().any(|applied| applied.children(root).next().is_some());
-        let is_exempt =
-            || effects.exempt.0[usize::from(root.partition().0)].contains(root.offset());
+        let has_any = effects.applied.iter().any(|applied| applied.has_record(root));
+
         let is_applied =
             |child| effects.applied.iter().any(|applied| applied.contains(root, child));
         let shifts = &self.id_shifts[usize::from(component.0)];
@@ -602,7 +600,8 @@ impl AckingChecker {
                 && shifts.iter().any(|shift| is_applied(Child(child.0.wrapping_add(*shift))))
         };
         let is_missing = |child| !is_applied(child) && !is_applied_by_replay(child);
-        !has_any && !is_exempt() || self.required.at_component(component, root).any(is_missing)
+        !has_any && !effects.exempt.contains(root)
+            || self.required.at_component(component, root).any(is_missing)
     }
 
     /// Checks that the records before a newly committed offset have taken effect.

@@ -274,11 +274,10 @@ impl ChangelogChecker {
                 !effects.applied.is_empty() && routing.upstream[usize::from(reader.0)]
             });
             for (&(_, partition), &end) in read {
-                let exempt = &effects.exempt.0[usize::from(partition.0)];
-                let roots = (0..end).filter(|offset| !exempt.contains(*offset));
-                let roots = roots.map(|offset| Root::new(partition, offset));
+                let roots = (0..end).map(|offset| Root::new(partition, offset));
                 lost.extend(roots.filter(|root| {
-                    !effects.applied.iter().any(|applied| applied.children(*root).next().is_some())
+                    !effects.exempt.contains(*root)
+                        && !effects.applied.iter().any(|applied| applied.has_record(*root))
                 }));
             }
             if !lost.is_empty() {

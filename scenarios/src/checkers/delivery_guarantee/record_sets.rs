@@ -132,9 +132,11 @@ impl OffsetSet {
     pub(crate) fn add_to(&self, bitmap: &mut [u64]) {
         let chunks = match self {
             OffsetSet::Sparse { sorted, .. } => {
-                let in_range = sorted.iter().filter(|offset| **offset / 64 < bitmap.len() as u64);
-                let in_range: SmallVec<[u64; MAX_INLINE]> = in_range.copied().collect();
-                in_range.iter().for_each(|at| bitmap[(at / 64) as usize] |= 1 << (at % 64));
+                for offset in sorted {
+                    if let Some(word) = bitmap.get_mut((offset / 64) as usize) {
+                        *word |= 1 << (offset % 64);
+                    }
+                }
                 return;
             }
             OffsetSet::Bitmap(chunks) => chunks,
@@ -230,10 +232,12 @@ impl TupleSet {
         };
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
-    pub(crate) fn children(&self, root: Root) -> impl Iterator<Item = Child> {
+    /// Whether the set has any tuple of a record.
+    pub(crate) fn has_record(&self, root: Root) -> bool {
         let tuples = self.partitions.get(usize::from(root.partition().0)).into_iter();
-        let children = tuples.flat_map(PartitionTuples::children);
-        children.filter(move |(_, offsets)| offsets.contains(root.offset())).map(|(child, _)| child)
+        tuples
+            .flat_map(PartitionTuples::children)
+            .any(|(_, offsets)| offsets.contains(root.offset()))
     }
     /// Adds the records of a partition that have any tuple in the set to a flat bitmap.
     pub(crate) fn add_to(&self, partition: Partition, bitmap: &mut [u64]) {
@@ -316,7 +320,8 @@ mod tests {
                 assert_eq!(set.contains(root, child), round > 0);
                 assert_eq!(set.insert(root, child), round < 2);
             }
-            assert_eq!(set.children(root).count(), 3);
+            assert_eq!(set.partitions[1].children().count(), 3);
+            assert!(set.has_record(root));
         }
     }
 }
