@@ -157,7 +157,7 @@ impl BarrierChecker {
         if generation <= self.history.generation() {
             return;
         }
-        if !self.restores.on_granted(&self.dataflow, event) {
+        if !self.restores.on_granted(event) {
             self.oracle.disable();
         }
         self.start_points.iter_mut().for_each(|points| points.on_restart());

@@ -9,7 +9,7 @@
 //! too many. At deeper levels, an update is a duplicate only if an earlier checkpoint has fully
 //! covered its record.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
@@ -338,16 +338,13 @@ fn exempt_filtered(
     effects: &mut [ComponentEffects],
 ) {
     // A component has few distinct sets of unused streams, so cache the result for each.
-    let mut by_streams: Vec<(u16, Vec<usize>)> = Vec::new();
+    let mut by_streams = BTreeMap::new();
     let runs =
         chunks.iter().flat_map(|chunk| chunk.chunk_by(|a, b| a.unused_streams == b.unused_streams));
     for run in runs.filter(|run| run[0].unused_streams != 0) {
-        let unused = &run[0].unused_streams;
-        if !by_streams.iter().any(|(streams, _)| streams == unused) {
-            by_streams.push((*unused, dataflow.reachable_only_over(component, *unused)));
-        }
-        let exempt = by_streams.iter().find(|(streams, _)| streams == unused).into_iter();
-        for at in exempt.flat_map(|(_, excused)| excused) {
+        let unused = run[0].unused_streams;
+        let find_excused = || dataflow.reachable_only_over(component, unused);
+        for at in by_streams.entry(unused).or_insert_with(find_excused) {
             let exempt = &mut effects[*at].exempt;
             run.iter().for_each(|entry| exempt.insert(entry.root));
         }

@@ -13,6 +13,8 @@
 //! Does not verify: that a task loads the state that was stored. The oracle does, at the next
 //! checkpoint.
 
+use std::collections::BTreeSet;
+
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
@@ -52,8 +54,8 @@ struct Grant {
     generation: Generation,
     restore: Option<CheckpointId>,
     witness: Witness,
-    /// Bitmap of the tasks that have restored.
-    restored: Vec<u64>,
+    /// The tasks that have restored their state.
+    restored: BTreeSet<TaskId>,
 }
 
 impl RestoreChecker {
@@ -139,11 +141,11 @@ impl RestoreChecker {
 
     /// Handles the grant of a newer generation. Returns false if it does not restore the newest
     /// checkpoint.
-    pub(crate) fn on_granted(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) -> bool {
+    pub(crate) fn on_granted(&mut self, event: &mut CheckedEvent<'_>) -> bool {
         let Observation::Granted { generation, restore, .. } = event.observation else {
             return true;
         };
-        let restored = vec![0; usize::from(dataflow.topology.tasks()) / 64 + 1];
+        let restored = BTreeSet::new();
         self.on_start_from(restore);
         self.grants.push(Grant { generation, restore, witness: **event, restored });
         if self.is_unrecoverable {
@@ -174,12 +176,9 @@ impl RestoreChecker {
             let finding = Finding::RestoredOther { task, generation, found, expected };
             report(finding, Some(grant.witness));
         }
-        let Some(word) = grant.restored.get_mut(usize::from(task.0) / 64) else { return };
-        let bit = 1 << (task.0 % 64);
-        if *word & bit != 0 {
+        if !grant.restored.insert(task) {
             report(Finding::RestoredTwice { task, generation }, Some(grant.witness));
         }
-        *word |= bit;
     }
 
     /// Checks that the job ended with a completed stop savepoint.
