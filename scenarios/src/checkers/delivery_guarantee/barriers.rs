@@ -18,7 +18,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::Value;
@@ -149,15 +149,19 @@ impl BarrierChecker {
         }
     }
 
-    fn on_granted(&mut self, event: &mut CheckedEvent<'_>) {
-        let Observation::Granted { generation, .. } = event.observation else { return };
+    fn on_granted(
+        &mut self,
+        generation: Generation,
+        restore: Option<CheckpointId>,
+        event: &mut CheckedEvent<'_>,
+    ) {
         if self.is_stopped {
             return event.report(Subject::COORDINATOR, Finding::GrantedAfterEnd { generation }, []);
         }
         if generation <= self.history.generation() {
             return;
         }
-        if !self.restores.on_granted(event) {
+        if !self.restores.on_granted(generation, restore, event) {
             self.oracle.disable();
         }
         self.start_points.iter_mut().for_each(|points| points.on_restart());
@@ -257,7 +261,7 @@ impl BarrierChecker {
     #[cold]
     fn on_checkpoint_unreadable(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
         let BarrierChecker { restores, retained, .. } = self;
-        if !restores.on_unreadable(retained.data_destroyed, event) {
+        if !restores.on_unreadable(checkpoint, retained.data_destroyed, event) {
             return self.oracle.disable();
         }
         self.direct.sums.is_incomparable = true;
@@ -452,7 +456,9 @@ impl RecoveryChecker for BarrierChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            Observation::Granted { .. } => self.on_granted(event),
+            Observation::Granted { generation, restore, .. } => {
+                self.on_granted(generation, restore, event)
+            }
             Observation::Spared { .. } => {
                 self.history.spared.on_observation(&event.observation);
                 self.restores.spared.on_observation(&event.observation);

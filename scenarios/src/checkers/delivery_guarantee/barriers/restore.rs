@@ -75,12 +75,10 @@ impl RestoreChecker {
     /// or if no durable data can have been destroyed.
     pub(crate) fn on_unreadable(
         &mut self,
+        checkpoint: CheckpointId,
         data_destroyed: bool,
         event: &mut CheckedEvent<'_>,
     ) -> bool {
-        let Observation::CheckpointUnreadable { checkpoint } = event.observation else {
-            return true;
-        };
         let is_newest = self.last_completed() == Some(checkpoint);
         if !data_destroyed || !is_newest {
             let finding = match is_newest {
@@ -141,10 +139,12 @@ impl RestoreChecker {
 
     /// Handles the grant of a newer generation. Returns false if it does not restore the newest
     /// checkpoint.
-    pub(crate) fn on_granted(&mut self, event: &mut CheckedEvent<'_>) -> bool {
-        let Observation::Granted { generation, restore, .. } = event.observation else {
-            return true;
-        };
+    pub(crate) fn on_granted(
+        &mut self,
+        generation: Generation,
+        restore: Option<CheckpointId>,
+        event: &mut CheckedEvent<'_>,
+    ) -> bool {
         let restored = BTreeSet::new();
         self.on_start_from(restore);
         self.grants.push(Grant { generation, restore, witness: **event, restored });
