@@ -63,8 +63,8 @@ impl LoadSampler {
         waiting.resize(usize::from(tasks), 0);
         for worker in workers {
             worker.visit_backpressure(
-                |task| back_pressured[task_index(task)] += 1,
-                |to, tuples| waiting[task_index(to)] += tuples,
+                |task| back_pressured[task.index()] += 1,
+                |to, tuples| waiting[to.index()] += tuples,
             );
         }
     }
@@ -72,8 +72,7 @@ impl LoadSampler {
     /// Returns the load of each component, from `from` until the last execution.
     pub(super) fn facts(&self, from: Instant, useful: &WorkTracker) -> Vec<ComponentFacts> {
         let window = self.worked_until.since(from);
-        let count_of =
-            |sums: &[u64], task: TaskId| sums.get(task_index(task)).copied().unwrap_or(0);
+        let count_of = |sums: &[u64], task: TaskId| sums.get(task.index()).copied().unwrap_or(0);
         let task_load = |task| LoadFacts {
             busy: share_ppm(useful.busy_time(task), window),
             back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
@@ -114,11 +113,7 @@ impl LoadSampler {
     }
 }
 
-fn task_index(task: TaskId) -> usize {
-    usize::from(task.0) - 1
-}
-
-fn share_ppm(busy: Span, window: Span) -> u64 {
+pub(super) fn share_ppm(busy: Span, window: Span) -> u64 {
     let share = u128::from(busy.as_nanos()) * 1_000_000 / u128::from(window.as_nanos().max(1));
     u64::try_from(share).unwrap_or(u64::MAX)
 }

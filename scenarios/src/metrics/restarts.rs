@@ -442,7 +442,7 @@ impl Restart {
     }
 
     fn on_restored(&mut self, now: Instant, task: TaskId) {
-        if !std::mem::replace(&mut self.restored[usize::from(task.0) - 1], true) {
+        if !std::mem::replace(&mut self.restored[task.index()], true) {
             self.restored_at = now;
         }
     }

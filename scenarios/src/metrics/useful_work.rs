@@ -59,7 +59,7 @@ impl WorkTracker {
     /// Counts inputs that a task of the newest generation executed.
     #[inline]
     pub(super) fn on_executed(&mut self, task: TaskId, inputs: u64) {
-        self.executed[usize::from(task.0) - 1] += inputs;
+        self.executed[task.index()] += inputs;
     }
 
     pub(super) fn on_observation(
@@ -72,7 +72,7 @@ impl WorkTracker {
                 if generations.is_current(task, generation) =>
             {
                 let zeros = || vec![0; self.executed.len()];
-                let index = usize::from(task.0) - 1;
+                let index = task.index();
                 self.at_checkpoint.entry(checkpoint).or_insert_with(zeros)[index] =
                     self.executed[index];
             }
@@ -87,7 +87,7 @@ impl WorkTracker {
                     None => self.executed.fill(0),
                 }
                 for task in generations.spared.tasks(generation) {
-                    let index = usize::from(task.0) - 1;
+                    let index = task.index();
                     self.executed[index] = before[index];
                 }
                 let kept = before.iter().zip(&self.executed);
@@ -101,7 +101,7 @@ impl WorkTracker {
 
     /// Returns the number of tuples that a task has executed, including those lost to restores.
     pub(crate) fn executions(&self, task: TaskId) -> u64 {
-        let index = usize::from(task.0) - 1;
+        let index = task.index();
         self.executed[index] + self.lost[index]
     }
 
@@ -113,7 +113,7 @@ impl WorkTracker {
     /// Returns the highest progress that each component has reached.
     pub(super) fn progress(&self) -> Vec<u64> {
         let current = |component: &Component| -> u64 {
-            component.tasks().map(|task| self.executed[usize::from(task.0) - 1]).sum()
+            component.tasks().map(|task| self.executed[task.index()]).sum()
         };
         let components = self.topology.components().iter().zip(&self.max_progress);
         components.map(|(component, furthest)| current(component).max(*furthest)).collect()
@@ -147,8 +147,7 @@ impl WorkTracker {
         let shares = progress.map(|(component, (before, after))| {
             let useful = component.busy_time() * (after - before);
             let available = ended.since(*began) * u64::from(component.parallelism);
-            let part = u128::from(useful.as_nanos()) * 1_000_000;
-            let ppm = (part / u128::from(available.as_nanos().max(1))) as u64;
+            let ppm = super::load::share_ppm(useful, available);
             UsefulWork { component: component.name.to_string(), useful, available, ppm }
         });
         shares.max_by_key(|work| work.ppm).unwrap_or_default()

@@ -183,7 +183,7 @@ impl CheckpointTracker {
     }
 
     fn advance(&mut self, checkpoint: CheckpointId, task: TaskId, to: SnapshotProgress) {
-        let index = usize::from(task.0) - 1;
+        let index = task.index();
         let Some(tracked) = self.find(checkpoint) else { return };
         let from = tracked.progress[index];
         if to <= from {
@@ -212,7 +212,7 @@ impl CheckpointTracker {
 
     /// Whether a task must take a snapshot in each checkpoint.
     pub(crate) fn participates(&self, task: TaskId) -> bool {
-        self.initial_progress[usize::from(task.0) - 1] == NotStarted
+        self.initial_progress[task.index()] == NotStarted
     }
 
     /// Returns the phase of the newest checkpoint.

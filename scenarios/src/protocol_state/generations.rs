@@ -79,9 +79,7 @@ impl GenerationTracker {
                 };
                 (self.generation, self.state) = (generation, JobState::Starting);
                 self.restored.fill(false);
-                self.spared
-                    .tasks(generation)
-                    .for_each(|task| self.restored[usize::from(task.0) - 1] = true);
+                self.spared.tasks(generation).for_each(|task| self.restored[task.index()] = true);
                 self.last_restored = None;
                 self.silenced.clear();
                 let running = None;
@@ -93,10 +91,10 @@ impl GenerationTracker {
             Observation::Assigned { generation, task, node } => {
                 let last = self.history.last_mut().filter(|last| last.generation == generation);
                 last.into_iter().for_each(|last| last.tasks.push((task, node)));
-                self.workers[usize::from(task.0) - 1] = Some(node);
+                self.workers[task.index()] = Some(node);
             }
             Observation::Restored { task, generation, .. } if generation == self.generation => {
-                self.restored[usize::from(task.0) - 1] = true;
+                self.restored[task.index()] = true;
                 self.last_restored = Some(task);
             }
             Observation::Running { generation } => {
@@ -174,7 +172,7 @@ impl GenerationTracker {
 
     /// Returns the worker to which a task was last assigned.
     pub(crate) fn worker(&self, task: TaskId) -> Option<NodeId> {
-        self.workers[usize::from(task.0) - 1]
+        self.workers[task.index()]
     }
 
     /// While a generation starts, returns a task that has not restored its state, or else the task
