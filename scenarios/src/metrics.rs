@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_api::log::InputLog;
-use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::wire::WireEvent;
@@ -136,11 +136,10 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(run: &RunDescription, fault_phase: Between<Instant>) -> Self {
         let (topology, log) = (Arc::clone(&run.dataflow.topology), run.log.clone());
-        let is_spout = |component: &Component| matches!(component.kind, ComponentKind::Spout(_));
         let (mut first_index, mut start_offsets) = (vec![0], Vec::new());
         for component in topology.components() {
             first_index.extend(component.tasks().map(|_| start_offsets.len()));
-            if is_spout(component) {
+            if component.is_spout() {
                 // Partitions that the spout does not read count as fully read.
                 start_offsets.extend((0..).zip(log.partitions.iter()).map(|(partition, log)| {
                     if component.partitions.contains(&partition) { 0 } else { log.len() }
@@ -310,7 +309,7 @@ impl Metrics {
     /// committed offset.
     fn on_task_continued(&mut self, task: TaskId) {
         let component = self.topology.component_of(task);
-        if !matches!(component.kind, ComponentKind::Spout(_)) {
+        if !component.is_spout() {
             return;
         }
         let index = task.0 - component.first_task.0;

@@ -315,6 +315,14 @@ impl Component {
         );
     }
     #[inline]
+    pub const fn is_spout(&self) -> bool {
+        matches!(self.kind, ComponentKind::Spout(_))
+    }
+    #[inline]
+    pub const fn is_sink(&self) -> bool {
+        matches!(self.kind, ComponentKind::Sink(_))
+    }
+    #[inline]
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
     }
@@ -413,7 +421,7 @@ impl Topology {
     }
     /// All sinks, ordered by name.
     pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
-        self.components.iter().filter(|component| matches!(component.kind, ComponentKind::Sink(_)))
+        self.components.iter().filter(|component| component.is_sink())
     }
     #[inline]
     pub fn component(&self, id: ComponentId) -> &Component {
@@ -437,7 +445,7 @@ impl Topology {
         self.in_order().filter(|component| component.is_external)
     }
     pub fn spouts(&self) -> impl Iterator<Item = &Component> {
-        self.components.iter().filter(|component| matches!(component.kind, ComponentKind::Spout(_)))
+        self.components.iter().filter(|component| component.is_spout())
     }
     /// Returns the names of the columns that the spouts of a partition expect, if they have any.
     pub fn record_columns(&self, partition: Partition) -> Option<Vec<String>> {

@@ -22,7 +22,7 @@ use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
-use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::Observation;
@@ -243,7 +243,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[inline(never)]
     fn count_step(&mut self) {
-        let (task, is_read) = (self.task, matches!(self.component.kind, ComponentKind::Spout(_)));
+        let (task, is_read) = (self.task, self.component.is_spout());
         let none = CountedSteps { task, received: 0, emitted: 0, filtered: None };
         let steps = self.env.counted_steps.get_or_insert(none);
         steps.received += u64::from(is_read || self.input.number > 0);

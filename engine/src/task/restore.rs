@@ -11,7 +11,6 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
-use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::cluster::deployments::heir;
 use stormglass_cluster::connector::sink::Committable;
 use stormglass_cluster::message::Message;
@@ -262,7 +261,7 @@ pub(crate) fn rescaled_snapshot(
     let groups = cluster.topology.key_groups(index, tasks);
     let (mut snapshot, mut operators) = (Snapshot::default(), Vec::new());
     let (mut source_state, mut key_groups) = (SourceState::default(), Vec::new());
-    let inherits_commits = matches!(component.kind, ComponentKind::Sink(_));
+    let inherits_commits = component.is_sink();
     let mut committables: Vec<Committable> = Vec::new();
     for (old_index, part) in (0..).zip(origin.parts_of(component.id)) {
         let part = part.inline.as_ref().and_then(Snapshot::decode);

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use stormglass_api::ids::{CheckpointId, Root, StreamId, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{LateKind, TimeDomain};
-use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD};
+use stormglass_api::topology::{Component, HIDDEN_FIELD};
 use stormglass_api::value::Value;
 use stormglass_cluster::model::state_transaction::TransactionPhase;
 use stormglass_cluster::observation::Observation;
@@ -257,7 +257,7 @@ impl<'a> LifeWriter<'a> {
         let component = self.trace.topology.component_of(step.task);
         let has_input =
             matches!(step.kind, StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. });
-        if !has_input || matches!(component.kind, ComponentKind::Sink(_)) {
+        if !has_input || component.is_sink() {
             return occasion;
         }
         let mut parts = vec![occasion];

@@ -132,7 +132,7 @@ impl<'a> Names<'a> {
     }
 
     pub fn is_sink(&self, id: ComponentId) -> bool {
-        matches!(self.topology.component(id).kind, ComponentKind::Sink(_))
+        self.topology.component(id).is_sink()
     }
 
     /// Describes an observation briefly, without its process and time.

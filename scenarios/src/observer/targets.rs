@@ -152,8 +152,8 @@ impl TargetResolver<'_> {
             only.is_none_or(|name| *component.name == *name)
                 && match kind {
                     EventKind::PreCommitted | EventKind::Published => transactional,
-                    EventKind::BarrierSent => !matches!(component.kind, ComponentKind::Sink(_)),
-                    EventKind::Notified => matches!(component.kind, ComponentKind::Sink(_)),
+                    EventKind::BarrierSent => !component.is_sink(),
+                    EventKind::Notified => component.is_sink(),
                     EventKind::CheckpointAcked => {
                         component.tasks().any(|task| checkpoints.participates(task))
                     }

@@ -2,7 +2,6 @@
 //! of faults, which files and how much memory the stores hold, and which tasks are waiting.
 
 use stormglass_api::ids::{Generation, Partition, Root};
-use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
 use stormglass_cluster::raft::{Membership, ReplicaId};
 use stormglass_connectors::cassandra::model::rows::LatestRows;
@@ -343,7 +342,7 @@ fn runnable_tasks(
         let idle = worker.runnable_tasks().filter(|(_, lane)| !world.is_lane_busy(node, *lane));
         for (task, _) in idle {
             let component = cluster.setup.topology.component_of(task);
-            let is_source = matches!(component.kind, ComponentKind::Spout(_));
+            let is_source = component.is_spout();
             let partition = is_source.then_some(Partition(component.partitions.start));
             let medium = partition.and_then(|first| cluster.setup.scenario.place_of(first).medium);
             // Only a queue knows which source gets the next record, and only the name node or a

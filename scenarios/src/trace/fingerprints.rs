@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use stormglass_api::ids::TaskId;
-use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::topology::Topology;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::hash;
 
@@ -38,7 +38,7 @@ impl Trace {
 pub(super) fn feeds_sink(topology: &Topology) -> impl Fn(TaskId) -> bool {
     let by_component = Vec::from_iter(topology.components().iter().map(|emitter| {
         let mut subscribers = topology.subscribers(emitter.id);
-        subscribers.any(|(component, _)| matches!(component.kind, ComponentKind::Sink(_)))
+        subscribers.any(|(component, _)| component.is_sink())
     }));
     move |task| by_component[usize::from(topology.component_of(task).id.0)]
 }

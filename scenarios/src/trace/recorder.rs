@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use stormglass_api::ids::{ComponentId, Generation, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::time::END;
-use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::topology::Topology;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::message::Data;
 use stormglass_cluster::message::service::Envelope;
@@ -397,7 +397,7 @@ impl TraceRecorder {
     /// Records the reply of a service, if it goes to a sink.
     pub(crate) fn on_answer(&mut self, at: Stamp, reply: &Arc<Envelope>) {
         let task = reply.client.task;
-        let is_sink = matches!(self.trace.topology.component_of(task).kind, ComponentKind::Sink(_));
+        let is_sink = self.trace.topology.component_of(task).is_sink();
         if is_sink && !self.trace.is_brief && self.trace.answers.len() < MAX_ANSWERS {
             let debug_text = format!("{reply:?}");
             let answer = ServiceAnswer { event: at.event, at: at.time, task, debug_text };

@@ -119,7 +119,7 @@ impl<'a> Lineage<'a> {
         if let Some(key) = step.key {
             self.by_key[key as usize].steps.push(index);
         }
-        if matches!(component.kind, ComponentKind::Sink(_))
+        if component.is_sink()
             && let StepKind::Tuple { from, stream, values } = &step.get().kind
         {
             let fields =
@@ -425,7 +425,7 @@ impl<'a> Lineage<'a> {
     pub fn add_observations(&self, records: &BTreeSet<Root>, entries: &mut BTreeSet<usize>) {
         for index in entries.clone() {
             let Some(step) = self.trace.step(index) else { continue };
-            let is_sink = matches!(self.component(step).kind, ComponentKind::Sink(_));
+            let is_sink = self.component(step).is_sink();
             if is_sink {
                 self.add_output(index, step, entries);
             }

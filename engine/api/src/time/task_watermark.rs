@@ -19,7 +19,7 @@ use crate::ids::TaskId;
 use crate::planted::PlantedBug;
 use crate::time::bugs;
 use crate::time::{BEGINNING, END};
-use crate::topology::{Component, ComponentKind, Topology};
+use crate::topology::{Component, Topology};
 use crate::value::Value;
 
 /// An element of a watermark stream, carried in the tuple's only field.
@@ -162,7 +162,7 @@ impl WatermarkValve {
     pub fn new(topology: &Topology, component: &Component, partitions: u16) -> Self {
         let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let input = |from: &Component| {
-            let is_spout = matches!(from.kind, ComponentKind::Spout(_));
+            let is_spout = from.is_spout();
             let partition_count =
                 from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
             let channel = |index: u16| Channel {

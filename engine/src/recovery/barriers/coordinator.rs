@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use stormglass_api::planted::RareEvent;
-use stormglass_api::topology::{Component, ComponentKind, Grouping};
+use stormglass_api::topology::{Component, Grouping};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::Assignment;
@@ -235,7 +235,7 @@ impl CheckpointCoordinator {
                 // The readers of a hosted source, and the steps of a query that have no key.
                 Grouping::Custom(_) if component.is_hosted() => true,
                 Grouping::Global | Grouping::Shuffle if topology.is_sql() => true,
-                _ => matches!(component.kind, ComponentKind::Sink(_)),
+                _ => component.is_sink(),
             });
             sources += if component.inputs.is_empty() { tasks } else { 0 };
             is_chain &= tasks <= usize::from(is_chained);
@@ -302,7 +302,7 @@ impl CheckpointCoordinator {
         let kind = barrier.kind;
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
         let trigger = Message::Trigger { barrier, generation, to: Addressee::AllTasks };
-        env.send_to_tasks(|component| matches!(component.kind, ComponentKind::Spout(_)), &trigger);
+        env.send_to_tasks(|component| component.is_spout(), &trigger);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
@@ -496,9 +496,7 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     for _ in 0..notices {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
         let awaits = |component: &Component| {
-            matches!(component.kind, ComponentKind::Sink(_))
-                || component.source.awaits_checkpoints
-                || component.is_hosted()
+            component.is_sink() || component.source.awaits_checkpoints || component.is_hosted()
         };
         env.send_to_tasks(awaits, &complete);
     }

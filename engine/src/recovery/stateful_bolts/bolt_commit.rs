@@ -15,7 +15,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, CheckpointId, ControlSender, Root, TaskId, Tree, Txid};
-use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::Head;
 use stormglass_cluster::message::acking::{Ack, Acks, CheckpointTuple, Emission};
 use stormglass_cluster::message::{Data, Message};
@@ -75,7 +75,7 @@ struct UncommittedTick {
 impl StepExecutor {
     pub(crate) fn new(topology: &Topology, component: &Component, task: TaskId) -> Self {
         let lookup = |id| topology.component(id);
-        let is_spout = |id: &_| matches!(lookup(*id).kind, ComponentKind::Spout(_));
+        let is_spout = |id: &_| lookup(*id).is_spout();
         let follows_spout = component.inputs.iter().any(|input| is_spout(&input.from));
         let bolts = component.inputs.iter().filter(|input| !is_spout(&input.from));
         let tasks = ascending(bolts.flat_map(|input| topology.senders(task, input))).len();

@@ -5,7 +5,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
-use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::cluster::{AckingSettings, CheckpointSettings};
 use stormglass_cluster::message::acking::{CheckpointTuple, Emission};
 use stormglass_cluster::message::{Message, not_to};
@@ -222,7 +221,7 @@ impl CommitCoordinator {
 /// Returns the tasks that receive checkpoint tuples: all bolts and sinks.
 fn participants(env: &Env) -> SortedSet<TaskId> {
     let components = env.cluster().topology.components().iter();
-    let bolts = components.filter(|component| !matches!(component.kind, ComponentKind::Spout(_)));
+    let bolts = components.filter(|component| !component.is_spout());
     bolts.flat_map(|component| component.tasks()).collect()
 }
 

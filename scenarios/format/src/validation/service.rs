@@ -135,7 +135,7 @@ pub(super) fn bind(
         services.push(service);
     }
     let default = |component: &Component| {
-        let is_spout = matches!(component.kind, ComponentKind::Spout(_));
+        let is_spout = component.is_spout();
         let of_topic = is_spout.then(|| source::place_of(scenario, component).service).flatten();
         of_topic.or_else(|| default_service(scenario, component).map(Role::name))
     };

@@ -187,7 +187,7 @@ fn fits_rabbitmq(draft: &Draft<'_>) -> bool {
 }
 
 fn sinks(draft: &Draft<'_>) -> Vec<String> {
-    components(draft, |component| matches!(component.kind, ComponentKind::Sink(_)))
+    components(draft, |component| component.is_sink())
 }
 
 /// Gives each sink one of `services`, which it may share with others.

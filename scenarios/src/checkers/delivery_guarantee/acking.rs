@@ -35,7 +35,7 @@ use std::sync::Arc;
 use stormglass_api::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
-use stormglass_api::topology::{Component, ComponentKind, SourceKind};
+use stormglass_api::topology::{Component, SourceKind};
 use stormglass_api::value::fingerprint;
 use stormglass_cluster::model::state_transaction::TransactionPhase;
 use stormglass_cluster::observation::Observation;
@@ -386,7 +386,7 @@ impl AckingChecker {
 
     fn is_sink(&self, task: TaskId) -> bool {
         let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
-        matches!(component.kind, ComponentKind::Sink(_))
+        component.is_sink()
     }
 
     /// Decrements the pending count of a source task. Saturates, because the record may be from an

@@ -1,6 +1,5 @@
 //! The answers of a service to the sink whose output was lost, repeated or published too early.
 
-use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_scenarios::trace::{ServiceAnswer, Trace};
 use stormglass_sim::world::causality::CausalKind;
 use stormglass_verdict::finding::{Invariant, Violation};
@@ -26,12 +25,11 @@ pub fn around<'a>(
         LifeEvent::Entry(index) => Some(*index),
         _ => None,
     }));
-    let is_sink = |component: &Component| matches!(component.kind, ComponentKind::Sink(_));
-    let blamed = blamed_component(&trace.topology, violation).filter(|blamed| is_sink(blamed));
+    let blamed = blamed_component(&trace.topology, violation).filter(|blamed| blamed.is_sink());
     let last_write = entries.iter().rev().find_map(|index| {
         let task = trace.step(*index)?.task;
         let writer = trace.topology.component_of(task);
-        let is_wanted = blamed.map_or(is_sink(writer), |sink| sink.id == writer.id);
+        let is_wanted = blamed.map_or(writer.is_sink(), |sink| sink.id == writer.id);
         is_wanted.then_some((task, trace.entries[*index].at))
     });
     let (Some((sink, written_at)), Some(last)) = (last_write, entries.last()) else {
