@@ -182,8 +182,8 @@ pub fn shown_key(topology: &Topology, step: &TaskStep, key: &[Value]) -> Vec<Val
 
 /// Writes the key of a step as people type it: `berlin,7`.
 pub fn key_text(topology: &Topology, step: &TaskStep) -> Option<String> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_string);
-    Some(Vec::from_iter(shown_key(topology, step, step.key.as_ref()?).iter().map(text)).join(","))
+    let key = shown_key(topology, step, step.key.as_ref()?);
+    Some(Vec::from_iter(key.iter().map(Value::unquoted)).join(","))
 }
 
 impl Focus {

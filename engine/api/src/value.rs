@@ -1,6 +1,6 @@
 //! Dynamically typed values of tuples and state.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -187,6 +187,10 @@ impl Value {
             Value::List(items) => items,
             _ => &[],
         }
+    }
+    /// Returns the value as text, and a string without its quotes.
+    pub fn unquoted(&self) -> String {
+        self.as_str().map_or_else(|| self.to_string(), String::from)
     }
     #[inline]
     pub fn as_str(&self) -> Option<&str> {

@@ -170,7 +170,7 @@ pub(super) struct RowTables<'a> {
 }
 
 fn cell_text(value: &Value) -> String {
-    shortened(&value.as_str().map_or_else(|| value.to_string(), str::to_string))
+    shortened(&value.unquoted())
 }
 
 /// Describes how many of all items a table lists.

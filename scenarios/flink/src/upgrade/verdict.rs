@@ -97,8 +97,7 @@ fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample 
     // Each row of `others` cancels one equal row.
     rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
     rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
-    let first = rows.iter().map(|row| row.iter().map(text).collect());
+    let first = rows.iter().map(|row| row.iter().map(Value::unquoted).collect());
     ChangeSample { count: rows.len(), first: first.collect() }
 }
 

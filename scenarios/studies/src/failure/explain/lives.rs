@@ -100,8 +100,8 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
     for table in wrong_tables(trace, outcome) {
         focus.values.extend(table.surplus.iter().map(|row| fingerprint(row)));
         // No step emits a missing row, but its key is among its values.
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_string);
-        focus.keys.extend(table.missing.iter().skip(table.surplus.len()).flatten().map(text));
+        let missing = table.missing.iter().skip(table.surplus.len());
+        focus.keys.extend(missing.flatten().map(Value::unquoted));
     }
     if is_too_brief || focus != setup.focus {
         let again = Setup { focus, ..setup.clone() }.recording(|record| {
