@@ -43,32 +43,26 @@ impl Subject<'_> {
 }
 
 impl CheckCase {
-    /// Returns the finding, and the effects of each step. `kind` is the recorded hazard.
+    /// Returns the finding, and the effects of each step. `kind` is the recorded hazard. With
+    /// `flink`, the case runs there.
     ///
     /// # Errors
     /// The reason why the case has no finding now.
     pub fn replay(
         &self,
         script: &Script,
+        flink: Option<&FlinkScript<'_>>,
         kind: Option<HazardKind>,
     ) -> Result<(CheckFinding, Vec<StepEffects>), String> {
+        if let Some(flink) = flink {
+            let (script, hosted) = flink.part(&self.sink)?;
+            let subject =
+                flink.subject(&script, &hosted, self.basis).map_err(|error| error.message)?;
+            return self.replay_with(&subject, kind);
+        }
         let sink = &self.sink;
         let script = script.only(sink).ok_or(format!("the script has no sink `{sink}`"))?;
         let subject = Subject::new(&script).map_err(|error| error.message)?;
-        self.replay_with(&subject, kind)
-    }
-
-    /// Does on Flink as [`CheckCase::replay`] does.
-    ///
-    /// # Errors
-    /// The reason why the case has no finding now.
-    pub fn replay_on_flink(
-        &self,
-        flink: &FlinkScript<'_>,
-        kind: Option<HazardKind>,
-    ) -> Result<(CheckFinding, Vec<StepEffects>), String> {
-        let (script, hosted) = flink.part(&self.sink)?;
-        let subject = flink.subject(&script, &hosted, self.basis).map_err(|error| error.message)?;
         self.replay_with(&subject, kind)
     }
 

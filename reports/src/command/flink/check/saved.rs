@@ -56,12 +56,8 @@ impl SavedHazard {
         let job = CheckedJob::load(&scenario, registry)?;
         let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == self.hazard);
         let exit = ExitStatus::Broken;
-        let replayed =
-            match job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass) {
-                Some(flink) => self.case.replay_on_flink(flink, kind),
-                None => self.case.replay(job.parsed.script(), kind),
-            };
-        let (finding, effects) = match replayed {
+        let flink = job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass);
+        let (finding, effects) = match self.case.replay(job.parsed.script(), flink, kind) {
             Ok(replayed) => replayed,
             Err(why) => {
                 return Ok(Rerun {
