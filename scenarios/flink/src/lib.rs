@@ -16,3 +16,7 @@ pub mod hazard_search;
 pub mod import;
 pub mod project;
 pub mod upgrade;
+
+fn regex(pattern: &str) -> regex_lite::Regex {
+    regex_lite::Regex::new(pattern).expect("the pattern is valid")
+}

@@ -11,6 +11,8 @@
 
 use stormglass_format::problem::source_map::LEFT_OUT_MARK;
 
+use crate::regex;
+
 pub mod content;
 pub mod dbt;
 mod join;
@@ -68,10 +70,6 @@ impl JoinedScript {
         }
         self.text += &format!("{mark}{}\n", rest.replace(char::is_control, " "));
     }
-}
-
-fn regex(pattern: &str) -> regex_lite::Regex {
-    regex_lite::Regex::new(pattern).expect("the pattern is valid")
 }
 
 /// Whether a text begins with a statement, after any comments.

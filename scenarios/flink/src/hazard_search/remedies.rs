@@ -1,7 +1,7 @@
 //! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it,
 //! and then on the other cases.
 
-use regex_lite::{Captures, Regex};
+use regex_lite::Captures;
 use stormglass_flink_rules::HazardKind;
 use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnOrigin, TableConnector, TableDescription,
@@ -13,13 +13,10 @@ use super::finding::{CheckFinding, TriedRemedy};
 use super::hosted_sink::HostedSink;
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
+use crate::regex;
 
 /// Number of seeds of each trial on which a remedy is tried.
 const REMEDY_SEEDS: u64 = 40;
-
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("the pattern is valid")
-}
 
 impl TriedRemedy {
     fn with(mut self, change: String, script: String) -> Self {
@@ -30,32 +27,32 @@ impl TriedRemedy {
     fn set(self, key: &str, value: &str) -> Self {
         let statement = format!("SET '{key}' = '{value}'");
         let old =
-            pattern(&format!(r"(?im)(^|;)[ \t]*SET\s+'?{}'?\s*=[^;]*;", regex_lite::escape(key)));
+            regex(&format!(r"(?im)(^|;)[ \t]*SET\s+'?{}'?\s*=[^;]*;", regex_lite::escape(key)));
         let script = format!("{statement};\n{}", old.replace_all(&self.script, "$1"));
         // Each session of a project begins with `RESET`.
         let script =
-            pattern(r"(?im)^RESET\s*;").replace_all(&script, format!("$0\n{statement};")).into();
+            regex(r"(?im)^RESET\s*;").replace_all(&script, format!("$0\n{statement};")).into();
         self.with(statement, script)
     }
 
     fn hints(self, ttl: &str) -> Self {
-        let value = pattern(r"=\s*'0*[1-9][^']*'");
+        let value = regex(r"=\s*'0*[1-9][^']*'");
         let raise =
             |hint: &Captures<'_>| value.replace_all(&hint[0], format!("= '{ttl}'")).into_owned();
-        let script = pattern(r"(?i)STATE_TTL\s*\([^)]*\)").replace_all(&self.script, raise).into();
+        let script = regex(r"(?i)STATE_TTL\s*\([^)]*\)").replace_all(&self.script, raise).into();
         self.with(format!("write '{ttl}' in the hints STATE_TTL"), script)
     }
 
     fn deduplicate(self) -> Self {
         let script =
-            pattern(r"(?i)\bDO\s+NOTHING\b").replace_all(&self.script, "DO DEDUPLICATE").into();
+            regex(r"(?i)\bDO\s+NOTHING\b").replace_all(&self.script, "DO DEDUPLICATE").into();
         self.with("write ON CONFLICT DO DEDUPLICATE".into(), script)
     }
 
     /// Replaces the first match of `old` from a place in the unchanged script on.
     fn replace_from(self, start: usize, old: &str, new: &str, change: String) -> Self {
         let (before, after) = self.script.split_at(start);
-        let script = format!("{before}{}", pattern(old).replace(after, regex_lite::NoExpand(new)));
+        let script = format!("{before}{}", regex(old).replace(after, regex_lite::NoExpand(new)));
         self.with(change, script)
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use regex_lite::Regex;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_reference_sql::meaning::RowCounts;
@@ -30,7 +29,7 @@ impl Subject<'_> {
     /// Fits the rows of a stand-in to the comparisons in the `text` of its script.
     pub(super) fn guess_demands(&mut self, text: &str) {
         let comparison = r"(?i)(\w+)`?(?:\s*[<>=]+|\s+IN\s*\(|\s+BETWEEN)\s*('[^']*'|-?[\w.`]+)";
-        for found in Regex::new(comparison).expect("the pattern is valid").captures_iter(text) {
+        for found in crate::regex(comparison).captures_iter(text) {
             self.source.guess_comparison(&found[1], &found[2]);
         }
     }
