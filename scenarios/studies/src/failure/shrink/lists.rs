@@ -126,9 +126,7 @@ impl Shrinker<'_> {
         for index in 0..self.search.best.plan.operations.len() {
             loop {
                 let simpler = with_simpler_upgrade(&self.search.best, index);
-                let before = self.search.accepted;
-                self.search.accept_first(simpler);
-                if self.search.accepted == before {
+                if self.search.accept_first(simpler).is_none() {
                     break;
                 }
             }

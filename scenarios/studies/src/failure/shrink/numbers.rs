@@ -163,18 +163,17 @@ impl Shrinker<'_> {
     /// removed processes to remaining ones.
     fn accept_first_clamped(&mut self, candidates: Vec<Candidate>) {
         let mut retargeted = Vec::new();
-        for candidate in candidates {
+        for mut candidate in candidates {
             let Ok(scenario) = self.search.failure.scenario(&candidate) else { continue };
             let members = |role| scenario.cluster.members(role);
-            let mut clamped = candidate.clone();
-            for fault in &mut clamped.plan.faults {
+            for fault in &mut candidate.plan.faults {
                 clamp(&mut fault.target, &members);
                 if let Some(mut to) = fault.action.to().cloned() {
                     clamp(&mut to, &members);
                     fault.action = fault.action.map(Some(&to), &mut Unchanged);
                 }
             }
-            retargeted.push(clamped);
+            retargeted.push(candidate);
         }
         self.search.accept_first(retargeted);
     }
@@ -189,14 +188,16 @@ impl Shrinker<'_> {
         let mut logs = log.partitions.iter();
         inputs
             .map(|(key, input)| {
-                let (count, rate) = match input.source {
-                    InputSource::Words { .. } => ("words.count", Some(input.rate)),
-                    InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
-                    InputSource::Jsonl { .. } => ("jsonl.limit", Some(input.rate)),
-                    InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
-                    InputSource::Rows { .. } => ("rows.limit", Some(input.rate)),
-                    InputSource::Topic { .. } => ("topic.limit", None),
+                let count = match input.source {
+                    InputSource::Words { .. } => "words.count",
+                    InputSource::Csv { .. } => "csv.limit",
+                    InputSource::Jsonl { .. } => "jsonl.limit",
+                    InputSource::Generator { .. } => "generator.limit",
+                    InputSource::Rows { .. } => "rows.limit",
+                    InputSource::Topic { .. } => "topic.limit",
                 };
+                let is_published = matches!(input.source, InputSource::Topic { .. });
+                let rate = (!is_published).then_some(input.rate);
                 let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
                 let topic_logs = logs.by_ref().take(partitions.into());
                 let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
