@@ -39,12 +39,13 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     };
     // Faults on a coordinator affect its Raft log.
     let harms_coordinator = |predicate: fn(Harm) -> bool| {
-        let is_match = |fault: &FaultSpec| {
+        can_have_fault(scenario, |fault| {
             predicate(fault.action.kind().harm()) && fault.target.is_coordinator()
-        };
-        // Chaos can target any process.
-        !scenario.chaos.is_empty() || scenario.faults.iter().any(is_match)
+        })
     };
+    let has_memory_faults = can_have_fault(scenario, |fault| {
+        matches!(fault.action.kind(), ActionKind::RefuseMemory | ActionKind::LimitMemory)
+    });
     match probe {
         Probe::ZombieRefused
         | Probe::ZombieExit
@@ -113,8 +114,7 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         Probe::PartitionTakenOver | Probe::ReplicaOutOfSync => cluster.brokers > 1,
         Probe::RepeatRecognised => scenario.input.repeats.is_some(),
         Probe::FetchRewound | Probe::OldRecordsSkipped => {
-            let rewinds = |fault: &FaultSpec| fault.action.kind() == ActionKind::Rewind;
-            !scenario.chaos.is_empty() || scenario.faults.iter().any(rewinds)
+            can_have_fault(scenario, |fault| fault.action.kind() == ActionKind::Rewind)
         }
         Probe::PublishedAgain => cluster.kind_of("receiver") == "rabbitmq",
         Probe::PartitionsRevoked | Probe::PartitionsLost | Probe::OffsetCommitRefused => {
@@ -128,15 +128,12 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         | Probe::InputBuffersRefused
         | Probe::FetchRefused
         | Probe::StoreBuffersRefused
-        | Probe::WorkerOutOfMemory => has_memory_faults(scenario),
-        Probe::InFlightRefused => has_memory_faults(scenario) && unaligned,
+        | Probe::WorkerOutOfMemory => has_memory_faults,
+        Probe::InFlightRefused => has_memory_faults && unaligned,
     }
 }
 
-/// Whether a fault can refuse or limit the memory of some process.
-fn has_memory_faults(scenario: &Scenario) -> bool {
-    let is_memory_fault = |fault: &FaultSpec| {
-        matches!(fault.action.kind(), ActionKind::RefuseMemory | ActionKind::LimitMemory)
-    };
-    !scenario.chaos.is_empty() || scenario.faults.iter().any(is_memory_fault)
+/// Chaos can draw any fault for any process.
+fn can_have_fault(scenario: &Scenario, is_wanted: impl Fn(&FaultSpec) -> bool) -> bool {
+    !scenario.chaos.is_empty() || scenario.faults.iter().any(is_wanted)
 }
