@@ -153,7 +153,6 @@ struct ComponentEffects {
     timer_outputs: BTreeSet<(Root, Child)>,
     /// Records that need not take effect here.
     exempt: RecordSet,
-    total: u64,
     duplicates: u64,
     lost: u64,
 }
@@ -165,7 +164,6 @@ fn min_true_time(timeout: Span, clock_ppm: u32) -> Span {
 
 impl ComponentEffects {
     fn apply(&mut self, Update { root, child, from }: Update) {
-        self.total += 1;
         if let Some(applied) = self.applied.get_mut(usize::from(from)) {
             let is_new = applied.insert(root, child);
             self.duplicates += u64::from(!is_new && self.rebuilt.is_empty());
@@ -366,7 +364,6 @@ impl AckingChecker {
     fn on_published(&mut self, task: TaskId, root: Root, child: Child) {
         let component = usize::from(self.component_of(task));
         let effects = &mut self.effects[component];
-        effects.total += 1;
         if root.is_timer() {
             effects.duplicates += u64::from(!effects.timer_outputs.insert((root, child)));
         } else if let Some(applied) = effects.applied.first_mut() {
@@ -591,7 +588,6 @@ impl AckingChecker {
     fn lacks_effect(&self, component: ComponentId, root: Root) -> bool {
         let effects = &self.effects[usize::from(component.0)];
         let has_any = effects.applied.iter().any(|applied| applied.has_record(root));
-
         let is_applied =
             |child| effects.applied.iter().any(|applied| applied.contains(root, child));
         let shifts = &self.id_shifts[usize::from(component.0)];
