@@ -331,8 +331,7 @@ impl AckingChecker {
     }
 
     fn shares_queue(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component(ComponentId(self.component_of(task))).source.kind
-            == SourceKind::SharedQueue
+        self.component(task).source.kind == SourceKind::SharedQueue
     }
 
     fn on_queue_event(&mut self, queue_event: QueueBrokerEvent) {
@@ -381,9 +380,8 @@ impl AckingChecker {
         self.dataflow.component_of[usize::from(task.0)]
     }
 
-    fn is_sink(&self, task: TaskId) -> bool {
-        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
-        component.is_sink()
+    fn component(&self, task: TaskId) -> &Component {
+        self.dataflow.topology.component(ComponentId(self.component_of(task)))
     }
 
     /// Decrements the pending count of a source task. Saturates, because the record may be from an
@@ -465,7 +463,7 @@ impl AckingChecker {
     /// Exempts a record from the components that are reachable only over the task's `unused`
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
-        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
+        let component = self.component(task);
         for at in self.dataflow.reachable_only_over(component, unused) {
             self.effects[at].exempt.insert(root);
         }
@@ -675,7 +673,7 @@ impl RecoveryChecker for AckingChecker {
                     findings.report(self.dataflow.subject(task), finding, []);
                 }
             } else if let Some(from) = from.task()
-                && (group.is_some() || self.is_sink(task))
+                && (group.is_some() || self.component(task).is_sink())
             {
                 let update = Update { root, child, from: self.component_of(from) };
                 self.on_update(task, generation, update, group.is_some());
