@@ -16,6 +16,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod generations;
 pub(crate) mod leadership;
 pub(crate) mod retention;
+pub(crate) mod staged;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transactions;

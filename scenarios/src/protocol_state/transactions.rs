@@ -1,6 +1,6 @@
 //! Tracks sink transactions that are not visible yet, and their records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Root, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -8,30 +8,11 @@ use stormglass_format::scenario::Phase;
 use stormglass_reference::expected_outputs::TransactionKey;
 use stormglass_reference::spared::SparedHistory;
 
-/// Removes the outputs that a commit publishes from the staged ones of a transaction. A numbered
-/// commit has staged its `records` outputs last, and may have staged them earlier, too.
-pub(crate) fn take_part<T: Copy + Ord>(
-    staged: &mut Vec<T>,
-    records: u32,
-    commit: CommitNumber,
-) -> Vec<T> {
-    if commit == CommitNumber::WHOLE {
-        return std::mem::take(staged);
-    }
-    let part = staged.split_off(staged.len().saturating_sub(records as usize));
-    let mut copies: BTreeMap<T, u32> = BTreeMap::new();
-    part.iter().for_each(|output| *copies.entry(*output).or_default() += 1);
-    staged.retain(|output| {
-        let Some(left) = copies.get_mut(output).filter(|left| **left > 0) else { return true };
-        *left -= 1;
-        false
-    });
-    part
-}
+use super::staged::StagedOutputs;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TransactionTracker {
-    staged: Vec<(TransactionKey, Vec<Root>)>,
+    staged: StagedOutputs<Root>,
     /// Pre-committed transactions in order of pre-commit, each with whether its checkpoint is
     /// complete.
     pre_committed: Vec<(TransactionKey, bool)>,
@@ -47,20 +28,7 @@ impl TransactionTracker {
     /// Records staged outputs, which all belong to one transaction.
     #[inline]
     pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
-        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = observations.first()
-        else {
-            return;
-        };
-        let key = (task, generation, checkpoint);
-        let mut staged = Vec::with_capacity(observations.len());
-        staged.extend(observations.iter().filter_map(|observation| match observation {
-            Observation::Staged { root, .. } => Some(*root),
-            _ => None,
-        }));
-        match self.staged.iter_mut().rev().find(|(other, _)| *other == key) {
-            Some((_, roots)) => roots.extend(staged),
-            None => self.staged.push((key, staged)),
-        }
+        self.staged.stage(observations, |(root, ..)| root);
     }
 
     pub(super) fn on_observation(&mut self, observation: &Observation, spared: &SparedHistory) {
@@ -69,12 +37,7 @@ impl TransactionTracker {
                 let key = (task, generation, checkpoint);
                 let complete = self.remove_pre_committed(key);
                 self.pre_committed.push((key, complete));
-                // A receiver that crashed may have staged some of them before; keep the last ones.
-                if let Some((_, roots)) =
-                    self.staged.iter_mut().rev().find(|(other, _)| *other == key)
-                {
-                    roots.drain(..roots.len().saturating_sub(records as usize));
-                }
+                self.staged.seal(key, records);
             }
             Observation::Published { task, generation, checkpoint, records, commit }
                 if commit != CommitNumber::WHOLE =>
@@ -88,7 +51,7 @@ impl TransactionTracker {
             Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. }
             | Observation::TransactionExpired { task, generation, checkpoint: Some(id), .. } => {
                 self.remove_pre_committed((task, generation, id));
-                self.staged.retain(|(other, _)| *other != (task, generation, id));
+                self.staged.abort((task, generation, id));
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
                 self.remove_pre_committed((task, generation, checkpoint));
@@ -117,11 +80,8 @@ impl TransactionTracker {
 
     fn on_part_published(&mut self, key: TransactionKey, records: u32, commit: CommitNumber) {
         self.visible.clear();
-        let Some(at) = self.staged.iter().position(|(other, _)| *other == key) else { return };
-        let (_, roots) = &mut self.staged[at];
-        let part = take_part(roots, records, commit);
-        if roots.is_empty() {
-            self.staged.swap_remove(at);
+        let Some(part) = self.staged.take_part(key, records, commit) else { return };
+        if self.staged.size_of(key) == 0 {
             self.remove_pre_committed(key);
         }
         if self.commits.insert((key, commit)) {
@@ -130,8 +90,7 @@ impl TransactionTracker {
     }
 
     fn on_published(&mut self, key: TransactionKey) {
-        let at = self.staged.iter().position(|(other, _)| *other == key);
-        self.visible = at.map(|at| self.staged.swap_remove(at).1).unwrap_or_default();
+        self.visible = self.staged.take(key).unwrap_or_default();
         match self.last_published.iter_mut().find(|(task, ..)| *task == key.0) {
             Some(newest) if *newest >= key => self.visible.clear(),
             Some(newest) => *newest = key,
@@ -155,7 +114,7 @@ impl TransactionTracker {
 
     /// Returns the transactions with outputs that are not visible yet, of all generations.
     pub(crate) fn unpublished(&self) -> impl Iterator<Item = TransactionKey> {
-        self.staged.iter().filter(|(_, roots)| !roots.is_empty()).map(|(key, _)| *key)
+        self.staged.sizes().filter(|(_, size)| *size > 0).map(|(key, _)| key)
     }
 
     /// Returns the sink task of the newest transaction that is pre-committed and not yet published.

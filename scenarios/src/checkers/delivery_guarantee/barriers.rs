@@ -289,16 +289,14 @@ impl BarrierChecker {
     ) -> Option<Vec<SinkOutput>> {
         let (task, _, checkpoint) = transaction;
         let result = self.staging.publish(transaction, records, commit);
-        if commit == CommitNumber::WHOLE
-            || self.staging.uncommitted().all(|other| other != transaction)
-        {
+        if commit == CommitNumber::WHOLE || self.staging.uncommitted.size_of(transaction) == 0 {
             self.expiry.on_finished(transaction);
         }
         match result {
             PublishResult::AlreadyVisible => None,
             PublishResult::Committed(outputs) => Some(outputs),
             PublishResult::CountMismatch(staged) => {
-                let (outputs, staged) = (records.into(), staged as u64);
+                let outputs = records.into();
                 let finding = Finding::PublishedUnstaged { task, outputs, staged, checkpoint };
                 event.report(self.dataflow.subject(task), finding, []);
                 None
@@ -380,7 +378,8 @@ impl BarrierChecker {
     /// `None` under exactly-once, where the oracle tracks the expected outputs.
     fn unpublished(&self) -> Option<TransactionKey> {
         let covered = |transaction: &TransactionKey| self.restores.covering(*transaction).is_some();
-        self.staging.uncommitted().filter(|_| !self.exactly_once).find(covered)
+        let uncommitted = self.staging.uncommitted.sizes().map(|(key, _)| key);
+        uncommitted.filter(|_| !self.exactly_once).find(covered)
     }
 
     /// Reports the records and outputs that completed checkpoints cover, and that have no effect.
@@ -438,15 +437,7 @@ impl RecoveryChecker for BarrierChecker {
 
     #[inline]
     fn on_staged(&mut self, batch: &[Observation]) {
-        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = batch.first() else {
-            return;
-        };
-        let mut outputs = Vec::with_capacity(batch.len());
-        outputs.extend(batch.iter().filter_map(|observation| match *observation {
-            Observation::Staged { root, child, print, .. } => Some((root, child, print)),
-            _ => None,
-        }));
-        self.staging.stage((task, generation, checkpoint), outputs);
+        self.staging.uncommitted.stage(batch, |output| output);
     }
 
     #[inline]
@@ -493,11 +484,11 @@ impl RecoveryChecker for BarrierChecker {
                 self.history.on_observation(event);
             }
             Observation::PreCommitted { task, generation, checkpoint, records } => {
-                self.staging.seal((task, generation, checkpoint), records);
+                self.staging.uncommitted.seal((task, generation, checkpoint), records);
                 self.expiry.on_pre_committed((task, generation, checkpoint), event.at);
             }
             Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. } => {
-                self.staging.abort((task, generation, id));
+                self.staging.uncommitted.abort((task, generation, id));
                 self.expiry.on_finished((task, generation, id));
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {

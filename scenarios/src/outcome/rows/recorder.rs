@@ -6,9 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_api::ids::{
-    CheckpointId, Child, CommitNumber, ComponentId, Generation, Root, TaskId,
-};
+use stormglass_api::ids::{CheckpointId, Child, CommitNumber, ComponentId, Root, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::{Value, fingerprint, push_row};
@@ -20,7 +18,7 @@ use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
-use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_reference::expected_outputs::{SinkOutput, TransactionKey};
 use stormglass_sim::hash;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
@@ -28,10 +26,7 @@ use stormglass_sim::time::Instant;
 use super::executed::{ExecutedOutputs, OutputId};
 use super::files::CheckpointLog;
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
-use crate::protocol_state::transactions::take_part;
-
-/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
-type TransactionKey = (TaskId, Generation, CheckpointId);
+use crate::protocol_state::staged::StagedOutputs;
 
 /// All fields of an input, and the fields without the change kind if the input has one.
 type InputFields = (Arc<[RowField]>, Option<Arc<[RowField]>>);
@@ -50,7 +45,7 @@ pub(crate) struct RowRecorder {
     /// By component; `None` for spouts and bolts.
     sinks: Vec<Option<SinkRecorder>>,
     /// Outputs of transactions that are not visible yet.
-    staged: BTreeMap<TransactionKey, Vec<OutputId>>,
+    staged: StagedOutputs<OutputId>,
     /// Transactions that are visible. A receiver that restarts may report them again.
     published: BTreeSet<(TransactionKey, CommitNumber)>,
     /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
@@ -162,7 +157,7 @@ impl RowRecorder {
         RowRecorder {
             topology: Arc::clone(topology),
             sinks: topology.components().iter().map(sink).collect(),
-            staged: BTreeMap::new(),
+            staged: StagedOutputs::default(),
             published: BTreeSet::new(),
             reported: SortedMap::new(),
             checkpoints: CheckpointLog::of(scenario),
@@ -262,16 +257,10 @@ impl RowRecorder {
 
     /// Records staged outputs, which all belong to one transaction.
     pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
-        if let Some(&Observation::Staged { task, generation, checkpoint, .. }) =
-            observations.first()
+        if let Some(&Observation::Staged { task, .. }) = observations.first()
             && self.sink(task).is_some()
         {
-            let outputs = self.staged.entry((task, generation, checkpoint)).or_default();
-            outputs.reserve(observations.len());
-            outputs.extend(observations.iter().filter_map(|observation| match *observation {
-                Observation::Staged { root, child, print, .. } => Some((print, root, child)),
-                _ => None,
-            }));
+            self.staged.stage(observations, |(root, child, print)| (print, root, child));
         }
     }
 
@@ -279,16 +268,11 @@ impl RowRecorder {
         self.checkpoints.iter_mut().for_each(|log| log.on_observation(at, observation));
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
-                // A restarted receiver stages the outputs again; keep only the last `records`.
-                if let Some(outputs) = self.staged.get_mut(&(task, generation, checkpoint)) {
-                    outputs.drain(..outputs.len().saturating_sub(records as usize));
-                }
+                self.staged.seal((task, generation, checkpoint), records);
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {
                 let key = (task, generation, checkpoint);
-                let Some(mut staged) = self.staged.remove(&key) else { return };
-                let outputs = take_part(&mut staged, records, commit);
-                self.staged.extend((!staged.is_empty()).then_some((key, staged)));
+                let Some(outputs) = self.staged.take_part(key, records, commit) else { return };
                 if self.published.insert((key, commit))
                     && let Some(sink) = self.sink(task)
                 {
@@ -304,7 +288,7 @@ impl RowRecorder {
             Observation::TransactionAborted { task, generation, checkpoint, .. }
             | Observation::TransactionExpired { task, generation, checkpoint, .. } => {
                 let Some(checkpoint) = checkpoint else { return };
-                self.staged.remove(&(task, generation, checkpoint));
+                self.staged.abort((task, generation, checkpoint));
             }
             Observation::Acking(AckingEvent::Committed { task, number, .. }) => {
                 self.reported.entry(task).or_default().current = (number, 0);

@@ -80,7 +80,7 @@ struct ExpiredTransaction {
 
 impl ExpiredTransaction {
     fn new(key: TransactionKey, open: OpenPeriod, cause: ExpiryCause, from: &mut Staging) -> Self {
-        let outputs = from.take(key);
+        let outputs = from.uncommitted.take(key).unwrap_or_default();
         ExpiredTransaction { key, outputs, open, commit_requested: None, is_lost: false, cause }
     }
 
