@@ -51,7 +51,7 @@ fn a_process_is_shown_at_a_moment() {
     let state = |arguments: &[&str]| -> ProgramOutput {
         folder.run(&[&["explain", "it.json", "--state"][..], arguments].concat())
     };
-    let output = state(&["worker-2", "--until", "3s"]);
+    let output = state(&["worker-2", "--at", "3s"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert!(output.out.starts_with("worker-2 at 3.000 s\nWorker("), "{}", output.out);
     assert!(output.out.contains("\n  regions: [\n"), "{}", output.out);

@@ -36,7 +36,8 @@ const BASE: &str = r#"
 name = "example"
 topology.name = "word-count"
 input = { rate = "1k/s", words = { count = 20_000 } }
-cluster = { workers = 4, coordinators = 3 }
+cluster.workers = 4
+cluster.coordinators = 3
 "#;
 
 fn root() -> PathBuf {

@@ -90,6 +90,7 @@ fn a_number_that_would_overflow_is_refused_with_its_limit() {
     let folder = Folder::new("overflow");
     assert_shows(&folder.run(&["run", &case("too-many-partitions.toml")]), 64, &["30000"]);
     for setting in ["changelog.standby-replicas=65535", "state.bytes-per-key=18000000000GB"] {
-        assert_shows(&folder.run(&["run", "word-count", "--set", setting]), 64, &["at most"]);
+        let output = folder.run(&["run", "word-count", "--set", setting]);
+        assert_shows(&output, 64, &["out of range", "help: write ", " to "]);
     }
 }
