@@ -23,6 +23,8 @@ mod tests;
 
 /// Each kind of action occurs in one of this many seeds, besides the outages.
 const ODDS_OF_AN_ACTION: u64 = 20;
+/// The same for an action that destroys data. Few budgets allow one, so it is tried more often.
+const ODDS_OF_DATA_LOSS: u64 = 6;
 /// A later fault waits for at most this number of messages.
 const MAX_MESSAGES: u64 = 10;
 const MAX_LOST_REPLIES: u64 = 4;
@@ -75,7 +77,8 @@ impl SystemFaults<'_> {
         }
         systems.extend([workers, coordinators]);
         for kind in ActionKind::ALL {
-            if self.one_in(ODDS_OF_AN_ACTION) {
+            let odds = if kind.harm().destroys() { ODDS_OF_DATA_LOSS } else { ODDS_OF_AN_ACTION };
+            if self.one_in(odds) {
                 self.add_at_any_system(*kind, &systems);
             }
         }
