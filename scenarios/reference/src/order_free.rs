@@ -445,8 +445,8 @@ impl ReorderedEvaluator {
             if let (Some(reordered), Some(actual)) = (&reordered.table, &actual.table)
                 && self.is_comparable(at)
                 && !reordered.equals(actual)
+                && let Some((expected, found)) = first_difference(reordered, actual)
             {
-                let (expected, found) = first_difference(reordered, actual)?;
                 let component = ComponentId(at as u16);
                 return Some((component, Finding::OrderMatters { component, found, expected }));
             }

@@ -115,7 +115,7 @@ fn add_run(
         report.notes.push((label, format!("{}, first with seed {}: {text}", row.at[0], row.seed)));
     };
     let point = &mut report.swept.points[row.cell];
-    let is_first = point.count(row.facts.verdict) == 0;
+    let is_first = point.runs.iter().all(|earlier| earlier.facts.verdict != row.facts.verdict);
     match &run.outcome.verdict {
         Verdict::Broken { violations } if is_first => {
             note("broken", names.finding(&violations[0].finding));
