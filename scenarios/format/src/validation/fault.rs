@@ -100,7 +100,7 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         }
     }
     if scenario.loses_input(action.kind(), role) {
-        let help = "remove the fault, or `input.medium`";
+        let help = "remove the fault, or change `input.medium` or `services.broker`";
         return invalid("who", "the input lies in files on that disk, and would be lost", help);
     }
     match action.to() {

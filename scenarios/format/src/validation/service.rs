@@ -126,7 +126,12 @@ pub(super) fn bind(
         let connector =
             (kind.read)(&spec.settings.0).map_err(|error| origin.locate_error(error))?;
         connector.check(nodes).map_err(|message| {
-            origin.error_at_key(&format!("services.{name}"), format!("service `{name}`: {message}"))
+            let message = format!("service `{name}`: {message}");
+            let error = origin.error_at_key(&format!("services.{name}"), message);
+            if name == Role::Broker.name() && nodes > 1 {
+                return error.help("`cluster.brokers` is its number of `nodes`");
+            }
+            error
         })?;
         let mut service = ServiceBinding::new(name, kind.name, nodes, connector);
         // A job does not wait for a broker that none of its spouts uses.

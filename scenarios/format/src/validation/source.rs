@@ -82,10 +82,16 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
         let reader = match reader.transpose() {
             Ok(reader) => reader,
             Err(reason) => {
-                let key = if place.service.is_some() { "service" } else { "medium" };
+                let key = if place.service.is_some() {
+                    place.path("service")
+                } else if scenario.cluster.services.contains_key(Role::Broker.name()) {
+                    "services.broker.kind".into()
+                } else {
+                    place.path("medium")
+                };
                 let message = format!("`{name}` cannot read `{}`: {reason}", named.unwrap_or(""));
-                let help = format!("change `recovery`, or `{}`", place.path(key));
-                return invalid(place.path(key), message, help);
+                let help = format!("change `recovery`, or `{key}`");
+                return invalid(key, message, help);
             }
         };
         let storage = match place.medium {
