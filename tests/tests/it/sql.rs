@@ -146,7 +146,7 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         for target in [
             "services.receiver.kind=kafka",
             "services.receiver.kind=postgres",
-            "services.table={ kind='cassandra', nodes=3 }",
+            "services.table={kind='cassandra',nodes=3}",
         ] {
             let keyed = table(query, &format!("topology.sinks.publish=idempotent {target}"));
             assert_eq!(keyed, expected, "{query} with {target}");
