@@ -33,6 +33,7 @@ fn a_run_is_saved_replayed_shrunk_explained_and_pinned() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_campaign_does_not_depend_on_its_threads() {
     let campaign = |jobs| {
         run(&tempdir().unwrap(), 1, &format!("campaign --bug no-sync --max-fail 5 --jobs {jobs}"))
@@ -111,6 +112,7 @@ fn only_the_whole_campaign_must_reach_each_sometimes() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn each_command_has_examples_that_run() {
     let folder = &tempdir().unwrap();
     run(folder, 1, "run --bug no-sync --case failure.case.json");

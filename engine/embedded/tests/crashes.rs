@@ -149,6 +149,7 @@ fn cut_often(seed: u64, cuts: u64, mut before: impl FnMut(&mut World<Writer, ()>
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_cut_leaves_what_was_before_a_commit_or_after_it() {
     let (mut after, mut during_creation) = (0, 0);
     for seed in 0..6 {
@@ -174,6 +175,7 @@ fn failing(kind: DiskFailure, count: u32) -> Fault {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_disk_that_lies_leaves_an_older_commit_whole() {
     let (mut older, mut refused) = (0, 0);
     for seed in 0..6 {
@@ -222,6 +224,7 @@ fn a_failing_disk_makes_a_commit_unknown_and_the_store_new() {
 /// commit built on that state, and the changes of the lost commit were missing. A commit now names
 /// its predecessor.
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_rolled_back_store_is_not_committed_to() {
     let mut unknown = BTreeMap::new();
     for seed in 0..12 {

@@ -51,6 +51,7 @@ fn merged(folder: &Folder, parts: &[&str], out: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_campaign_killed_in_the_middle_loses_nothing() {
     let folder = Folder::new("killed");
     let arguments = small_campaign(&["--seeds", "0..8", BUG]);

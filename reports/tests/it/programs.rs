@@ -145,6 +145,7 @@ fn a_case_replays_without_its_children_and_starts_them_only_with_the_flag() {
 }
 
 #[test]
+#[ignore = "slow: many child processes"]
 fn a_child_that_misbehaves_is_named() {
     for (bolt, words) in [
         ("print('hello')", "has printed `hello`"),

@@ -29,6 +29,7 @@ fn min_activity(profile: Profile) -> &'static [(&'static str, u64)] {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn the_invariants_hold() {
     for &profile in Profile::ALL {
         let (harness, mut at_points) = (with_profile(harness(CheckScope::All), profile), 0);

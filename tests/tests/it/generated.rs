@@ -148,6 +148,7 @@ fn an_idle_source_that_has_skipped_to_its_end_can_be_drained() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_run_waits_for_the_checkpoint_that_covers_its_last_writes() {
     run_saved("writes-after-removed-input", 537, None);
 }

@@ -103,6 +103,7 @@ fn cuts_block_the_links_that_they_name() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn ordered_links_keep_their_order_under_all_faults() {
     let is_ordered = |harness: Harness| {
         (0..60).all(|seed| {

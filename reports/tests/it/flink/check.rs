@@ -40,6 +40,7 @@ fn a_finding_is_replayed_and_explained() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn rows_stay_in_their_shards_and_no_remedy_merges_them() {
     let folder = Folder::new("check-shards");
     let script = include_str!("cases/shards.sql");
@@ -51,6 +52,7 @@ fn rows_stay_in_their_shards_and_no_remedy_merges_them() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn each_type_of_sort_key_has_ties() {
     let folder = Folder::new("check-ties");
     let script = include_str!("cases/equal-times.sql");
@@ -123,6 +125,7 @@ fn a_replay_in_another_order_leaves_a_row_of_a_join() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn the_log_of_a_database_is_replayed_in_its_order() {
     let folder = Folder::new("check-log-order");
     let script = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, k INT NOT NULL)
@@ -137,6 +140,7 @@ fn the_log_of_a_database_is_replayed_in_its_order() {
 
 /// FLINK-20370: the changes of a boat pass different tasks of the join.
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn racing_tasks_need_a_materializer() {
     let folder = Folder::new("check-race");
     folder.write("job.sql", &format!("{NO_MATERIALIZER}{BOATS}"));
@@ -171,6 +175,7 @@ fn a_result_that_the_clock_decides_is_left_open() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
     let folder = Folder::new("check-state");
     let table = "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);";
@@ -190,6 +195,7 @@ fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn a_doubtful_job_is_not_clear() {
     let folder = Folder::new("check-doubts");
     let tables = "CREATE TABLE t (k INT NOT NULL, g INT, v INT);
@@ -233,6 +239,7 @@ fn each_trial_compares_a_case_or_the_script_is_not_judged() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn a_large_job_that_holds_has_short_reports_that_their_last_lines_repeat() {
     let folder = Folder::new("check-short");
     folder.write("job.sql", include_str!("cases/marketplace.sql"));

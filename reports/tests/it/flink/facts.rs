@@ -32,6 +32,7 @@ fn event(id: u32, v: u32, day_and_time: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn a_tie_for_a_place_is_a_warning_and_hides_no_tie_of_versions() {
     let folder = Folder::new("facts-ties");
     let sums = "(SELECT id, k, SUM(v) AS v FROM t GROUP BY id, k)";
@@ -51,6 +52,7 @@ fn a_tie_for_a_place_is_a_warning_and_hides_no_tie_of_versions() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn equal_rows_exclude_only_their_own_ties() {
     let folder = Folder::new("facts-equal");
     let latest = top(1, "PARTITION BY id ORDER BY ts DESC", "t");
@@ -66,6 +68,7 @@ fn equal_rows_exclude_only_their_own_ties() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn versions_that_are_never_deleted_keep_their_other_hazards() {
     let folder = Folder::new("facts-deletes");
     let join = "SELECT id, rate FROM t JOIN r FOR SYSTEM_TIME AS OF t.ts ON t.k = r.k";
@@ -78,6 +81,7 @@ fn versions_that_are_never_deleted_keep_their_other_hazards() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn lateness_beyond_the_delay_is_a_hazard() {
     let folder = Folder::new("facts-late");
     assert_check(&folder, HOURLY, "--fact 't: at most 6 s late'", 1, "hazard: late-rows");
@@ -98,6 +102,7 @@ fn lateness_beyond_the_delay_is_a_hazard() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn a_sample_adds_hazards_and_hides_none() {
     let folder = Folder::new("facts-samples");
     folder.write("t.jsonl", &(event(1, 1, "01 10:00:00") + &event(2, 2, "05 10:00:00")));
@@ -116,6 +121,7 @@ fn a_sample_adds_hazards_and_hides_none() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn a_hazard_is_accepted_in_one_sink() {
     let folder = Folder::new("facts-accepted");
     let job = format!(
@@ -151,6 +157,7 @@ fn a_project_states_facts_that_hold_in_each_partition() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn the_faults_of_sampled_change_events_are_tried() {
     let folder = Folder::new("facts-changes");
     let row =

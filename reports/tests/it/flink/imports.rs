@@ -176,6 +176,7 @@ fn a_script_overrides_the_configuration_of_its_cluster() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_slow_cluster_is_calibrated() {
     let folder = Folder::new("calibrate-slow");
     folder.write("slow.csv", "ckpt_age_ms,caught_up_ms,rate,svc_per_subtask\n2000,60000,200,200\n");

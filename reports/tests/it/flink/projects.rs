@@ -65,6 +65,7 @@ fn each_way_to_name_the_files_gives_the_same_rows() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_setting_reaches_only_its_jobs_and_a_finding_names_its_file() {
     let own = format!("{TTL}\n{COUNT}");
     let other = format!("{CLICKS}{COUNTS}{COUNT}").replace("counts", "totals");

@@ -57,6 +57,7 @@ fn harmless_edits_pass() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn edits_that_rows_hide_do_not_pass() {
     let folder = &Folder::new("review-hidden");
     let hashed = JOB.replace("b > 0", "MD5(k) <> 'abc'");

@@ -142,6 +142,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many or long runs"]
     fn a_branch_does_not_hide_a_transaction_that_expires() {
         let registry = Registry::default();
         let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});

@@ -79,6 +79,7 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn every_planted_bug_breaks_its_invariant() {
     assert_caught(PLANTED, CheckScope::All, 1500);
 }

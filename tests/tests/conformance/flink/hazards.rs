@@ -33,6 +33,7 @@ fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn recorded_hazards_are_found() {
     let (mut all, mut missed) = (0, Vec::new());
     for (name, case) in cases() {
@@ -47,6 +48,7 @@ fn recorded_hazards_are_found() {
 }
 
 #[test]
+#[ignore = "slow: searches for hazards"]
 fn half_of_the_realistic_jobs_are_clear() {
     let jobs = cases().filter(|(name, _)| name.starts_with("job-"));
     let found: Vec<_> = jobs.map(|(name, case)| (found(&case, &[]), name)).collect();

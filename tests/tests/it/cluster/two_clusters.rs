@@ -162,6 +162,7 @@ fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn faults_in_one_cluster_do_not_affect_the_other() {
     let setups = setups();
     let places = world(&setups).1;

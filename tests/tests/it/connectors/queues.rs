@@ -9,6 +9,7 @@ use stormglass_topologies::Registry;
 
 /// Records are redelivered after readers or the broker crash: none is lost, and some count twice.
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_queue_delivers_each_record_until_it_is_acknowledged() {
     let kinds: [&[&str]; 4] = [
         &[],

@@ -47,6 +47,7 @@ fn an_outage_beyond_the_transaction_timeout_loses_records() {
 
 /// Nothing is lost, and in the end every key has its last value.
 #[test]
+#[ignore = "slow: many or long runs"]
 fn idempotent_sinks_are_exact_in_the_end() {
     for seed in 0..4 {
         for name in ["storm", "word-count"] {

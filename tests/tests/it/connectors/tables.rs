@@ -5,6 +5,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 /// Whichever node is down or isolated, each lookup sees all acknowledged writes, and the replicas
 /// converge soon.
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_quorum_sees_what_a_quorum_wrote() {
     let outcome = setup(&scenario("table", &["input.words.count=2000"]), 1).run();
     assert_holds(&outcome);

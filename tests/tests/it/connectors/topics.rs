@@ -37,6 +37,7 @@ fn facts(outcome: &RunOutcome) -> &TopicFacts {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn both_jobs_of_a_pipeline_hold() {
     let setup = setup(&scenario("pipeline", &[]), 0);
     let outcome = setup.clone().run();

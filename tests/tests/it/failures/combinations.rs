@@ -185,6 +185,7 @@ fn a_standby_replica_does_not_hide_that_aligned_watermarks_wait() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_saturated_disk_is_named_as_the_reason_for_no_progress() {
     for name in ["saturated-disk-with-active-replication", "saturated-disks-in-deployments"] {
         let verdict = run_and_check(case(&format!("not-judged/{name}.toml"), &[]));

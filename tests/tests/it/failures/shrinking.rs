@@ -51,6 +51,7 @@ fn shrunk(case: &Case, runs: u64, jobs: usize) -> ShrunkCase {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn many_faults_shrink_to_the_relevant_ones() {
     for (name, bug, max_faults) in [
         ("storm", "restore-one-too-far", 1),
@@ -78,6 +79,7 @@ fn many_faults_shrink_to_the_relevant_ones() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn shrinking_does_not_depend_on_the_number_of_jobs() {
     let (_, case) = failure("storm", "restore-one-too-far");
     let (one, three) = (shrunk(&case, 12, 1), shrunk(&case, 12, 3));

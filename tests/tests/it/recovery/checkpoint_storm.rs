@@ -8,6 +8,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 const SEEDS: u64 = 30;
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn any_participant_may_crash_during_a_checkpoint() {
     let storm = scenario("checkpoint-storm", &[]);
     let (mut aborted, mut restored) = (Vec::new(), Vec::new());

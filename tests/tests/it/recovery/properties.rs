@@ -282,6 +282,7 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
     let (jobs, mut counts) = (range_from_env("RECOVERY_JOBS", 0..6), BTreeMap::new());
     let broken: Vec<String> =

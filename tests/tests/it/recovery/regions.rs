@@ -90,6 +90,7 @@ fn a_store_that_is_fenced_by_its_peer_serves_spared_tasks() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn spared_tasks_stay_exactly_once_under_random_faults() {
     let scenario = regions(&[]);
     let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_holds);

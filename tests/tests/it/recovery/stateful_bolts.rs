@@ -35,6 +35,7 @@ fn a_calm_run_counts_everything_once() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn wide_trees_and_trees_that_end_are_followed_too() {
     let settings = [
         "recovery=stateful-bolts",

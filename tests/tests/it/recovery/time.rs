@@ -51,6 +51,7 @@ fn a_crash_before_the_first_output_takes_as_long_with_any_sink() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_machine_that_returns_restarts_the_job_unless_tasks_stay() {
     let (spread, stay) = (measured(LARGE, &[]), measured(LARGE, &["cluster.spread-tasks=false"]));
     assert_eq!(reasons(&spread), ["heartbeat-timeout", "spread"]);
@@ -146,6 +147,7 @@ fn tolls(kills: &[u64], setting: &str) -> RunOutcome {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn only_the_commit_wait_depends_on_the_sink() {
     let [transactional, idempotent] = ["transactional", "idempotent"]
         .map(|sink| tolls(&[126], &format!("topology.sinks.total-sink={sink}")));

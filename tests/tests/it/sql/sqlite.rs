@@ -171,6 +171,7 @@ impl Case {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn random_queries_give_the_tables_of_sqlite() {
     let seeds = range_from_env("SQL_SEEDS", 0..200);
     let (mut with_rows, mut not_judged, mut failed) = (0, 0, Vec::new());

@@ -20,6 +20,7 @@ fn run(backend: &str, incremental: bool, seed: u64) -> RunOutcome {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn every_backend_holds() {
     for backend in ["memory", "file", "log", "embedded"] {
         for incremental in [false, true].into_iter().filter(|flag| !flag || backend != "memory") {

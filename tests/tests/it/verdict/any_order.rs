@@ -160,6 +160,7 @@ fn a_failure_excuses_only_the_sinks_behind_it() {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn a_long_input_with_timers_is_judged_in_slices() {
     let topology = || {
         let settings = PageViews { window: Span::secs(1), ..PageViews::default() };

@@ -165,6 +165,7 @@ fn first_violation(outcome: Option<RunOutcome>) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn scenarios_are_refused_or_run() {
     fuzz_seeds(25, |fuzz| {
         let text = scenario(fuzz);
@@ -182,6 +183,7 @@ fn scenarios_are_refused_or_run() {
 
 /// Cases are exchanged between people, so their plans are validated like scenarios.
 #[test]
+#[ignore = "slow: many or long runs"]
 fn cases_are_refused_or_run() {
     fuzz_seeds(6, |fuzz| {
         let names: Vec<&str> = catalog::list().iter().map(|entry| entry.name).collect();

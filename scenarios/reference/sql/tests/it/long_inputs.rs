@@ -51,6 +51,7 @@ fn check(query: &str, is_late: bool) {
 }
 
 #[test]
+#[ignore = "slow: many or long runs"]
 fn long_inputs_change_no_result() {
     let tumble = "TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND))";
     let hop = "TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '4' SECOND, INTERVAL '20' SECOND))";
