@@ -17,9 +17,9 @@ const UPDATING: &str = "updating";
 const TAKES_UPDATES: &str = "takes updates";
 const DELAYS_WATERMARK: &str = "delays watermark";
 const PATTERN: &str = "pattern";
-/// Its result can be much larger than its input, so no operator follows it.
+/// Marks a result that can be much larger than its input, so no operator follows it.
 const MULTIPLIES: &str = "multiplies";
-/// It makes many rows of each row with a rare value, so it is the only operator.
+/// Marks an operator that makes many rows of each row with a rare value, so it is the only one.
 const INFLATES: &str = "inflates";
 
 /// The rules of the operators that follow each other in a query.

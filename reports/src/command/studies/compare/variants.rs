@@ -16,7 +16,7 @@ use crate::files::{self, Files};
 const DEFAULT_SEEDS: u64 = 50;
 
 pub(super) struct Variants {
-    /// Its axis is `recovery`, `scenario`, `settings`, or a key.
+    /// The axis is `recovery`, `scenario`, `settings`, or a key.
     pub(super) sweep: Sweep,
     /// Location of each variant's input files.
     pub(super) files: Vec<Files>,
