@@ -329,6 +329,11 @@ fn runnable_tasks(
         |nodes: &[NodeId]| nodes.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
     let role_calm_since = |role| all_calm_since(&cluster.layout.nodes(role));
     let brokers_calm = all_calm_since(&brokers);
+    // A partition takes no records during a change of its leader or in-sync set, which needs a
+    // majority of the coordinators. A broker asks for one change at a time, so all others wait too.
+    let mut processes = brokers.iter().filter_map(|node| world.process(*node)?.service::<Broker>());
+    let is_topic_offline = processes.any(Broker::awaits_controller)
+        && now.since(quorum_since(cluster, calm_since_of)) <= patience.max(keepalive);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
         let machines =
@@ -363,6 +368,7 @@ fn runnable_tasks(
             let is_congested = |end: &NodeId| world.is_busy(end.machine, Device::Network);
             if is_source
                 && (is_lag_unknown
+                    || (is_topic_offline && medium == Some(Medium::Topic))
                     || metrics.lag_of(task, arrived_for(node), batch_size) == 0
                     || ends.any(is_congested))
             {

@@ -133,6 +133,11 @@ fn reordered_messages_between_brokers_do_not_fill_a_thin_link() {
 }
 
 #[test]
+fn a_source_has_no_input_while_its_partition_cannot_elect_a_leader() {
+    run_saved("partition-without-leader", 293, None);
+}
+
+#[test]
 fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
     run_saved("trigger-at-a-sample", 9_823_381, None);
 }
