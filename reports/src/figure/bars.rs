@@ -43,6 +43,18 @@ pub fn short_name(swept: &SweepResults, cell: usize) -> String {
     if columns(value) <= MAX_NAME_WIDTH { value.into() } else { format!("variant {}", cell + 1) }
 }
 
+/// Returns a sentence for each variant whose short name is a number.
+pub fn name_definitions(swept: &SweepResults) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for cell in 0..swept.points.len() {
+        let (label, name) = (label(swept, cell), short_name(swept, cell));
+        if !label.ends_with(&name) {
+            sentences.push(format!("{name} is {label}"));
+        }
+    }
+    sentences
+}
+
 /// Plots one panel per measure in which the variants differ.
 pub(super) fn plot(&FigureInput { swept, scenario, notes }: &FigureInput<'_>) -> Plot {
     let (mut panels, mut equal) = (Vec::new(), Vec::new());
@@ -64,13 +76,15 @@ pub(super) fn plot(&FigureInput { swept, scenario, notes }: &FigureInput<'_>) ->
         }
     }
     let subtitle = format!(
-        "Scenario {}, under the same faults, by {}. Bars: median of all seeds. Lines: 5th to 95th \
+        "Scenario {}, with the same seeds, by {}. Bars: median of all seeds. Lines: 5th to 95th \
          percentile.{}",
         scenario.name,
         swept.grid.axes[0].name,
         unless_empty(" Equal for all: ", &equal.join(", "), ".")
     );
-    let (title, notes) = (capitalize(&title(swept)), notes.to_vec());
+    let title = capitalize(&title(swept));
+    let mut notes = notes.to_vec();
+    notes.extend(name_definitions(swept));
     Plot { title, subtitle, legend: Vec::new(), panels, columns: 2, notes }
 }
 

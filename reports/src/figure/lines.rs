@@ -60,7 +60,9 @@ fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelDat
         let along = grid.axes[0].points.iter().zip(line_cells);
         let along = along.filter_map(|(x, cell)| Some((x.number?, cell.summary(measure))));
         let label = grid.labels(first_cell).into_iter().nth(1).unwrap_or_default();
-        Series { label, points: along.filter(|(_, summary)| summary.samples > 0).collect() }
+        let mut points = Vec::from_iter(along.filter(|(_, summary)| summary.samples > 0));
+        points.sort_by(|(left, _), (right, _)| left.total_cmp(right));
+        Series { label, points }
     };
     let mut panels = Vec::new();
     for measure in measures.iter().map(plotted_measure) {

@@ -88,11 +88,11 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
 
 /// Notes the variants that the table shows by number, and those with faults of their own.
 fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
-    for (cell, variant) in sweep.cells.iter().enumerate() {
-        let (label, name) = (&variant.label, bars::short_name(&report.swept, cell));
-        if !label.ends_with(&name) {
-            report.notes.push(("name", format!("{name} is {label}")));
-        }
+    for sentence in bars::name_definitions(&report.swept) {
+        report.notes.push(("name", sentence));
+    }
+    for variant in &sweep.cells {
+        let label = &variant.label;
         if !variant.shares_faults {
             let text = format!(
                 "{label} has other input, faults or operations than {}, so its faults are its own",

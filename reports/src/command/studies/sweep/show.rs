@@ -113,9 +113,12 @@ impl SweepReport<'_> {
     }
 
     fn footnotes(&self) -> Vec<String> {
-        let verdicts = match self.swept.points.iter().map(|point| point.failed()).sum::<u64>() {
-            0 => "all of which hold".to_string(),
-            failed => format!("{failed} of which did not hold"),
+        let runs_with = |verdict| self.swept.points.iter().map(|point| point.count(verdict)).sum();
+        let unjudged: u64 = runs_with(SweepVerdict::CouldNotJudge);
+        let failed = runs_with(SweepVerdict::Broken) + runs_with(SweepVerdict::Hazard);
+        let verdicts = match (failed, unjudged) {
+            (0, 0) => "all of which hold".to_string(),
+            _ => format!("{failed} failed, {unjudged} not judged"),
         };
         let scope = format!(
             "Scenario {}{}. Seeds {}: {}, {verdicts}.",
