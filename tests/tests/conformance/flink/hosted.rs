@@ -80,7 +80,8 @@ fn generated_scripts_agree_with_flink_and_with_their_saved_cases() {
         shell.args(["-c", &format!(r#""$0" diff-flink --jobs 1 {arguments}"#)]);
         shell.arg(env!("CARGO_BIN_EXE_xtask")).arg(&flink.home).current_dir(&folder);
         let output = shell.output().unwrap();
-        let is_equal = String::from_utf8_lossy(&output.stdout).contains(" equal ");
+        let is_equal =
+            String::from_utf8_lossy(&output.stdout).contains(" 4 same records in each step ");
         assert!(output.status.success() && is_equal, "{output:?}");
     }
 }
