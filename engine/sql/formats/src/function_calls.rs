@@ -45,13 +45,13 @@ impl FunctionCode for JsonCode {
 }
 
 fn describe(ty: SqlType) -> serde_json::Value {
-    let (name, parts) = match ty {
-        SqlType::Array(element) => ("ARRAY", vec![*element]),
-        SqlType::Map((key, value)) => ("MAP", vec![*key, *value]),
-        SqlType::Row(row) => ("ROW", row.fields.iter().map(|(_, ty)| *ty).collect()),
+    let name = match ty {
+        SqlType::Array(_) => "ARRAY",
+        SqlType::Map(_) => "MAP",
+        SqlType::Row(_) => "ROW",
         _ => return ty.to_string().into(),
     };
-    [name.into()].into_iter().chain(parts.into_iter().map(describe)).collect()
+    [name.into()].into_iter().chain(ty.parts().into_iter().map(describe)).collect()
 }
 
 /// Reads a result. A row is a list of its fields, or its only field.

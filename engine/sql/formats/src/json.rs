@@ -1,9 +1,10 @@
 //! JSON objects.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
 use serde::Deserialize;
-use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
@@ -45,68 +46,33 @@ pub enum NullMapKeys {
     Literal(String),
 }
 
-/// Lists the fields of an object, as they are written.
-struct FieldLister;
+/// The name of a field, which is borrowed unless it has escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
 
-impl<'de> Visitor<'de> for FieldLister {
-    type Value = Vec<(String, &'de RawValue)>;
+/// Calls a function with the name and the JSON text of each field of an object.
+/// Values are not converted, so that a decimal keeps all its digits.
+struct FieldVisitor<F>(F);
 
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| map.next_entry().transpose()).collect()
-    }
-}
-
-/// Finds the fields of an object without converting them, so that a decimal keeps all its digits.
-struct FieldFinder<F> {
-    count: usize,
-    /// Number of known names after which the others are passed over.
-    limit: usize,
-    index_of: F,
-}
-
-/// Converts the name of a field to its index, without copying it.
-struct FieldName<'a, F>(&'a F);
-
-impl<'de, F: Fn(&str) -> Option<usize>> Visitor<'de> for FieldFinder<F> {
-    type Value = Vec<Option<&'de str>>;
+impl<'de, F: FnMut(&str, &'de str)> Visitor<'de> for FieldVisitor<F> {
+    type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let (mut fields, mut known) = (vec![None; self.count], 0);
-        while let Some(index) = map.next_key_seed(FieldName(&self.index_of))? {
-            let value: &RawValue = map.next_value()?;
-            // Flink stops after as many known names as there are columns, even if one is repeated.
-            if let Some(index) = index.filter(|_| known < self.limit) {
-                fields[index] = Some(value.get());
-                known += 1;
-            }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
+        while let Some(FieldName(name)) = map.next_key::<FieldName<'de>>()? {
+            let value: &'de RawValue = map.next_value()?;
+            (self.0)(&name, value.get());
         }
-        Ok(fields)
+        Ok(())
     }
 }
 
-impl<'de, F: Fn(&str) -> Option<usize>> DeserializeSeed<'de> for FieldName<'_, F> {
-    type Value = Option<usize>;
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<usize>, D::Error> {
-        from.deserialize_str(self)
-    }
-}
-
-impl<F: Fn(&str) -> Option<usize>> Visitor<'_> for FieldName<'_, F> {
-    type Value = Option<usize>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a name")
-    }
-    fn visit_str<E: serde::de::Error>(self, name: &str) -> Result<Option<usize>, E> {
-        Ok((self.0)(name))
-    }
+fn visit_fields<'a>(json: &'a str, visit: impl FnMut(&str, &'a str)) -> Outcome {
+    serde_json::Deserializer::from_str(json).deserialize_map(FieldVisitor(visit)).map_err(malformed)
 }
 
 #[cold]
@@ -129,14 +95,24 @@ pub(crate) fn find_first_fields<'a, 'n>(
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
     limit: usize,
 ) -> Outcome<Vec<Option<&'a str>>> {
-    let index_of = |name: &str| names.clone().position(|known| known == name);
-    let finder = FieldFinder { count: names.len(), limit, index_of };
-    serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
+    let (mut fields, mut found) = (vec![None; names.len()], 0);
+    visit_fields(json, |name, value| {
+        // Flink stops after as many known names as there are columns, even if one is repeated.
+        if found < limit
+            && let Some(index) = names.clone().position(|known| known == name)
+        {
+            fields[index] = Some(value);
+            found += 1;
+        }
+    })?;
+    Ok(fields)
 }
 
 /// Returns the names and values of all fields of an object, as they are written.
-pub(crate) fn all_fields(json: &str) -> Outcome<Vec<(String, &RawValue)>> {
-    serde_json::Deserializer::from_str(json).deserialize_map(FieldLister).map_err(malformed)
+pub(crate) fn all_fields(json: &str) -> Outcome<Vec<(String, &str)>> {
+    let mut fields = Vec::new();
+    visit_fields(json, |name, value| fields.push((name.to_string(), value)))?;
+    Ok(fields)
 }
 
 /// Returns the elements of an array, as they are written.
@@ -202,10 +178,7 @@ impl JsonFormat {
             SqlType::Map((key_type, ty)) => {
                 let fields = all_fields(json).ok()?.into_iter();
                 let entries = fields.map(|(key, json)| {
-                    Some((
-                        text::parse(&key, *key_type, TimestampStyle::Sql)?,
-                        item(json.get(), *ty)?,
-                    ))
+                    Some((text::parse(&key, *key_type, TimestampStyle::Sql)?, item(json, *ty)?))
                 });
                 entries.collect::<Option<Vec<_>>>().map(cast::map_of)
             }

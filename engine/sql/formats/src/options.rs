@@ -155,22 +155,13 @@ pub(crate) fn build_format(
 
 /// Whether a type is or contains a map whose keys are no strings.
 fn has_other_keys(ty: SqlType) -> bool {
-    match ty {
-        SqlType::Map((key, value)) => !key.is_text() || has_other_keys(*value),
-        SqlType::Array(element) => has_other_keys(*element),
-        SqlType::Row(row) => row.fields.iter().any(|(_, ty)| has_other_keys(*ty)),
-        _ => false,
-    }
+    matches!(ty, SqlType::Map((key, _)) if !key.is_text())
+        || ty.parts().into_iter().any(has_other_keys)
 }
 
 /// Whether a type is a map, or has more than one level of nesting.
 fn is_too_deep(ty: SqlType) -> bool {
-    match ty {
-        SqlType::Map(_) => true,
-        SqlType::Array(element) => element.is_nested(),
-        SqlType::Row(row) => row.fields.iter().any(|(_, ty)| ty.is_nested()),
-        _ => false,
-    }
+    matches!(ty, SqlType::Map(_)) || ty.parts().into_iter().any(SqlType::is_nested)
 }
 
 /// Checks that the format with this name can represent the columns. Returns a message and a remedy.

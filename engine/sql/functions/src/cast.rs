@@ -10,30 +10,18 @@ use crate::types::{MAX_VARCHAR, SqlType};
 use crate::{datetime, decimal};
 
 pub fn can_cast(from: SqlType, to: SqlType) -> bool {
-    let is_time = |ty: SqlType| ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_));
     let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
-    match (from, to) {
-        (SqlType::Array(from), SqlType::Array(to)) => return can_cast(*from, *to),
-        (SqlType::Map(&(from_key, from_value)), SqlType::Map(&(to_key, to_value))) => {
-            return can_cast(from_key, to_key) && can_cast(from_value, to_value);
-        }
-        (SqlType::Row(from), SqlType::Row(to)) => {
-            let mut pairs = from.fields.iter().zip(&to.fields);
-            return from.fields.len() == to.fields.len()
-                && pairs.all(|((_, from), (_, to))| can_cast(*from, *to));
-        }
-        _ => {}
-    }
     from == to
+        || from.parts_fit(to, can_cast)
         || from == SqlType::Null
         || to.is_text() && (from.is_nested() || matches!(from, SqlType::Bytes | SqlType::Bitmap))
         || to.is_text() && matches!(from, SqlType::Interval | SqlType::Months)
         || from.is_text() && to == SqlType::Bytes
-        || from.is_text() && (is_time(to) || is_number_or_bool(to) || to.is_text())
-        || to.is_text() && (is_time(from) || is_number_or_bool(from))
+        || from.is_text() && (to.is_time() || is_number_or_bool(to) || to.is_text())
+        || to.is_text() && (from.is_time() || is_number_or_bool(from))
         || is_number_or_bool(from) && is_number_or_bool(to)
-        || from.is_timestamp() && is_time(to)
-        || is_time(from) && to.is_timestamp()
+        || from.is_timestamp() && to.is_time()
+        || from.is_time() && to.is_timestamp()
         || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
 }
 
@@ -275,9 +263,9 @@ pub(crate) fn parse_double(text: &str) -> Option<f64> {
     number.parse().ok().filter(|_| is_name || !number.ends_with(char::is_alphabetic))
 }
 
-/// Parses the texts that only `CAST` takes in Flink 2.3: dates and times without their last parts,
+/// Parses the texts that `CAST` also takes in Flink 2.3: dates and times without their last parts,
 /// 30 February, and short decimals that end in one other character, such as `5k`.
-fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
+pub(crate) fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
     let completed = |rest: &&str| parse(&format!("{text}{rest}"), ty);
     match ty {
         SqlType::Date => ["-1", "-1-1"].iter().find_map(completed),

@@ -200,6 +200,11 @@ impl Expression {
         }
     }
 
+    /// Returns the value of a literal that is stored as an integer.
+    pub fn int_literal(&self) -> Option<i64> {
+        self.as_literal()?.as_int()
+    }
+
     /// Splits a condition into the operands of its top-level `AND`s.
     pub fn conjuncts(self) -> Vec<Expression> {
         match self.node {
@@ -255,15 +260,9 @@ impl Expression {
             _ => None,
         })
     }
-    /// Whether `predicate` holds for any column reference or literal in the expression.
-    pub fn any_leaf(&self, predicate: &dyn Fn(&Node) -> bool) -> bool {
-        match &self.node {
-            Node::Call(_, args) => args.iter().any(|arg| arg.any_leaf(predicate)),
-            node => predicate(node),
-        }
-    }
+
     pub fn reads_column(&self, is_wanted: &dyn Fn(usize) -> bool) -> bool {
-        self.any_leaf(&|node| matches!(node, Node::Column(at) if is_wanted(*at)))
+        self.any_part(&|part| part.as_column().is_some_and(is_wanted))
     }
 
     pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
@@ -277,8 +276,9 @@ impl Expression {
     }
     /// Whether the expression needs no clock, no random number and no function of the user.
     pub fn is_pure(&self) -> bool {
-        self.is_deterministic()
-            && !self.any_part(&|part| matches!(part.node, Node::Call(Operation::StandIn(_), _)))
+        !self.any_part(&|part| {
+            matches!(part.node, Node::Call(Operation::Read(_) | Operation::StandIn(_), _))
+        })
     }
     /// Whether the outermost call converts between an instant and a local time. Until
     /// `resolve` has inserted the zone of the session, it does so in UTC.
@@ -295,7 +295,7 @@ impl Expression {
     }
     /// Whether the expression reads a column of the outer query.
     pub fn is_correlated(&self) -> bool {
-        self.any_leaf(&|node| matches!(node, Node::Outer(_)))
+        self.any_part(&|part| matches!(part.node, Node::Outer(_)))
     }
 
     /// Whether the expression is always null when the columns selected by `null_columns` are null.

@@ -104,6 +104,11 @@ impl Regex {
         captures.get(group).map(|(start, end)| start.min(limit)..end.min(limit))
     }
 
+    /// Returns the number that a group of the source has in the compiled pattern.
+    fn group_number(&self, group: i64) -> Option<usize> {
+        [0].iter().chain(&self.facts.groups).nth(group.try_into().ok()?).copied()
+    }
+
     pub(crate) fn is_match(&self, text: &str) -> Result<bool, String> {
         self.check(text)?;
         Ok(self.compiled.is_match(text))
@@ -123,10 +128,8 @@ impl Regex {
         group: i64,
     ) -> Result<Option<Vec<Option<&'a str>>>, String> {
         self.check(text)?;
-        let mut groups = [0].iter().chain(&self.facts.groups);
-        let group = usize::try_from(group).ok().and_then(|group| groups.nth(group));
-        let Some(group) = group else { return Ok(None) };
-        Ok(Some(self.matches(text, *group).map(|range| Some(&text[range?])).collect()))
+        let Some(group) = self.group_number(group) else { return Ok(None) };
+        Ok(Some(self.matches(text, group).map(|range| Some(&text[range?])).collect()))
     }
 
     /// Returns the range of a compiled group in each match. Unlike the library, Java also finds an
@@ -148,11 +151,9 @@ impl Regex {
     /// Returns a group of the first match; 0 is the whole match.
     pub(crate) fn extract<'a>(&self, text: &'a str, group: i64) -> Result<Option<&'a str>, String> {
         self.check(text)?;
-        let mut groups = [0].iter().chain(&self.facts.groups);
-        let group = usize::try_from(group).ok().and_then(|group| groups.nth(group));
-        let mut captures = self.compiled.capture_locations();
-        let matched = self.compiled.captures_read_at(&mut captures, text, 0).and(group);
-        Ok(matched.and_then(|group| self.range(&captures, *group)).map(|range| &text[range]))
+        let Some(group) = self.group_number(group) else { return Ok(None) };
+        let first = self.matches(text, group).next().flatten();
+        Ok(first.map(|range| &text[range]))
     }
 
     /// Replaces all matches. As in Flink, `$1` and `\` have no special meaning in `replacement`.

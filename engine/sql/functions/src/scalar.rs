@@ -44,6 +44,10 @@ pub struct ScalarFunction {
 
 enum FunctionBody {
     Plain(EvalFn),
+    /// Maps one number to a `DOUBLE`.
+    Math(fn(f64) -> f64),
+    /// Extracts a field of a time or an interval.
+    TimeField(Unit),
     /// Compiles the second argument, which is a pattern, or `None` if it is left out.
     WithPattern(CompileFn),
 }
@@ -64,6 +68,15 @@ pub struct BoundFunction {
 }
 
 impl ScalarFunction {
+    const fn new(
+        name: &'static str,
+        arity: (usize, usize),
+        result_type: TypeRule,
+        body: FunctionBody,
+    ) -> Self {
+        ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
+    }
+
     /// Returns the types of the arguments and of the result, or `None` if the former are invalid.
     /// `NULL` stands for any type that the function takes.
     pub fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
@@ -133,6 +146,8 @@ impl BoundFunction {
         match (&self.compiled, &self.function.body) {
             (Some(compiled), _) => compiled(args),
             (None, FunctionBody::Plain(eval)) => eval(args, ty),
+            (None, FunctionBody::Math(eval)) => Ok(eval(float_arg(args, 0)).into()),
+            (None, FunctionBody::TimeField(unit)) => Ok(extract_field(args, *unit).into()),
             (None, FunctionBody::WithPattern(compile)) => {
                 match args.get(1).map(|(pattern, _)| pattern.as_str()) {
                     Some(None) => Ok(Value::Null),
@@ -176,8 +191,7 @@ const fn strict(
     result_type: TypeRule,
     eval: EvalFn,
 ) -> ScalarFunction {
-    let body = FunctionBody::Plain(eval);
-    ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
+    ScalarFunction::new(name, arity, result_type, FunctionBody::Plain(eval))
 }
 
 /// Declares a function that also takes nulls.
@@ -196,8 +210,15 @@ const fn with_pattern(
     result_type: TypeRule,
     compile: CompileFn,
 ) -> ScalarFunction {
-    let body = FunctionBody::WithPattern(compile);
-    ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
+    ScalarFunction::new(name, arity, result_type, FunctionBody::WithPattern(compile))
+}
+
+const fn math(name: &'static str, eval: fn(f64) -> f64) -> ScalarFunction {
+    ScalarFunction::new(name, (1, 1), TO_DOUBLE, FunctionBody::Math(eval))
+}
+
+const fn time_field(name: &'static str, result_type: TypeRule, unit: Unit) -> ScalarFunction {
+    ScalarFunction::new(name, (1, 1), result_type, FunctionBody::TimeField(unit))
 }
 
 fn string_arg(args: &[Argument], at: usize) -> &str {
@@ -216,7 +237,8 @@ fn texts_then_ints(count: usize, types: &[SqlType]) -> bool {
 }
 const TEXT_TO_TEXT: TypeRule = |types| texts_then_ints(types.len(), types).then_some(STRING);
 const TEXT_INT_TO_TEXT: TypeRule = |types| texts_then_ints(1, types).then_some(STRING);
-const TEXT_TO_INT: TypeRule = |types| texts_then_ints(types.len(), types).then_some(SqlType::Int);
+/// Takes up to two texts, and then integers.
+const TEXT_TO_INT: TypeRule = |types| texts_then_ints(2, types).then_some(SqlType::Int);
 const TO_DOUBLE: TypeRule =
     |types| types.iter().all(|ty| ty.is_number()).then_some(SqlType::Double);
 const SAME_NUMERIC: TypeRule = |types| types.first().copied().filter(|ty| ty.is_number());
@@ -235,11 +257,7 @@ const SCALE_ZERO: TypeRule = |types| match types.first()? {
     SqlType::Decimal(digits, _) => Some(SqlType::Decimal(*digits, 0)),
     ty => Some(*ty).filter(|ty| ty.is_number()),
 };
-const TIME_TO_INT: TypeRule = |types| {
-    let fits =
-        types.first()?.is_timestamp() || matches!(types[0], SqlType::Date | SqlType::Time(_));
-    fits.then_some(SqlType::BigInt)
-};
+const TIME_TO_INT: TypeRule = |types| types.first()?.is_time().then_some(SqlType::BigInt);
 
 /// For the fields that intervals have, too.
 const MONTHS_TO_INT: TypeRule =
@@ -269,15 +287,15 @@ fn milliseconds(args: &[Argument]) -> i64 {
     int_arg(args, 0) * if args[0].1 == SqlType::Date { datetime::DAY } else { 1 }
 }
 
-fn extract_field(args: &[Argument], unit: Unit) -> Result<Value, String> {
-    Ok(Value::Int(match args[0].1 {
+fn extract_field(args: &[Argument], unit: Unit) -> i64 {
+    match args[0].1 {
         SqlType::Interval | SqlType::Months => unit.extract_from_interval(int_arg(args, 0)),
         _ => unit.extract(milliseconds(args)),
-    }))
+    }
 }
 
-/// Reduces an unscaled number from the first scale to the second.
-type Rounding = fn(i128, u8, u8) -> Option<i128>;
+/// Drops this number of digits from the end of an unscaled number.
+type Rounding = fn(i128, u8) -> Option<i128>;
 
 /// Rounds a number to the scale given by the second argument. A double is rounded from its shortest
 /// decimal representation.
@@ -288,10 +306,8 @@ fn round_to_scale(args: &[Argument], ty: SqlType, rounding: Rounding) -> Result<
             return Err(format!("{} cannot be rounded", cast::float_text(*number)));
         }
         Value::Float(number) => {
-            let text = format!("{number:e}");
-            let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-            let (units, scale) = decimal::parse(digits).unwrap_or_default();
-            (units, i64::from(scale) - exponent.parse().unwrap_or(0))
+            let (units, scale) = decimal::parse_wide(&format!("{number:e}")).unwrap_or_default();
+            (units.as_i128(), i64::from(scale))
         }
         value => {
             (decimal::unpack(value), from.precision_scale().map_or(0, |(_, scale)| scale.into()))
@@ -301,7 +317,7 @@ fn round_to_scale(args: &[Argument], ty: SqlType, rounding: Rounding) -> Result<
         return Ok(cast::cast(value, *from, ty).unwrap_or(Value::Null));
     }
     let dropped = u8::try_from(scale - places).unwrap_or(u8::MAX);
-    let units = rounding(units, dropped, 0).unwrap_or(0);
+    let units = rounding(units, dropped).unwrap_or(0);
     if ty.is_float() {
         return Ok(cast::from_float(format!("{units}e{}", -places).parse().unwrap_or(0.0), ty));
     }
@@ -324,17 +340,17 @@ fn floor_or_ceil(
     }
 }
 
-fn round_units(units: i128, from: u8, to: u8) -> Option<i128> {
-    decimal::rescale(units.into(), from.into(), to.into()).map(|units| units.as_i128())
+fn round_units(units: i128, dropped: u8) -> Option<i128> {
+    decimal::rescale(units.into(), dropped.into(), 0).map(|units| units.as_i128())
 }
-fn truncate_units(units: i128, from: u8, to: u8) -> Option<i128> {
-    Some(units / decimal::pow10(from - to)?)
+fn truncate_units(units: i128, dropped: u8) -> Option<i128> {
+    Some(units / decimal::pow10(dropped)?)
 }
-fn floor_units(units: i128, from: u8, to: u8) -> Option<i128> {
-    Some(units.div_euclid(decimal::pow10(from - to)?))
+fn floor_units(units: i128, dropped: u8) -> Option<i128> {
+    Some(units.div_euclid(decimal::pow10(dropped)?))
 }
-fn ceil_units(units: i128, from: u8, to: u8) -> Option<i128> {
-    floor_units(-units, from, to).map(|units| -units)
+fn ceil_units(units: i128, dropped: u8) -> Option<i128> {
+    floor_units(-units, dropped).map(|units| -units)
 }
 
 /// `SPLIT_INDEX`: an empty string has no parts, and an empty separator means white space.
@@ -354,7 +370,7 @@ fn split_index(args: &[Argument]) -> Result<Value, String> {
 }
 
 /// `SUBSTRING`: positions count from 1, or from the end if negative.
-fn substring(args: &[Argument]) -> Result<Value, String> {
+fn substring(args: &[Argument], _: SqlType) -> Result<Value, String> {
     let letters: Vec<char> = string_arg(args, 0).chars().collect();
     let (from, count) = (int_arg(args, 1), letters.len() as i64);
     let start = if from > 0 {
@@ -475,13 +491,18 @@ fn to_date(pattern: Option<&str>) -> Result<CompiledFn, String> {
         let days = match &pattern {
             Some(pattern) => pattern.parse(text).map(|ms| ms.div_euclid(datetime::DAY)),
             // A missing day or month is the first one.
-            None => datetime::parse_date(text).or_else(|| {
-                ["-1", "-1-1"]
-                    .iter()
-                    .find_map(|rest| datetime::parse_date(&format!("{text}{rest}")))
-            }),
+            None => datetime::parse_date(text)
+                .or_else(|| cast::parse_incomplete(text, SqlType::Date)?.as_int()),
         };
         Ok(days.map_or(Value::Null, Value::Int))
+    }))
+}
+
+/// Extracts a group of the first match, or without a third argument the whole match.
+fn regexp_extract(pattern: Option<&str>) -> Result<CompiledFn, String> {
+    let regex = Regex::with_positions(pattern.unwrap_or_default())?;
+    Ok(Arc::new(move |args| {
+        Ok(regex.extract(string_arg(args, 0), int_arg(args, 2))?.map_or(Value::Null, Value::from))
     }))
 }
 
@@ -537,8 +558,8 @@ const FUNCTIONS: &[ScalarFunction] = &[
         let parts: Vec<&str> = a[1..].iter().filter_map(|(value, _)| value.as_str()).collect();
         text_result(parts.join(string_arg(a, 0)))
     }),
-    strict("SUBSTRING", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
-    strict("SUBSTR", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
+    strict("SUBSTRING", (2, 3), TEXT_INT_TO_TEXT, substring),
+    strict("SUBSTR", (2, 3), TEXT_INT_TO_TEXT, substring),
     strict("LEFT", (2, 2), TEXT_INT_TO_TEXT, |a, _| {
         text_result(
             string_arg(a, 0).chars().take(int_arg(a, 1).max(0) as usize).collect::<String>(),
@@ -558,12 +579,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
         "REGEXP_EXTRACT",
         (2, 3),
         |t| texts_then_ints(2, t).then_some(STRING),
-        |pattern| {
-            let regex = Regex::with_positions(pattern.unwrap_or_default())?;
-            Ok(Arc::new(move |a| {
-                Ok(regex.extract(string_arg(a, 0), int_arg(a, 2))?.map_or(Value::Null, Value::from))
-            }))
-        },
+        regexp_extract,
     ),
     with_pattern(
         "REGEXP_EXTRACT_ALL",
@@ -595,12 +611,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
         let regex = Regex::with_positions(pattern.unwrap_or_default())?;
         Ok(Arc::new(move |a| Ok(regex.position(string_arg(a, 0))?.into())))
     }),
-    with_pattern("REGEXP_SUBSTR", (2, 2), TEXT_TO_TEXT, |pattern| {
-        let regex = Regex::with_positions(pattern.unwrap_or_default())?;
-        Ok(Arc::new(move |a| {
-            Ok(regex.extract(string_arg(a, 0), 0)?.map_or(Value::Null, Value::from))
-        }))
-    }),
+    with_pattern("REGEXP_SUBSTR", (2, 2), TEXT_TO_TEXT, regexp_extract),
     with_pattern("REGEXP_REPLACE", (3, 3), TEXT_TO_TEXT, |pattern| {
         let regex = Regex::with_positions(pattern.unwrap_or_default())?;
         Ok(Arc::new(move |a| text_result(regex.replace(string_arg(a, 0), string_arg(a, 2))?)))
@@ -636,9 +647,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
         |t| (texts_then_ints(2, t) || texts_then_ints(1, t)).then_some(STRING),
         |a, _| split_index(a),
     ),
-    strict("POSITION", (2, 3), |t| texts_then_ints(2, t).then_some(SqlType::Int), locate),
-    strict("LOCATE", (2, 3), |t| texts_then_ints(2, t).then_some(SqlType::Int), locate),
-    strict("INSTR", (2, 4), |t| texts_then_ints(2, t).then_some(SqlType::Int), instr),
+    strict("POSITION", (2, 3), TEXT_TO_INT, locate),
+    strict("LOCATE", (2, 3), TEXT_TO_INT, locate),
+    strict("INSTR", (2, 4), TEXT_TO_INT, instr),
     lenient(
         "PRINTF",
         (1, MANY),
@@ -664,32 +675,30 @@ const FUNCTIONS: &[ScalarFunction] = &[
         let sign = cast::compare(value, &cast::from_float(0.0, *from), *from) as i8;
         Ok(cast::from_float(f64::from(sign), ty))
     }),
-    strict("SQRT", (1, 1), TO_DOUBLE, |a, _| Ok(float_arg(a, 0).sqrt().into())),
-    strict("EXP", (1, 1), TO_DOUBLE, |a, _| Ok(libm::exp(float_arg(a, 0)).into())),
-    strict("LN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log(float_arg(a, 0)).into())),
-    strict("LOG10", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log10(float_arg(a, 0)).into())),
-    strict("LOG2", (1, 1), TO_DOUBLE, |a, _| {
-        Ok((libm::log(float_arg(a, 0)) / std::f64::consts::LN_2).into())
-    }),
+    math("SQRT", f64::sqrt),
+    math("EXP", libm::exp),
+    math("LN", libm::log),
+    math("LOG10", libm::log10),
+    math("LOG2", |number| libm::log(number) / std::f64::consts::LN_2),
     strict("LOG", (1, 2), TO_DOUBLE, |a, _| {
         let log_of_base = if a.len() > 1 { libm::log(float_arg(a, 0)) } else { 1.0 };
         Ok((libm::log(float_arg(a, a.len() - 1)) / log_of_base).into())
     }),
-    strict("SIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sin(float_arg(a, 0)).into())),
-    strict("COS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cos(float_arg(a, 0)).into())),
-    strict("COT", (1, 1), TO_DOUBLE, |a, _| Ok((1.0 / libm::tan(float_arg(a, 0))).into())),
-    strict("TAN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::tan(float_arg(a, 0)).into())),
-    strict("ASIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::asin(float_arg(a, 0)).into())),
-    strict("ACOS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::acos(float_arg(a, 0)).into())),
-    strict("ATAN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::atan(float_arg(a, 0)).into())),
-    strict("SINH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sinh(float_arg(a, 0)).into())),
-    strict("COSH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cosh(float_arg(a, 0)).into())),
-    strict("TANH", (1, 1), TO_DOUBLE, |a, _| Ok(libm::tanh(float_arg(a, 0)).into())),
+    math("SIN", libm::sin),
+    math("COS", libm::cos),
+    math("COT", |angle| 1.0 / libm::tan(angle)),
+    math("TAN", libm::tan),
+    math("ASIN", libm::asin),
+    math("ACOS", libm::acos),
+    math("ATAN", libm::atan),
+    math("SINH", libm::sinh),
+    math("COSH", libm::cosh),
+    math("TANH", libm::tanh),
     strict("ATAN2", (2, 2), TO_DOUBLE, |a, _| {
         Ok(libm::atan2(float_arg(a, 0), float_arg(a, 1)).into())
     }),
-    strict("DEGREES", (1, 1), TO_DOUBLE, |a, _| Ok(float_arg(a, 0).to_degrees().into())),
-    strict("RADIANS", (1, 1), TO_DOUBLE, |a, _| Ok(float_arg(a, 0).to_radians().into())),
+    math("DEGREES", f64::to_degrees),
+    math("RADIANS", f64::to_radians),
     strict("PI", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::PI.into())),
     strict("E", (0, 0), TO_DOUBLE, |_, _| Ok(std::f64::consts::E.into())),
     strict("POWER", (2, 2), TO_DOUBLE, |a, _| {
@@ -710,16 +719,16 @@ const FUNCTIONS: &[ScalarFunction] = &[
         coerces_args: true,
         ..strict("LEAST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, -1))
     },
-    strict("YEAR", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Year)),
-    strict("QUARTER", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Quarter)),
-    strict("MONTH", (1, 1), MONTHS_TO_INT, |a, _| extract_field(a, Unit::Month)),
-    strict("WEEK", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Week)),
-    strict("DAYOFYEAR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::DayOfYear)),
-    strict("DAYOFMONTH", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::DayOfMonth)),
-    strict("DAYOFWEEK", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::DayOfWeek)),
-    strict("HOUR", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Hour)),
-    strict("MINUTE", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Minute)),
-    strict("SECOND", (1, 1), DURATION_TO_INT, |a, _| extract_field(a, Unit::Second)),
+    time_field("YEAR", MONTHS_TO_INT, Unit::Year),
+    time_field("QUARTER", MONTHS_TO_INT, Unit::Quarter),
+    time_field("MONTH", MONTHS_TO_INT, Unit::Month),
+    time_field("WEEK", TIME_TO_INT, Unit::Week),
+    time_field("DAYOFYEAR", TIME_TO_INT, Unit::DayOfYear),
+    time_field("DAYOFMONTH", DURATION_TO_INT, Unit::DayOfMonth),
+    time_field("DAYOFWEEK", TIME_TO_INT, Unit::DayOfWeek),
+    time_field("HOUR", DURATION_TO_INT, Unit::Hour),
+    time_field("MINUTE", DURATION_TO_INT, Unit::Minute),
+    time_field("SECOND", DURATION_TO_INT, Unit::Second),
     with_pattern(
         "DATE_FORMAT",
         (2, 2),

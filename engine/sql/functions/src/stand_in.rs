@@ -1,10 +1,8 @@
 //! Deterministic stand-ins for user-defined functions, whose code is not available.
 
-use std::sync::Arc;
-
 use stormglass_api::value::{Value, fingerprint};
 
-use crate::cast;
+use crate::cast::{self, list};
 use crate::datetime::DAY;
 use crate::types::SqlType;
 
@@ -17,19 +15,19 @@ pub(crate) fn eval(name: &str, args: &[(Value, SqlType)], ty: SqlType) -> Value 
     let shown = args.iter().map(|(value, ty)| cast::to_text_or_null(value, *ty));
     let call = format!("{name}({})", shown.collect::<Vec<_>>().join(", "));
     let hash = (fingerprint(&[call.as_str().into()]) >> 8) as i64;
-    let list = |items: Vec<Value>| Value::List(Arc::new(items));
+
     let (value, from) = match ty {
-        SqlType::Array(element) => return list(vec![eval(name, args, *element)]),
+        SqlType::Array(element) => return list([eval(name, args, *element)]),
         SqlType::Map((key, value)) => {
-            return list(vec![list(vec![eval(name, args, *key), eval(name, args, *value)])]);
+            return list([list([eval(name, args, *key), eval(name, args, *value)])]);
         }
         SqlType::Row(row) => {
             let field = |(field, ty): &(String, _)| eval(&format!("{name}.{field}"), args, *ty);
-            return list(row.fields.iter().map(field).collect());
+            return list(row.fields.iter().map(field));
         }
         SqlType::Boolean => return Value::Bool(hash % 2 == 0),
         SqlType::Variant => return (hash % 100).to_string().into(),
-        SqlType::Bitmap => return list(vec![Value::Int(hash % 100)]),
+        SqlType::Bitmap => return list([Value::Int(hash % 100)]),
         ty if ty.is_number() => (Value::Int(hash % 100), SqlType::Int),
         ty if ty.is_text() || ty == SqlType::Bytes => (call.into(), SqlType::STRING),
         _ => {

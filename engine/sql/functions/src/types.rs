@@ -131,15 +131,28 @@ impl SqlType {
     pub fn is_nested(self) -> bool {
         matches!(self, Array(_) | Map(_) | Row(_))
     }
+
+    /// Returns the types of an array's element, a map's key and value, or a row's fields.
+    pub fn parts(self) -> Vec<SqlType> {
+        match self {
+            Array(element) => vec![*element],
+            Map((key, value)) => vec![*key, *value],
+            Row(row) => row.fields.iter().map(|(_, ty)| *ty).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether both are arrays, maps, or rows of one length, and each pair of their parts `fits`.
+    pub fn parts_fit(self, other: SqlType, fits: fn(SqlType, SqlType) -> bool) -> bool {
+        let (own, others) = (self.parts(), other.parts());
+        matches!((self, other), (Array(_), Array(_)) | (Map(_), Map(_)) | (Row(_), Row(_)))
+            && own.len() == others.len()
+            && own.into_iter().zip(others).all(|(a, b)| fits(a, b))
+    }
     /// Whether this is or contains a `VARIANT` or a `BITMAP`. These have no order, and no format
     /// of Flink holds them.
     pub fn is_opaque(self) -> bool {
-        match self {
-            Array(element) => element.is_opaque(),
-            Map((key, value)) => key.is_opaque() || value.is_opaque(),
-            Row(row) => row.fields.iter().any(|(_, ty)| ty.is_opaque()),
-            _ => matches!(self, Variant | Bitmap),
-        }
+        matches!(self, Variant | Bitmap) || self.parts().into_iter().any(SqlType::is_opaque)
     }
 
     /// Parses a scalar type such as `DECIMAL(10, 2)`.
@@ -212,6 +225,11 @@ impl SqlType {
     #[inline]
     pub fn is_timestamp(self) -> bool {
         matches!(self, Timestamp(_) | TimestampLtz(_))
+    }
+
+    /// Whether this is a timestamp, a date or a time of day.
+    pub fn is_time(self) -> bool {
+        self.is_timestamp() || matches!(self, Date | Time(_))
     }
 
     /// Returns precision and scale of an integer or decimal type.

@@ -322,7 +322,7 @@ impl Binder<'_> {
             (SqlType::Interval, ty) if ty.is_timestamp() && op == Arithmetic::Plus => Some(ty),
             (ty, SqlType::Interval) if ty.is_timestamp() && is_additive => Some(ty),
             (SqlType::Months, SqlType::Months) if is_additive => Some(SqlType::Months),
-            (SqlType::Interval | SqlType::Months, ty) if op == Arithmetic::Plus && is_time(ty) => {
+            (SqlType::Interval | SqlType::Months, ty) if op == Arithmetic::Plus && ty.is_time() => {
                 return self.build_arithmetic(op, b, a, location);
             }
             (ty @ SqlType::Time(_), SqlType::Interval | SqlType::Months) if is_additive => {
@@ -363,10 +363,6 @@ impl Binder<'_> {
         };
         Ok(Expression::call(operation, vec![a.typed_if_null(ty), b.typed_if_null(ty)], ty))
     }
-}
-
-fn is_time(ty: SqlType) -> bool {
-    ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_))
 }
 
 /// Folds constants, so that an invalid literal is rejected before the run.

@@ -261,7 +261,11 @@ impl Job {
     }
 
     pub fn looks_up(&self, table: usize) -> bool {
-        self.inserts.iter().any(|insert| looks_up(&insert.relation, table))
+        let looks_up = |part: &Relation| {
+            matches!(part.operator, Operator::LookupJoin { .. })
+                && part.inputs[1].operator == Operator::Table(table)
+        };
+        self.inserts.iter().any(|insert| insert.relation.any(&looks_up))
     }
 
     pub fn is_written(&self, table: usize) -> bool {
@@ -321,9 +325,8 @@ impl Job {
     }
 
     pub(crate) fn sources(&self) -> Vec<&TableDescription> {
-        let read = self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables());
-        let read: std::collections::BTreeSet<usize> = read.collect();
-        read.into_iter().map(|at| &*self.tables[at].description).collect()
+        let read = (0..self.tables.len()).filter(|at| self.is_read(*at));
+        read.map(|at| &*self.tables[at].description).collect()
     }
 }
 
@@ -357,12 +360,6 @@ fn scanned_column(relation: &Relation, at: usize) -> Option<(usize, usize)> {
         Operator::Step(Step::Filter(_)) => scanned_column(&relation.inputs[0], at),
         _ => scanned_column(relation.inputs.first()?, projection(relation)?[at].as_column()?),
     }
-}
-
-fn looks_up(relation: &Relation, table: usize) -> bool {
-    matches!(relation.operator, Operator::LookupJoin { .. })
-        && relation.inputs[1].operator == Operator::Table(table)
-        || relation.inputs.iter().any(|input| looks_up(input, table))
 }
 
 /// Returns the settings at the last insert, which also list what applied to earlier ones only.

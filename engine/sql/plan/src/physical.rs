@@ -83,7 +83,6 @@ struct PhysicalPlanner<'a> {
     topology: TopologyBuilder,
     /// Output fields of each component, by name.
     fields: BTreeMap<String, Vec<String>>,
-    spouts: BTreeSet<usize>,
     /// Components whose watermarks no bolt waits for.
     untimed: BTreeSet<String>,
     /// Whether a keyed sink gets the change events of a table, with only stateless steps between.
@@ -137,14 +136,14 @@ impl Stream {
     }
 
     /// Refuses the stream as an input that needs event time. `subject` names that input.
-    fn check_event_time(&self, subject: &str, location: &TextRange) -> SqlResult {
+    fn check_event_time(&self, subject: &str) -> SqlResult {
         if self.changes.follows_watermark {
             return Ok(());
         }
         let message = format!(
             "{subject} has no event time after an aggregate or a join without a limit of time"
         );
-        fail_at(location, message, NO_EVENT_TIME_HELP)
+        fail_at(&(0..0), message, NO_EVENT_TIME_HELP)
     }
 }
 
@@ -156,8 +155,6 @@ impl<'a> PhysicalPlanner<'a> {
             tables: &job.tables,
             topology: TopologyBuilder::new(name),
             fields: BTreeMap::new(),
-            spouts: BTreeSet::new(),
-
             untimed: BTreeSet::new(),
             sinks_change_events: false,
             is_order_sensitive: false,
@@ -199,6 +196,10 @@ impl<'a> PhysicalPlanner<'a> {
     /// Whether a part of the current insert's query updates or deletes rows.
     fn has_updates(&self, part: &Relation) -> bool {
         traits_of(self.job, self.insert, part).is_some_and(|traits| traits.has_updates)
+    }
+
+    fn follows_watermark(&self, part: &Relation) -> bool {
+        traits_of(self.job, self.insert, part).is_some_and(|traits| traits.follows_watermark)
     }
 
     fn upsert_keys(&self) -> UpsertKeys<'a> {
@@ -273,9 +274,8 @@ impl<'a> PhysicalPlanner<'a> {
         // More tasks than Flink has would race when they wake from idleness, and lose rows.
         let is_single = relation.is_global_in_time() && relation.can_be_idle(self.tables);
         let outer = std::mem::replace(&mut self.is_single, is_single);
-        let stream = self.plan_operator(relation, steps);
+        let stream = self.plan_operator(relation, steps)?;
         self.is_single = outer;
-        let stream = stream?;
         self.record_facts(relation, &stream, steps);
         self.record_operator_origins(&relation.operator);
         if let Some(line) = line {

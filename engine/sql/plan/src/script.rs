@@ -9,7 +9,7 @@ use stormglass_sql_formats::table::{Table, TableCodec};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::user_function::UserFunction;
-use stormglass_sql_syntax::{Ident, OnConflict, SqlResult, fail_at};
+use stormglass_sql_syntax::{Ident, OnConflict, SqlResult};
 
 pub use self::reader::HINTS;
 use self::reader::{Refusal, ScriptReader};
@@ -22,9 +22,7 @@ use crate::physical;
 use crate::physical::facts::{Caveat, Origin, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::is_streamed;
-use crate::settings::{
-    FlinkVersion, NoteTopic, OptionReader, ScriptNote, ScriptNoteKind, ScriptSettings,
-};
+use crate::settings::{FlinkVersion, OptionReader, ScriptNote, ScriptNoteKind, ScriptSettings};
 
 mod namespace;
 mod reader;
@@ -262,8 +260,7 @@ impl Script {
     /// Whether the job reads this table only by look-ups.
     pub fn is_looked_up(&self, table: &str) -> bool {
         let at = self.job.tables.iter().position(|other| other.name == table);
-        self.sources().iter().any(|other| other.name == table)
-            && !at.is_some_and(|at| self.job.is_streamed(at))
+        at.is_some_and(|at| self.job.is_read(at) && !self.job.is_streamed(at))
     }
 
     /// Returns the script whose look-up tables have their initial rows before the job starts, or
@@ -297,10 +294,6 @@ impl Script {
     /// # Errors
     /// If the script has no insert and no query.
     pub fn plan(&self, name: &str) -> SqlResult<PlannedJob> {
-        if self.job.inserts.is_empty() {
-            let help = "end with INSERT INTO ... or SELECT ... FROM ...";
-            return fail_at(&(0..0), "there is no query", help);
-        }
         self.job.plan(name)
     }
 }
@@ -332,15 +325,12 @@ impl Job {
     fn cycles(&self) -> Vec<ScriptNote> {
         let targets = self.inserts.iter().filter_map(|insert| insert.target);
         let written: Vec<_> = targets.map(|at| &self.tables[at].description.storage).collect();
-        let note = |table: &TableDescription| ScriptNote {
-            kind: ScriptNoteKind::StandIn,
-            location: table.location.clone(),
-            text: format!(
+        let note = |table: &TableDescription| {
+            let text = format!(
                 "table `{}`: its input stands in for the rows that the script writes to it",
                 table.declared_name
-            ),
-            ignored: None,
-            topic: NoteTopic::Other,
+            );
+            ScriptNoteKind::StandIn.at(&table.location, text)
         };
         let sources = self.sources().into_iter();
         sources.filter(|table| written.contains(&&table.storage)).map(note).collect()
@@ -356,14 +346,10 @@ impl Job {
     }
 
     fn batch_notes(&self) -> Vec<ScriptNote> {
-        let note = |Insert { sink, location, .. }: &Insert| ScriptNote {
-            kind: ScriptNoteKind::StandIn,
-            location: location.clone(),
-            text: format!(
-                "the batch job runs as a stream: `{sink}` can receive rows before its end"
-            ),
-            ignored: None,
-            topic: NoteTopic::Other,
+        let note = |Insert { sink, location, .. }: &Insert| {
+            let text =
+                format!("the batch job runs as a stream: `{sink}` can receive rows before its end");
+            ScriptNoteKind::StandIn.at(location, text)
         };
         self.inserts.iter().filter(|insert| insert.settings.is_batch).map(note).collect()
     }

@@ -1,17 +1,20 @@
 //! Parser for the arguments of `TO_CHANGELOG` and `FROM_CHANGELOG`.
 
 use stormglass_sim::settings::suggest;
+use stormglass_sim::units::Names;
 
 use crate::tokens::{Parser, Token};
-use crate::{Ident, SqlResult, TableRef, TableRefKind, error_at, fail_at};
+use crate::{Ident, SqlResult, TableRef, TableRefKind, fail_at};
 
 const PARAMETERS: [&str; 5] = ["input", "op", "op_mapping", "on_time", "uid"];
 /// The names of `+I`, `-U`, `+U` and `-D`.
 const KINDS: [&str; 4] = ["INSERT", "UPDATE_BEFORE", "UPDATE_AFTER", "DELETE"];
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 pub enum Direction {
+    #[name = "TO_CHANGELOG"]
     ToChangelog,
+    #[name = "FROM_CHANGELOG"]
     FromChangelog,
 }
 
@@ -26,20 +29,9 @@ pub struct ChangelogCall {
     pub on_time: Option<Ident>,
 }
 
-impl Direction {
-    pub(super) const ALL: [Direction; 2] = [Direction::ToChangelog, Direction::FromChangelog];
-
-    pub fn function(self) -> &'static str {
-        match self {
-            Direction::ToChangelog => "TO_CHANGELOG",
-            Direction::FromChangelog => "FROM_CHANGELOG",
-        }
-    }
-}
-
 impl Parser<'_> {
     pub(super) fn changelog_arguments(&mut self, direction: Direction) -> SqlResult<TableRefKind> {
-        let (function, location) = (direction.function(), self.last_location());
+        let (function, location) = (direction.name(), self.last_location());
         self.needs_flink_2(true, function);
         let (op, codes) = (Ident::new("op", &location), KINDS.map(|kind| vec![kind.to_string()]));
         let mut call = Box::new(ChangelogCall { direction, op, codes, on_time: None });
@@ -73,12 +65,9 @@ impl Parser<'_> {
         if !has_names {
             return Ok(PARAMETERS[position]);
         }
-        let Ident { name, location } = self.expect_ident()?;
+        let name = self.expect_ident()?;
         self.next();
-        PARAMETERS.into_iter().find(|known| *known == name).ok_or_else(|| {
-            let help = suggest(&name, PARAMETERS, "arguments");
-            error_at(&location, format!("unknown argument `{name}`"), help)
-        })
+        Ok(PARAMETERS[name.position_in(PARAMETERS.into_iter(), "argument")?])
     }
 
     fn changelog_input(&mut self) -> SqlResult<TableRef> {

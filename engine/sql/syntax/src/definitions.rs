@@ -86,7 +86,7 @@ impl Parser<'_> {
             }
             ObjectKind::Database | ObjectKind::Catalog => {
                 self.comment()?;
-                let options = if self.eat_keyword("WITH") { self.options()? } else { Vec::new() };
+                let options = self.clause("WITH", Self::options)?.unwrap_or_default();
                 match kind {
                     ObjectKind::Catalog => Definition::Catalog(options),
                     _ => Definition::Database,
@@ -111,7 +111,7 @@ impl Parser<'_> {
         } else if !self.eat_keyword("ADD") && !self.eat_keyword("MODIFY") {
             return self.expected("SET, ADD, MODIFY or RENAME TO");
         } else if self.at_symbol("(") {
-            self.table_elements(&mut change)?;
+            self.paren_list(|parser| parser.table_element(&mut change))?;
         } else {
             self.table_element(&mut change)?;
         }
@@ -176,7 +176,7 @@ impl Parser<'_> {
     fn table_declaration(&mut self, name: &Ident) -> SqlResult<Box<CreateTable>> {
         let mut table = Box::new(CreateTable::named(name.clone()));
         if self.at_symbol("(") {
-            self.table_elements(&mut table)?;
+            self.paren_list(|parser| parser.table_element(&mut table))?;
         }
         self.comment()?;
         // Buckets decide where rows are stored, and not which rows there are.
@@ -206,7 +206,7 @@ impl Parser<'_> {
             "columns, keys or partitions in CREATE TABLE AS",
         );
         let like = self.clause("LIKE", Self::like)?;
-        let query = if self.eat_keyword("AS") { Some(Box::new(self.query()?)) } else { None };
+        let query = self.clause("AS", Self::query)?.map(Box::new);
         if table.columns.is_empty() && like.is_none() && query.is_none() {
             let message = format!("`{}` has no columns", name.name);
             return fail_at(&name.location, message, "declare them, or use LIKE or AS");
@@ -232,15 +232,6 @@ impl Parser<'_> {
             self.eat_symbol(",");
         }
         Ok((name, excluded))
-    }
-
-    fn table_elements(&mut self, table: &mut CreateTable) -> SqlResult {
-        self.expect_symbol("(")?;
-        self.table_element(table)?;
-        while self.eat_symbol(",") {
-            self.table_element(table)?;
-        }
-        self.expect_symbol(")")
     }
 
     /// Parses a column, a primary key or a watermark.

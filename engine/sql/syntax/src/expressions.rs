@@ -173,9 +173,7 @@ impl Parser<'_> {
     /// Returns `text`, followed by a pattern and its optional escape character.
     fn pattern_operands(&mut self, text: &Expr) -> SqlResult<Vec<Expr>> {
         let mut operands = vec![text.clone(), self.sum()?];
-        if self.eat_keyword("ESCAPE") {
-            operands.push(self.sum()?);
-        }
+        operands.extend(self.clause("ESCAPE", Self::sum)?);
         Ok(operands)
     }
 
@@ -315,12 +313,10 @@ impl Parser<'_> {
                     return Ok(ExprKind::Typed(ty, text));
                 }
             }
-            if self.eat_keyword("INTERVAL") {
-                return self.interval();
-            }
         }
-        if self.at_keyword("INTERVAL") && matches!(self.peek_second(), Token::Number(_)) {
-            self.next();
+        if matches!(self.peek_second(), Token::Text(_) | Token::Number(_))
+            && self.eat_keyword("INTERVAL")
+        {
             return self.interval();
         }
         if matches!(self.peek_second(), Token::Symbol("(")) {
@@ -403,7 +399,7 @@ impl Parser<'_> {
         if when.is_empty() {
             return self.expected("WHEN");
         }
-        let otherwise = if self.eat_keyword("ELSE") { Some(Box::new(self.expr()?)) } else { None };
+        let otherwise = self.clause("ELSE", Self::expr)?.map(Box::new);
         self.expect_keyword("END")?;
         Ok(ExprKind::Case { operand, when, otherwise })
     }
@@ -532,7 +528,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn over(&mut self) -> SqlResult<Over> {
-        let mut over = Over { base: None, partition: Vec::new(), order: Vec::new(), frame: None };
+        let mut over = Over::default();
         if !self.eat_symbol("(") {
             return Ok(Over { base: Some(self.expect_ident()?), ..over });
         }

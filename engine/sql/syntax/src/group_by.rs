@@ -32,27 +32,26 @@ impl Parser<'_> {
     }
 
     fn grouping_element(&mut self, keys: &mut Vec<Expr>) -> SqlResult<Sets> {
+        if self.eat_keyword("GROUPING SETS") {
+            let elements =
+                self.paren_list(|parser| parser.nested(|parser| parser.grouping_element(keys)))?;
+            return Ok(elements.concat());
+        }
         let (location, is_call) = (self.location(), *self.peek_second() == Token::Symbol("("));
         let is_cube = is_call && self.eat_keyword("CUBE");
         let is_rollup = !is_cube && is_call && self.eat_keyword("ROLLUP");
-        if !is_cube && !is_rollup && !self.eat_keyword("GROUPING SETS") {
+        if !is_cube && !is_rollup {
             return Ok(vec![self.grouping_set(keys)?]);
         }
-        self.expect_symbol("(")?;
-        let mut sets = if is_cube || is_rollup { vec![Vec::new()] } else { Vec::new() };
-        loop {
+        let mut sets = vec![Vec::new()];
+        for set in self.paren_list(|parser| parser.grouping_set(keys))? {
             if is_cube {
-                sets = product(&sets, &vec![self.grouping_set(keys)?, Vec::new()], &location)?;
-            } else if is_rollup {
-                let longer = [sets[0].clone(), self.grouping_set(keys)?].concat();
-                sets.insert(0, longer);
+                sets = product(&sets, &vec![set, Vec::new()], &location)?;
             } else {
-                sets.extend(self.nested(|parser| parser.grouping_element(keys))?);
-            }
-            if !self.eat_symbol(",") {
-                return self.expect_symbol(")").map(|()| sets);
+                sets.insert(0, [sets[0].clone(), set].concat());
             }
         }
+        Ok(sets)
     }
 
     /// Parses a key, or any number of keys in parentheses.

@@ -12,7 +12,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
+use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableOption;
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
@@ -117,7 +117,7 @@ pub struct FunctionCall {
 }
 
 /// The window specification after `OVER`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Over {
     /// The named window that this one is, or extends.
     pub base: Option<Ident>,
@@ -317,6 +317,18 @@ pub struct Hint {
 impl Ident {
     pub fn new(name: &str, location: &TextRange) -> Ident {
         Ident { name: name.to_string(), location: location.clone() }
+    }
+
+    /// Returns the position of this name among `names`. The error calls it an unknown `noun`.
+    pub fn position_in<'a>(
+        &self,
+        names: impl Iterator<Item = &'a str> + Clone,
+        noun: &str,
+    ) -> SqlResult<usize> {
+        names.clone().position(|name| name == self.name).ok_or_else(|| {
+            let help = suggest(&self.name, names, &format!("{noun}s"));
+            error_at(&self.location, format!("unknown {noun} `{}`", self.name), help)
+        })
     }
 }
 

@@ -146,10 +146,7 @@ impl Parser<'_> {
         if self.eat_symbol("*") {
             return Ok(SelectItem::Wildcard(None, self.range_from(start)));
         }
-        if let (Token::Word(_) | Token::Quoted(_), Token::Symbol(".")) =
-            (self.peek(), self.peek_second())
-            && self.at_table_wildcard()
-        {
+        if self.at_table_wildcard() {
             let table = self.expect_ident()?;
             self.next();
             self.next();
@@ -292,7 +289,7 @@ impl Parser<'_> {
         if ["TUMBLE", "HOP", "CUMULATE", "SESSION"].contains(&&*function) {
             return self.window_arguments(name);
         }
-        if let Some(direction) = Direction::ALL.into_iter().find(|it| it.function() == function) {
+        if let Some(&direction) = Direction::ALL.iter().find(|it| it.name() == function) {
             return self.changelog_arguments(direction);
         }
         if !self.is_user_call(&name) {

@@ -419,9 +419,17 @@ impl<'a> Parser<'a> {
         if self.eat_keyword(words) { Ok(()) } else { self.expected(words) }
     }
 
-    /// Whether the third token from here is `*`, as in `table.*`.
+    /// Whether the next tokens are `table.*`.
     pub(super) fn at_table_wildcard(&self) -> bool {
-        matches!(self.tokens.get(self.position + 2), Some((Token::Symbol("*"), _)))
+        matches!(
+            self.tokens[self.position..],
+            [
+                (Token::Word(_) | Token::Quoted(_), _),
+                (Token::Symbol("."), _),
+                (Token::Symbol("*"), _),
+                ..
+            ]
+        )
     }
 
     fn at_reserved(&self) -> bool {
@@ -494,14 +502,20 @@ impl<'a> Parser<'a> {
         self.expect_symbol(")").map(|()| parsed)
     }
 
-    pub(super) fn list<T>(&mut self, item: Rule<Self, T>) -> SqlResult<Vec<T>> {
+    pub(super) fn list<T>(
+        &mut self,
+        mut item: impl FnMut(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.eat_symbol(",") {
             items.push(item(self)?);
         }
         Ok(items)
     }
-    pub(super) fn paren_list<T>(&mut self, item: Rule<Self, T>) -> SqlResult<Vec<T>> {
+    pub(super) fn paren_list<T>(
+        &mut self,
+        item: impl FnMut(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<Vec<T>> {
         self.expect_symbol("(")?;
         let items = self.list(item)?;
         self.expect_symbol(")")?;

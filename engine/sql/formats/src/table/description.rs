@@ -9,8 +9,9 @@ use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::SqlType;
 
 /// The kinds of changes that a table contains or accepts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ChangelogMode {
+    #[default]
     Insert,
     /// Upserts and deletes by primary key.
     Upsert,
@@ -19,9 +20,10 @@ pub enum ChangelogMode {
 }
 
 /// The family of a table's connector. No connector contacts the address in its options.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Names)]
 pub enum TableConnector {
     /// No connector: the records are those of a scenario's topic.
+    #[default]
     Scenario,
     /// A topic of inserts, or of changes if its format has them.
     Kafka,
@@ -105,7 +107,7 @@ pub struct TableOption {
     pub location: Range<usize>,
 }
 
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct TableDescription {
     /// Name of the table's spout and topic; unique in the script.
     pub name: String,
@@ -154,22 +156,9 @@ impl TableDescription {
         TableDescription {
             name: name.to_string(),
             declared_name: name.to_string(),
-            location: 0..0,
             columns: columns.iter().map(column).collect(),
-            key: Vec::new(),
-            partitioned_by: Vec::new(),
-            watermark: None,
-            connector: TableConnector::Scenario,
-            place: String::new(),
-            storage: String::new(),
-            format: None,
-            key_format: None,
-            mode: ChangelogMode::Insert,
             accepts: ChangelogMode::All,
-            options: Vec::new(),
-            stand_ins: Vec::new(),
-            is_internal: false,
-            is_materialized: false,
+            ..TableDescription::default()
         }
     }
 

@@ -13,6 +13,7 @@ use stormglass_sql_functions::types::SqlType;
 use super::Table;
 use super::description::TableConnector;
 use super::metadata::{PATH_HEADER, path_of};
+use super::records::pick;
 use crate::{DecodedRows, FormatColumn, error, print};
 
 /// The characters that Hive escapes in a path, besides control characters.
@@ -141,8 +142,7 @@ impl Table {
 
     pub(super) fn encode_line(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
         let (positions, columns) = self.line_columns();
-        let values = Vec::from_iter(positions.iter().map(|at| row[*at].clone()));
-        let line = self.format.encode(&columns, kind, &values)?;
+        let line = self.format.encode(&columns, kind, &pick(row, &positions))?;
         Ok(Record::from_value(Instant::ZERO, line.as_deref()))
     }
 }

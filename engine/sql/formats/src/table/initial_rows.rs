@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::environment::Environment;
 
+use super::records::pick;
 use super::{InitialRows, Table};
 
 /// The environment of computed columns at the start of a run.
@@ -41,7 +41,7 @@ impl Table {
                 continue;
             }
             for (kind, row) in decoded.drain(..) {
-                let key: Vec<Value> = self.key.iter().map(|at| row[*at].clone()).collect();
+                let key = pick(&row, &self.key);
                 let is_first = if key.is_empty() { initial.is_static } else { keys.insert(key) };
                 match is_first && kind == RowKind::Insert {
                     true => initial.rows.push(row),

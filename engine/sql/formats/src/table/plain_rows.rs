@@ -70,7 +70,7 @@ impl Table {
         let row = format.parse_row(&Vec::from_iter(columns), json)?;
         for (name, value) in all_fields(json)? {
             if let Some(column) = self.columns.iter().find(|column| column.name == name) {
-                check_exact(&name, value.get(), column.ty)?;
+                check_exact(&name, value, column.ty)?;
             }
         }
         Ok(row)
@@ -99,16 +99,16 @@ fn check_exact(path: &str, json: &str, ty: SqlType) -> Outcome {
         SqlType::Array(element) => elements(json)?
             .enumerate()
             .try_for_each(|(at, item)| check_exact(&format!("{path}[{}]", at + 1), item, *element)),
-        SqlType::Map((_, item)) => all_fields(json)?.into_iter().try_for_each(|(key, value)| {
-            check_exact(&format!("{path}[{key}]"), value.get(), *item)
-        }),
+        SqlType::Map((_, item)) => all_fields(json)?
+            .into_iter()
+            .try_for_each(|(key, value)| check_exact(&format!("{path}[{key}]"), value, *item)),
         SqlType::Row(row) => all_fields(json)?.into_iter().try_for_each(|(field, value)| {
             let Some((_, ty)) = row.fields.iter().find(|(name, _)| *name == field) else {
                 let names = row.fields.iter().map(|(name, _)| name.as_str());
                 let help = suggest(&field, names, "fields");
                 return error(format!("`{path}` has no field `{field}`: {help}"));
             };
-            check_exact(&format!("{path}.{field}"), value.get(), *ty)
+            check_exact(&format!("{path}.{field}"), value, *ty)
         }),
         _ => match remedy_for_loss(json, ty) {
             Some(remedy) => error(format!("`{path}` is {ty}, and cannot hold {json}: {remedy}")),

@@ -14,7 +14,7 @@ use super::Table;
 use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use super::metadata::MetadataColumn;
 use super::metadata::path_of;
-use super::record_parts::KIND_COLUMN;
+use super::record_parts::{KIND_COLUMN, KeyPart};
 use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, print};
@@ -26,7 +26,7 @@ pub(super) fn kind_named(name: &Value) -> Outcome<RowKind> {
         .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))
 }
 
-fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
+pub(super) fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
     columns.iter().map(|at| row[*at].clone()).collect()
 }
 
@@ -148,13 +148,12 @@ impl Table {
             row.reserve_exact(self.parts.elsewhere.len());
             self.parts.elsewhere.iter().for_each(|at| row.insert(*at, Value::Null));
         }
-        if self.parts.key.is_some() { self.decode_key(record, rows) } else { Ok(()) }
+        self.parts.key.as_ref().map_or(Ok(()), |part| self.decode_key(part, record, rows))
     }
 
     /// Adds the columns of a record's key to the rows of its value. A column that both have is
     /// taken from the value.
-    fn decode_key(&self, record: &Record, rows: &mut DecodedRows) -> Outcome {
-        let Some(part) = &self.parts.key else { return Ok(()) };
+    fn decode_key(&self, part: &KeyPart, record: &Record, rows: &mut DecodedRows) -> Outcome {
         let mut keys = Vec::new();
         let decoded = part.format.decode(&part.columns, record.key(), &mut keys);
         decoded.map_err(|why| ComponentError(format!("in its key, {why}")))?;
@@ -221,10 +220,6 @@ impl Table {
         named.zip(self.format_name).is_some_and(|(named, used)| named.eq_ignore_ascii_case(used))
     }
 
-    pub(crate) fn has_record_keys(&self) -> bool {
-        self.parts.key.is_some()
-    }
-
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
     pub fn encode(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
@@ -240,7 +235,7 @@ impl Table {
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
         }
-        let has_tombstones = self.mode == ChangelogMode::Upsert && self.has_record_keys();
+        let has_tombstones = self.mode == ChangelogMode::Upsert && self.parts.key.is_some();
         let value = match has_tombstones && !kind.adds() {
             true => None,
             false => self.format.encode(&self.stored, kind, &stored)?,
@@ -399,7 +394,7 @@ impl TableCodec<'_> {
     /// If the line does not fit the columns of a table with a key format.
     pub fn read_line(&self, arrival: Instant, line: &str) -> Outcome<Record> {
         let table = self.0;
-        if !table.has_record_keys() || table.format.has_changes() {
+        if table.parts.key.is_none() || table.format.has_changes() {
             return Ok(self.read_value(arrival, line));
         }
         if let Some((column, _)) =

@@ -62,7 +62,7 @@ impl ScanLimit {
 impl ScanRange {
     /// Returns `None` if the table reads all records.
     pub(super) fn of(table: &TableDescription) -> Result<Option<ScanRange>, SettingsError> {
-        if !matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka) {
+        if !table.connector.is_kafka() {
             return Ok(None);
         }
         let start_modes = ["earliest-offset", "latest-offset", "group-offsets"];

@@ -6,11 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{PAD, STANDARD};
 use base64::engine::{DecodePaddingMode, GeneralPurpose};
 use sha2::Digest;
+use stormglass_api::grouping::java;
 use stormglass_api::value::Value;
 
 use super::{
-    Argument, ScalarFunction, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, from_utf16, int_arg, lenient,
-    strict, string_arg, text_result, texts_then_ints,
+    Argument, ScalarFunction, TEXT_INT_TO_TEXT, TEXT_TO_INT, TEXT_TO_TEXT, TypeRule, from_utf16,
+    int_arg, lenient, strict, string_arg, text_result, texts_then_ints,
 };
 use crate::types::{STRING, SqlType, check_length};
 use crate::{cast, decimal};
@@ -188,20 +189,12 @@ fn parse_address(text: &str) -> Option<i64> {
 /// `HASH_CODE`: Java's `hashCode` of Flink's internal value. That of a text loses its sign.
 fn hash_code((value, ty): &Argument) -> i32 {
     let add = |hash: i32, part: i32| hash.wrapping_mul(31).wrapping_add(part);
-    let of_long = |bits: i64| (bits ^ (bits >> 32)) as i32;
     match (value, ty) {
-        (Value::Str(text), _) => text.encode_utf16().map(i32::from).fold(0, add).wrapping_abs(),
-        (Value::Bool(flag), _) => {
-            if *flag {
-                1231
-            } else {
-                1237
-            }
-        }
+        (Value::Str(_), _) => java::hash_code(value).wrapping_abs(),
+        (Value::Bool(_), _) | (_, SqlType::BigInt) => java::hash_code(value),
         (Value::Float(number), SqlType::Float) => (*number as f32).to_bits() as i32,
-        (Value::Float(number), _) => of_long(number.to_bits() as i64),
-        (Value::Int(number), SqlType::BigInt) => of_long(*number),
-        (Value::Int(time), _) if ty.is_timestamp() => add(of_long(*time), 0),
+        (Value::Float(number), _) => java::hash_code(&Value::Int(number.to_bits() as i64)),
+        _ if ty.is_timestamp() => add(java::hash_code(value), 0),
         (_, SqlType::Decimal(_, scale)) => {
             let units = decimal::unpack(value);
             let words = [96, 64, 32, 0].map(|shift: u32| (units.unsigned_abs() >> shift) as i32);
@@ -329,19 +322,14 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict("SHA256", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha256>),
     strict("SHA384", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha384>),
     strict("SHA512", (1, 1), BYTES_TO_TEXT, digest::<sha2::Sha512>),
-    strict(
-        "SHA2",
-        (2, 2),
-        |t| texts_then_ints(1, t).then_some(STRING),
-        |a, ty| match int_arg(a, 1) {
-            1 => digest::<sha1::Sha1>(a, ty),
-            224 => digest::<sha2::Sha224>(a, ty),
-            256 => digest::<sha2::Sha256>(a, ty),
-            384 => digest::<sha2::Sha384>(a, ty),
-            512 => digest::<sha2::Sha512>(a, ty),
-            bits => Err(format!("SHA2 has 224, 256, 384 or 512 bits, not {bits}")),
-        },
-    ),
+    strict("SHA2", (2, 2), TEXT_INT_TO_TEXT, |a, ty| match int_arg(a, 1) {
+        1 => digest::<sha1::Sha1>(a, ty),
+        224 => digest::<sha2::Sha224>(a, ty),
+        256 => digest::<sha2::Sha256>(a, ty),
+        384 => digest::<sha2::Sha384>(a, ty),
+        512 => digest::<sha2::Sha512>(a, ty),
+        bits => Err(format!("SHA2 has 224, 256, 384 or 512 bits, not {bits}")),
+    }),
     lenient("TRANSLATE", (3, 3), TEXT_TO_TEXT, |a, _| {
         let Some(text) = a[0].0.as_str() else { return Ok(Value::Null) };
         let translate = |letter| match string_arg(a, 1).chars().position(|other| other == letter) {

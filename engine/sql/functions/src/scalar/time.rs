@@ -6,8 +6,8 @@ use stormglass_api::value::Value;
 
 pub use super::DEFAULT_PATTERN;
 use super::{
-    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, UNIX_TIMESTAMP, extract_field,
-    int_arg, milliseconds, strict, string_arg, texts_then_ints, with_pattern,
+    Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, TIME_TO_INT, UNIX_TIMESTAMP, int_arg,
+    milliseconds, strict, string_arg, texts_then_ints, time_field, with_pattern,
 };
 use crate::datetime::pattern::{DatePattern, PatternUse};
 use crate::datetime::zone::Zone;
@@ -101,16 +101,16 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         }))
     }),
     strict("EPOCH", (1, 1), TIME_TO_INT, |a, _| Ok(milliseconds(a).div_euclid(1_000).into())),
-    strict("MILLISECOND", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Millisecond)),
+    time_field("MILLISECOND", TIME_TO_INT, Unit::Millisecond),
     strict("MICROSECOND", (1, 1), TIME_TO_INT, |a, _| {
         Ok((Unit::Millisecond.extract(milliseconds(a)) * 1_000).into())
     }),
     strict("NANOSECOND", (1, 1), TIME_TO_INT, |a, _| {
         Ok((Unit::Millisecond.extract(milliseconds(a)) * 1_000_000).into())
     }),
-    strict("DECADE", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Decade)),
-    strict("CENTURY", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Century)),
-    strict("MILLENNIUM", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Millennium)),
+    time_field("DECADE", TIME_TO_INT, Unit::Decade),
+    time_field("CENTURY", TIME_TO_INT, Unit::Century),
+    time_field("MILLENNIUM", TIME_TO_INT, Unit::Millennium),
     strict("ISOYEAR", (1, 1), TIME_TO_INT, |a, _| {
         // A week belongs to the year of its Thursday.
         let since_monday = (Unit::DayOfWeek.extract(milliseconds(a)) + 5) % 7;

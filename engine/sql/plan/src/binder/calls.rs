@@ -1,6 +1,5 @@
 //! Binds calls of built-in functions.
 
-use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::datetime::{DAY, Unit};
@@ -100,7 +99,7 @@ impl Binder<'_> {
     /// Binds an argument of the function `name` that must be a timestamp, a date or a time.
     fn bind_time(&self, name: &str, expr: &Expr) -> SqlResult<Expression> {
         let bound = self.bind_expr(expr)?;
-        if super::is_time(bound.ty) {
+        if bound.ty.is_time() {
             return Ok(bound);
         }
         let message = format!("takes a TIMESTAMP or a DATE, not {}", bound.ty);
@@ -208,7 +207,7 @@ impl Binder<'_> {
         {
             args[0] = args[0].clone().cast(SqlType::Timestamp(digits));
         }
-        let digits_wanted = args.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
+        let digits_wanted = args.get(1).and_then(Expression::int_literal);
         match (name, types.first().copied().unwrap_or(SqlType::Null), digits_wanted) {
             ("ROUND" | "TRUNCATE", SqlType::Decimal(digits, scale), Some(places))
                 if places < i64::from(scale) =>

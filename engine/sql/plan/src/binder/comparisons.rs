@@ -88,7 +88,7 @@ impl Binder<'_> {
         }
         let times = self.coerce(times, location)?;
         let ty = times[0].ty;
-        if !super::is_time(ty) {
+        if !ty.is_time() {
             return fail_at(location, format!("OVERLAPS cannot take {ty}"), CAST_HELP);
         }
         // The ends of a period can be in either order.

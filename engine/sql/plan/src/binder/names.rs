@@ -27,9 +27,7 @@ impl Binder<'_> {
     }
 
     fn bind_column(&self, parts: &[Ident], location: &TextRange) -> SqlResult<Expression> {
-        let [qualifiers @ .., last] = parts else {
-            return fail_at(location, "a name is missing", "write the name of a column");
-        };
+        let (last, qualifiers) = parts.split_last().expect("a name has a part");
         if qualifiers.len() > 1 {
             let message = "a column has one name before it: that of its table";
             return fail_at(location, message, or_use_flink(&format!("write TABLE.{}", last.name)));

@@ -2,7 +2,6 @@
 //! random values, and instants from texts.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::environment::Reading;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::scalar::{collections, json, text, time};
@@ -31,11 +30,7 @@ pub(super) fn field(row: Expression, name: &Ident) -> SqlResult<Expression> {
         let message = format!("{} has no field `{}`", row.ty, name.name);
         return fail_at(&name.location, message, "only a ROW has fields");
     };
-    let names = ty.fields.iter().map(|(name, _)| name.as_str());
-    let Some(at) = names.clone().position(|other| other == name.name) else {
-        let help = suggest(&name.name, names, "fields");
-        return fail_at(&name.location, format!("unknown field `{}`", name.name), help);
-    };
+    let at = name.position_in(ty.fields.iter().map(|(name, _)| name.as_str()), "field")?;
     Ok(Expression::call(Operation::Field(at), vec![row], ty.fields[at].1))
 }
 

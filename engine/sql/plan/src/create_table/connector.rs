@@ -196,12 +196,10 @@ fn locate(table: &mut TableDescription, connector: &str, database: &str) {
 fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableFormat>> {
     let Some(written) = table.option(key).map(str::to_ascii_lowercase) else { return Ok(None) };
     let side = key.strip_suffix("format").unwrap_or_default();
+    let format =
+        |name| TableFormat { name, prefix: format!("{side}{name}."), trims_decimals: false };
     if let Some(name) = FORMATS.into_iter().find(|name| *name == written) {
-        return Ok(Some(TableFormat {
-            name,
-            prefix: format!("{side}{name}."),
-            trims_decimals: false,
-        }));
+        return Ok(Some(format(name)));
     }
     if table.connector == Scenario {
         let help = suggest(&written, FORMATS, "formats");
@@ -214,7 +212,7 @@ fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableF
     if !table.stand_ins.contains(&text) {
         table.stand_ins.push(text);
     }
-    Ok(Some(TableFormat { name, prefix: format!("{side}{name}."), trims_decimals: false }))
+    Ok(Some(format(name)))
 }
 
 fn choose_formats(table: &mut TableDescription, declaration: Declaration<'_>) -> SqlResult {

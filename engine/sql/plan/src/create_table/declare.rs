@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::suggest;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ColumnOrigin, TableDescription};
 use stormglass_sql_functions::column::{Column, Role};
@@ -11,7 +10,7 @@ use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_syntax::{
-    ColumnDef, CreateTable, Expr, Ident, SqlResult, error_at, fail_at, or_use_flink,
+    ColumnDef, CreateTable, Expr, Ident, SqlResult, fail_at, or_use_flink,
 };
 
 use super::connector::{self, Declaration};
@@ -24,7 +23,7 @@ pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> 
     let mut table = Table::with_columns(declaration.name, columns);
     let mut description = TableDescription::plain(declaration.name, &table.columns);
     let indices = |names: &[Ident]| {
-        names.iter().map(|name| column_index(&table, name)).collect::<Result<Vec<_>, _>>()
+        names.iter().map(|name| column_index(&table.columns, name)).collect::<Result<Vec<_>, _>>()
     };
     description.partitioned_by = indices(&definition.partitioned_by)?;
     (table.key, table.not_null) = (indices(&definition.key)?, indices(&definition.not_null)?);
@@ -78,16 +77,12 @@ pub fn connect_table(
     Ok(notes)
 }
 
-pub fn column_index(table: &Table, name: &Ident) -> SqlResult<usize> {
-    table.columns.iter().position(|column| column.name == name.name).ok_or_else(|| {
-        let names = table.columns.iter().map(|column| column.name.as_str());
-        let help = suggest(&name.name, names.collect::<Vec<_>>(), "columns");
-        error_at(&name.location, format!("unknown column `{}`", name.name), help)
-    })
+pub fn column_index(columns: &[Column], name: &Ident) -> SqlResult<usize> {
+    name.position_in(columns.iter().map(|column| column.name.as_str()), "column")
 }
 
 fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> SqlResult {
-    let at = column_index(table, name)?;
+    let at = column_index(&table.columns, name)?;
     let delay = match expr.is_call_of("SOURCE_WATERMARK") {
         true => Some(0),
         false => watermark_delay(&bind_over_columns(expr, &table.columns)?, at),
@@ -154,8 +149,7 @@ fn watermark_delay(watermark: &Expression, time: usize) -> Option<i64> {
     match &watermark.node {
         Node::Column(at) if *at == time => Some(0),
         Node::Call(Operation::Arithmetic(sign), args) if args[0].as_column() == Some(time) => {
-            let length =
-                args[1].as_literal().filter(|_| args[1].ty != SqlType::Months)?.as_int()?;
+            let length = args[1].int_literal().filter(|_| args[1].ty != SqlType::Months)?;
             let behind = if *sign == Arithmetic::Minus { length } else { length.checked_neg()? };
             (behind >= 0).then_some(behind)
         }

@@ -18,7 +18,7 @@ use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 use super::bolts::constant_key;
 use super::facts::{OverCallSite, StateContent};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::{find_slicing, merges_windows};
@@ -149,8 +149,7 @@ impl PhysicalPlanner<'_> {
     fn plan_group_input(&mut self, group: &Relation) -> SqlResult<(Stream, Option<Slicing>)> {
         if !self.is_probe
             && let Some((slicing, input)) = find_slicing(group)
-            && traits_of(self.job, self.insert, &input)
-                .is_some_and(|traits| traits.follows_watermark)
+            && self.follows_watermark(&input)
         {
             let routing = slicing.partition.is_empty().then(constant_key);
             return Ok((self.plan(&input, &routing.unwrap_or_default())?, Some(slicing)));
@@ -283,7 +282,7 @@ impl PhysicalPlanner<'_> {
         };
         let input = self.plan(&relation.inputs[0], &[])?;
         if !in_group_by {
-            input.check_event_time("the input of SESSION", &(0..0))?;
+            input.check_event_time("the input of SESSION")?;
         }
         // Whether a row exactly at a session's end extends it depends on the watermark.
         self.is_order_sensitive = true;

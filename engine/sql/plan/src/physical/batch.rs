@@ -8,7 +8,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::stateless::Step;
 
-use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::{Operator, Relation};
 
@@ -41,11 +41,8 @@ impl PhysicalPlanner<'_> {
 
     /// Whether an aggregate in batch mode has no windows of its own that close.
     pub(super) fn is_final_group(&self, group: &Relation) -> bool {
-        let closes_windows = || {
-            group.windowing(self.tables).is_some()
-                && traits_of(self.job, self.insert, &group.inputs[0])
-                    .is_some_and(|traits| traits.follows_watermark)
-        };
+        let closes_windows =
+            || group.windowing(self.tables).is_some() && self.follows_watermark(&group.inputs[0]);
         self.can_await_end(group) && (group.has_totals() || !closes_windows())
     }
 

@@ -111,7 +111,7 @@ fn shifted_time(expr: &Expression, join: &Relation, time: Role) -> Option<Shifte
     let (at, offset) = match &expr.node {
         Node::Column(at) => (*at, 0),
         Node::Call(Operation::Arithmetic(sign @ (Arithmetic::Plus | Arithmetic::Minus)), args) => {
-            let length = args[1].as_literal()?.as_int()?;
+            let length = args[1].int_literal()?;
             (args[0].as_column()?, if *sign == Arithmetic::Plus { length } else { -length })
         }
         _ => return None,

@@ -15,12 +15,8 @@ impl PhysicalPlanner<'_> {
         self.record_origins(sql_name(operator), &place);
     }
 
-    pub(super) fn record_insert_origins(&mut self) {
-        self.record_origins("INSERT", &OriginPlace::Clause(self.insert.location.clone()));
-    }
-
     /// Gives an origin to the components that were added since the last call.
-    fn record_origins(&mut self, operator: &'static str, place: &OriginPlace) {
+    pub(super) fn record_origins(&mut self, operator: &'static str, place: &OriginPlace) {
         if self.is_probe || self.origins.len() == self.fields.len() {
             return;
         }

@@ -27,7 +27,7 @@ impl PhysicalPlanner<'_> {
             return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
         if pattern.is_event_time {
-            input.check_event_time("the input of MATCH_RECOGNIZE", &(0..0))?;
+            input.check_event_time("the input of MATCH_RECOGNIZE")?;
         }
         self.is_order_sensitive = true;
         let emitter = match &input.emitters[..] {

@@ -206,7 +206,7 @@ impl PhysicalPlanner<'_> {
     fn add_spout(&mut self, table_index: usize, steps: &[Step]) -> String {
         let table = &self.tables[table_index];
         let name = table.name.clone();
-        if !self.spouts.insert(table_index) {
+        if self.fields.contains_key(&name) {
             return name;
         }
         let mut fields = output_fields_after(table.columns.len(), steps);

@@ -12,7 +12,7 @@ use super::explain::name_list;
 use super::facts::{CaveatKind, PlannedSink};
 use super::scans::scans_change_events;
 use super::upserts::upsert_columns;
-use super::{PhysicalPlanner, Repetition, Stream, traits_of};
+use super::{PhysicalPlanner, Repetition, Stream};
 use crate::job::Insert;
 use crate::relation::upsert_keys::ColumnSet;
 use crate::relation::{Operator, Relation};
@@ -88,8 +88,7 @@ impl<'a> PhysicalPlanner<'a> {
 
     /// Whether the rows of the current insert are unique by exactly these columns.
     fn is_upsert_key(&self, key: &[usize]) -> bool {
-        let key = ColumnSet::from_iter(key.iter().copied());
-        self.upsert_keys().of(&self.insert.relation).iter().any(|other| other.iter().eq(&key))
+        self.upsert_keys().of(&self.insert.relation).contains(&key.iter().copied().collect())
     }
 
     /// Refuses rows with two times that could each become the timestamp of their record.
@@ -111,11 +110,10 @@ impl<'a> PhysicalPlanner<'a> {
     /// Refuses a column of the result that unites an event time with a former one. Flink casts
     /// only the times whose types differ before it optimizes the query.
     fn check_united_times(&mut self) -> SqlResult {
-        let (job, insert) = (self.job, self.insert);
+        let insert = self.insert;
         let is_mixed = |(part, at): (&Relation, usize)| {
             let is_time = |side: &Relation| {
-                side.columns[at].role == Role::Rowtime
-                    && traits_of(job, insert, side).is_some_and(|traits| traits.follows_watermark)
+                side.columns[at].role == Role::Rowtime && self.follows_watermark(side)
             };
             matches!(part.operator, Operator::Union)
                 && part.inputs.iter().all(|side| side.stems_from_rowtime(at))

@@ -99,9 +99,9 @@ impl StateField {
 
     pub fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
         let name = match call.function {
-            Aggregate::Minimum => "MIN".into(),
-            Aggregate::Maximum => "MAX".into(),
-            Aggregate::Average => "AVG".into(),
+            Aggregate::Minimum | Aggregate::Maximum | Aggregate::Average => {
+                call.function.accumulator_name().into()
+            }
             other => name_of(&other),
         };
         let mut args: Vec<_> = call.args.iter().map(|arg| StateField::of(arg, row)).collect();

@@ -7,7 +7,7 @@ use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::PhysicalPlanner;
 use super::explain::{PlanText, name_list};
-use super::facts::{Caveat, PlannedJob};
+use super::facts::{Caveat, OriginPlace, PlannedJob};
 use super::sinks::SinkInput;
 use crate::job::{Insert, Job};
 use crate::relation::Relation;
@@ -15,14 +15,15 @@ use crate::relation::Relation;
 /// Builds the one topology that runs all inserts of a job.
 pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
     let Some(first) = job.inserts.first() else {
-        return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
+        let help = "end with INSERT INTO ... or SELECT ... FROM ...";
+        return fail_at(&(0..0), "there is no query", help);
     };
     let mut planner = PhysicalPlanner::new(name, job, first);
     let mut sinks: BTreeMap<&str, Vec<(&Insert, SinkInput)>> = BTreeMap::new();
     for insert in &job.inserts {
         planner.insert = insert;
         let input = planner.plan_insert()?;
-        planner.record_insert_origins();
+        planner.record_origins("INSERT", &OriginPlace::Clause(insert.location.clone()));
         sinks.entry(&insert.sink).or_default().push((insert, input));
     }
     let is_commutative = |(_, input): &(&Insert, SinkInput)| {

@@ -83,7 +83,7 @@ impl GroupKeys {
         relation: Relation,
         binder: &Binder<'_>,
     ) -> (Relation, Vec<usize>, Vec<Column>) {
-        let (relation, mut keys) = self.sets.expand(relation, &self.exprs, self.written);
+        let (relation, mut keys) = self.sets.expand(relation, &self.exprs);
         if !keys.iter().any(|key| binder.role(key) == Role::WindowEnd) {
             let times = keys.iter_mut().filter(|key| binder.role(key) == Role::Proctime);
             times.for_each(|key| *key = Expression::now());
@@ -361,7 +361,7 @@ pub fn bind_aggregate(
         return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
     }
     if let (Aggregate::Lag(_), Some(offset)) = (function, args.get(1)) {
-        let offset = offset.as_literal().and_then(Value::as_int);
+        let offset = offset.int_literal();
         let Some(offset) = offset.and_then(|offset| u32::try_from(offset).ok()) else {
             return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
         };

@@ -1,25 +1,16 @@
 //! `TO_CHANGELOG` and `FROM_CHANGELOG`.
 
 use stormglass_api::operators::changes::RowKind;
-use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::STRING;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::stateless::changelog::ChangeCodes;
-use stormglass_sql_syntax::{
-    ChangelogCall, Direction, Ident, SqlResult, TableRef, TextRange, error_at, fail_at,
-};
+use stormglass_sql_syntax::{ChangelogCall, Direction, SqlResult, TableRef, TextRange, fail_at};
 
 use super::Planner;
+use crate::create_table::column_index;
 use crate::relation::{Operator, Relation};
-
-fn find_column(columns: &[Column], Ident { name, location }: &Ident) -> SqlResult<usize> {
-    columns.iter().position(|column| column.name == *name).ok_or_else(|| {
-        let help = suggest(name, columns.iter().map(|column| column.name.as_str()), "columns");
-        error_at(location, format!("unknown column `{name}`"), help)
-    })
-}
 
 impl Planner<'_> {
     pub(super) fn plan_changelog(
@@ -31,7 +22,7 @@ impl Planner<'_> {
         let ChangelogCall { direction, op, on_time, .. } = call;
         let (input, _) = self.plan_source(table)?;
         let (mut columns, mut shown) = (input.columns.clone(), Vec::from_iter(0..input.width()));
-        let found = find_column(&columns, op);
+        let found = column_index(&columns, op);
         let read_from = match direction {
             Direction::FromChangelog => Some(shown.remove(found?)),
             Direction::ToChangelog if found.is_ok() => {
@@ -56,7 +47,7 @@ impl Planner<'_> {
         }
         let mut output = Vec::from_iter(shown.iter().map(|at| columns[*at].clone()));
         if let Some(time) = on_time {
-            let at = find_column(&columns, time)?;
+            let at = column_index(&columns, time)?;
             if columns[at].role != Role::Rowtime {
                 let message = format!("`{}` is no event time", time.name);
                 return fail_at(&time.location, message, "name the column of a WATERMARK");

@@ -21,21 +21,18 @@ fn is_set(column: usize, number: usize) -> Expression {
 }
 
 impl GroupingSets {
-    /// Returns the copied rows and the keys to group them by. The first `group_by_len` of `keys`
-    /// are those of `GROUP BY`.
+    /// Returns the copied rows and the keys to group them by.
     pub(super) fn expand(
         &self,
         relation: Relation,
         keys: &[Expression],
-        group_by_len: usize,
     ) -> (Relation, Vec<Expression>) {
         let (sets, set_column) = (&self.0, relation.width());
         if sets.len() == 1 {
             return (relation, keys.to_vec());
         }
         let masked = |(at, key): (usize, &Expression)| {
-            let lacking =
-                (0..sets.len()).filter(|set| at < group_by_len && !sets[*set].contains(&at));
+            let lacking = (0..sets.len()).filter(|set| !sets[*set].contains(&at));
             let lacking: Vec<Expression> = lacking.map(|set| is_set(set_column, set)).collect();
             if lacking.is_empty() {
                 return key.clone();

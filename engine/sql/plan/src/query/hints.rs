@@ -43,7 +43,7 @@ impl Planner<'_> {
         for (table, _) in self.session.state_ttl.get(&select.location.start).into_iter().flatten() {
             if !names().any(|name| name == table.name) {
                 let message = format!("the hint `STATE_TTL` names `{}`, not in FROM", table.name);
-                let help = suggest(&table.name, names().collect::<Vec<_>>(), "names");
+                let help = suggest(&table.name, names(), "names");
                 let help = format!("a table with an alias is named by that; {help}");
                 return fail_at(&table.location, message, help);
             }

@@ -3,8 +3,6 @@
 use std::cell::{Cell, RefCell};
 
 use stormglass_api::operators::pattern::Skip;
-use stormglass_api::value::Value;
-use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
@@ -82,7 +80,7 @@ fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> SqlResult<(usize, Role)
 /// Returns the maximum duration of a match in milliseconds.
 fn bind_within(expr: &Expr, binder: &Binder<'_>) -> SqlResult<i64> {
     let bound = binder.bind_expr(expr)?;
-    let length = bound.as_literal().and_then(Value::as_int);
+    let length = bound.int_literal();
     let fits = |ms: &i64| bound.ty == SqlType::Interval && (1..=MAX_DELAY_MS).contains(ms);
     length.filter(fits).ok_or_else(|| {
         let message = "WITHIN takes an interval from 1 ms to 36,525 days";
@@ -130,10 +128,7 @@ struct PatternBinder<'a> {
 
 impl PatternBinder<'_> {
     fn variable_index(&self, name: &Ident) -> SqlResult<usize> {
-        self.names.iter().position(|other| *other == name.name).ok_or_else(|| {
-            let help = suggest(&name.name, self.names.clone(), "variables");
-            error_at(&name.location, format!("unknown variable `{}`", name.name), help)
-        })
+        name.position_in(self.names.iter().copied(), "variable")
     }
 
     /// Binds `PATTERN` and `DEFINE`.
@@ -260,7 +255,7 @@ impl PatternBinder<'_> {
     fn bind_offset(&self, name: &str, args: &[Expr]) -> SqlResult<usize> {
         let Some(expr) = args.first() else { return Ok(0) };
         let bound = self.plain.bind_expr(expr)?;
-        let rows = bound.as_literal().and_then(Value::as_int);
+        let rows = bound.int_literal();
         let rows = rows.filter(|_| bound.ty == SqlType::Int && args.len() == 1);
         rows.and_then(|rows| usize::try_from(rows).ok()).ok_or_else(|| {
             let message = format!("{name} takes a value and a fixed number of rows");

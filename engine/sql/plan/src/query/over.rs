@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 
-use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
@@ -170,9 +169,8 @@ fn bind_over_call(
     for by in &over.order {
         let key = match by.expr.is_call_of("PROCTIME") {
             true => Expression::null(SqlType::TimestampLtz(3)),
-            false => binder.bind_expr(&by.expr)?,
+            false => bind(&by.expr)?,
         };
-        check_uncorrelated(&key, &by.expr.location)?;
         order.push((key, by.clone()));
     }
     if order.is_empty() {
@@ -194,7 +192,7 @@ fn bind_preceding(preceding: &Expr, by_rows: bool, binder: &Binder<'_>) -> SqlRe
     let bound = binder.bind_expr(preceding)?;
     check_uncorrelated(&bound, &preceding.location)?;
     let ty = if by_rows { SqlType::Int } else { SqlType::Interval };
-    let number = bound.as_literal().and_then(Value::as_int);
+    let number = bound.int_literal();
     number.filter(|number| bound.ty == ty && *number >= 0).ok_or_else(|| {
         let help = "write ROWS 2 PRECEDING or RANGE INTERVAL '2' SECOND PRECEDING";
         error_at(&preceding.location, "a window cannot begin there", help)

@@ -347,7 +347,7 @@ impl Resolver<'_> {
         if let Operation::StandIn(call) = &operation
             && call.function.is_none()
         {
-            let name = Ident { name: call.name.clone(), location: call.location.clone() };
+            let name = Ident::new(&call.name, &call.location);
             self.stand_ins.borrow_mut().push((name, ty));
         }
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {

@@ -243,7 +243,7 @@ pub(super) fn join_subquery(left: Relation, right: Subquery, join_type: JoinType
 /// Splits an `=` between the outer query and the subquery into its (outer, inner) operands.
 pub(super) fn split_correlation(condition: &Expression) -> Option<(&Expression, &Expression)> {
     let Node::Call(EQUAL, args) = &condition.node else { return None };
-    let is_outer = |expr: &Expression| !expr.any_leaf(&|node| matches!(node, Node::Column(_)));
+    let is_outer = |expr: &Expression| !expr.reads_column(&|_| true);
     let both = [(&args[0], &args[1]), (&args[1], &args[0])];
     both.into_iter().find(|(outer, inner)| is_outer(outer) && !inner.is_correlated())
 }

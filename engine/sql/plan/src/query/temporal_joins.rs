@@ -15,12 +15,6 @@ struct Places<'a> {
     condition: &'a TextRange,
 }
 
-/// Removes the time attributes of the right side, whose columns follow the first `width`.
-fn clear_roles(join: &mut Relation, scope: &mut Scope, width: usize) {
-    join.columns[width..].iter_mut().for_each(|column| column.role = Role::Plain);
-    scope.0[width..].iter_mut().for_each(|(_, column)| column.role = Role::Plain);
-}
-
 impl Planner<'_> {
     /// Makes a join a look-up or a join with versions, as its `time` says. `scope` has the columns
     /// of both sides.
@@ -51,18 +45,20 @@ impl Planner<'_> {
             self.check_lookup(&join.inputs, on, places)?;
             let (on, location) = (std::mem::take(on), location.clone());
             join.operator = Operator::LookupJoin { is_outer: clause.keeps_left, on, location };
-            clear_roles(join, scope, width);
-            return Ok(());
+        } else {
+            let bound = left.bind_expr(time)?;
+            let Some(column) =
+                bound.as_column().filter(|at| join.inputs[0].stems_from_rowtime(*at))
+            else {
+                let help = "it is the column for which the left table has a WATERMARK";
+                let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
+                return fail_at(&time.location, message, help);
+            };
+            *as_of = Some(self.resolve_as_of(&join.inputs, column, on, places)?);
         }
-        let bound = left.bind_expr(time)?;
-        let Some(column) = bound.as_column().filter(|at| join.inputs[0].stems_from_rowtime(*at))
-        else {
-            let help = "it is the column for which the left table has a WATERMARK";
-            let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
-            return fail_at(&time.location, message, help);
-        };
-        *as_of = Some(self.resolve_as_of(&join.inputs, column, on, places)?);
-        clear_roles(join, scope, width);
+        // The right side loses its time attributes.
+        join.columns[width..].iter_mut().for_each(|column| column.role = Role::Plain);
+        scope.0[width..].iter_mut().for_each(|(_, column)| column.role = Role::Plain);
         Ok(())
     }
 

@@ -31,8 +31,7 @@ impl UsingColumns {
             for (_, Column { name, .. }) in &left.0 {
                 let is_new = !name.is_empty() && names.iter().all(|known| known.name != *name);
                 if is_new && right.find(None, name) != Ok(None) {
-                    let location = clause.source.location.clone();
-                    names.push(Ident { name: name.clone(), location });
+                    names.push(Ident::new(name, &clause.source.location));
                 }
             }
         }

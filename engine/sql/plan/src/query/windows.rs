@@ -1,12 +1,11 @@
 //! The window functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
 
-use stormglass_api::value::Value;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
-use stormglass_sql_syntax::{Expr, SqlResult, TextRange, WindowCall, fail_at};
+use stormglass_sql_syntax::{Expr, SqlResult, WindowCall, fail_at};
 
 use super::is_proctime;
 use crate::binder::{Binder, Scope};
@@ -37,14 +36,12 @@ pub(super) fn assign_windows(
     let partition = binder.bind_all(&call.partition)?;
     let (step, size, offset) = match lengths[..] {
         [gap] => {
-            return Ok(assign_sessions(
-                relation,
-                partition,
-                time,
-                gap,
-                in_group_by,
-                &call.name.location,
-            ));
+            let (input, partition) = relation.with_keys(partition);
+            let (input, time) = with_time(input, time);
+            let columns = windowed_columns(&input, time);
+            let location = call.name.location.clone();
+            let operator = Operator::Sessions { partition, time, gap, in_group_by, location };
+            return Ok(Relation { operator, inputs: vec![input], columns });
         }
         [size, offset] => (size, size, offset),
         [step, size, offset] if size % step == 0 || in_group_by => (step, size, offset),
@@ -71,10 +68,7 @@ fn named_lengths<'a>(
         "HOP" => &["SLIDE", "SIZE", "OFFSET"],
         "CUMULATE" => &["STEP", "SIZE", "OFFSET"],
         "SESSION" => &["GAP"],
-        _ => {
-            let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION";
-            return fail_at(&call.name.location, format!("{kind} is not supported in FROM"), help);
-        }
+        _ => unreachable!("the parser knows no other windows"),
     };
     let mut given: Vec<Option<&Expr>> = vec![None; names.len()];
     for (name, arg) in &call.lengths {
@@ -116,7 +110,7 @@ fn bind_length(
 ) -> SqlResult<i64> {
     let is_offset = name == "OFFSET";
     let bound = arg.map(|arg| binder.bind_expr(arg)).transpose()?;
-    let millis = bound.as_ref().and_then(Expression::as_literal).and_then(Value::as_int);
+    let millis = bound.as_ref().and_then(Expression::int_literal);
     let (fault, help) = match (bound.map(|length| length.ty), millis) {
         (None, _) if is_offset => return Ok(0),
         (Some(SqlType::Interval), Some(millis)) if millis > 0 || is_offset => return Ok(millis),
@@ -154,22 +148,6 @@ fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
         Column::new("window_time", ty).with_role(role),
     ]);
     columns
-}
-
-fn assign_sessions(
-    relation: Relation,
-    partition: Vec<Expression>,
-    time: Option<usize>,
-    gap: i64,
-    in_group_by: bool,
-    location: &TextRange,
-) -> Relation {
-    let (input, partition) = relation.with_keys(partition);
-    let (input, time) = with_time(input, time);
-    let columns = windowed_columns(&input, time);
-    let operator =
-        Operator::Sessions { partition, time, gap, in_group_by, location: location.clone() };
-    Relation { operator, inputs: vec![input], columns }
 }
 
 /// Makes the window bounds of an aggregation in processing time plain columns: no watermark tells

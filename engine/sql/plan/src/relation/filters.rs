@@ -201,7 +201,7 @@ fn row_number_bounds(condition: &Expression, column: usize) -> Option<(i64, i64)
         (None, Some(at)) if at == column => (a, if_greater, if_less),
         _ => return None,
     };
-    let limit = limit.as_literal()?.as_int()?;
+    let limit = limit.int_literal()?;
     let least = if allows_below { 1 } else { limit.saturating_add((!if_equal).into()) };
     let most = if allows_above { i64::MAX } else { limit.saturating_sub((!if_equal).into()) };
     (!allows_below || !allows_above).then_some((least, most))

@@ -129,10 +129,6 @@ impl<'a> ScriptReader<'a> {
         result
     }
 
-    fn note(&mut self, kind: ScriptNoteKind, location: &TextRange, text: String) {
-        self.notes.push(kind.at(location, text));
-    }
-
     /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
     fn pass_over(&mut self, location: &TextRange, text: String) -> SqlResult {
         self.ignore(ScriptNoteKind::PassedOver.at(location, text))
@@ -264,7 +260,8 @@ impl<'a> ScriptReader<'a> {
         match effect {
             SetEffect::Applied => {}
             SetEffect::Cut(limit) => {
-                self.note(ScriptNoteKind::Cut, location, format!("`{key}` is cut to {limit}"));
+                self.notes
+                    .push(ScriptNoteKind::Cut.at(location, format!("`{key}` is cut to {limit}")));
             }
             SetEffect::PassedOver { meant: Some(meant) } => {
                 return self
@@ -430,7 +427,7 @@ impl<'a> ScriptReader<'a> {
         }
         let (path, at, is_temporary) = self.find_table(name)?;
         for (column, _) in &change.columns {
-            match column_index(&self.tables[at], column) {
+            match column_index(&self.tables[at].columns, column) {
                 Err(unknown) if modifiers.replaces => return Err(unknown.into()),
                 Ok(_) if !modifiers.replaces => {
                     let message = format!("`{}` has a column `{}` already", path[2], column.name);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::column::{Column, Role};
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::SqlType::{self, *};
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{
@@ -12,7 +12,7 @@ use stormglass_sql_syntax::{
     SqlResult, TextRange, error_at, fail_at,
 };
 
-use super::{Refusal, ScriptReader, TableUse};
+use super::{Refusal, ScriptReader, TableUse, mistake};
 use crate::create_table::{bind_over_columns, column_index, is_equivalent};
 use crate::job::{Insert, WrittenInsert};
 use crate::query::resolve::resolve_query;
@@ -20,7 +20,7 @@ use crate::relation::totals::add_placeholders;
 use crate::relation::upsert_keys::UpsertKeys;
 use crate::relation::{Operator, Relation};
 use crate::script::namespace::SchemaObject;
-use crate::settings::{FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind};
+use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind};
 
 /// Name of the sink of a query without a target.
 const PUBLISH: &str = "publish";
@@ -29,7 +29,7 @@ const PUBLISH: &str = "publish";
 pub(super) fn add_columns(table: &mut CreateTable, query: &Relation) -> Vec<Ident> {
     let mut names = Vec::new();
     for column in &query.columns {
-        let name = Ident { name: column.name.clone(), location: table.name.location.clone() };
+        let name = Ident::new(&column.name, &table.name.location);
         let declared = table.columns.iter().position(|(other, _)| other.name == name.name);
         let declared = declared.map(|at| table.columns.remove(at));
         table.columns.push(declared.unwrap_or((name.clone(), ColumnDef::Type(column.ty))));
@@ -40,24 +40,14 @@ pub(super) fn add_columns(table: &mut CreateTable, query: &Relation) -> Vec<Iden
 
 /// Whether Flink writes values of one type to a column of another without a `CAST`.
 fn is_assignable(from: SqlType, to: SqlType) -> bool {
-    let integer_rank = |ty| [TinyInt, SmallInt, Int, BigInt].iter().position(|other| *other == ty);
-    let is_exact = integer_rank(from).is_some() || matches!(from, Decimal(..));
     match (from, to) {
         (Null, _) | (Char(_), Char(_)) | (Char(_) | Varchar(_), Varchar(_)) => true,
-        (_, TinyInt | SmallInt | Int | BigInt) => {
-            integer_rank(from).is_some() && integer_rank(from) <= integer_rank(to)
-        }
-        (_, Float) => is_exact || from == Float,
-        (_, Double | Decimal(..)) => is_exact || matches!(from, Float | Double),
+        (_, TinyInt | SmallInt | Int | BigInt) => from.common_type(to) == Some(to),
+        (_, Float) => from.is_number() && from != Double,
+        (_, Double | Decimal(..)) => from.is_number(),
         (Timestamp(_), Date | Time(_)) | (Time(_), Time(_)) => true,
         (Timestamp(_) | TimestampLtz(_), Timestamp(_) | TimestampLtz(_)) => true,
-        (Array(from), Array(to)) => is_assignable(*from, *to),
-        (Map(from), Map(to)) => is_assignable(from.0, to.0) && is_assignable(from.1, to.1),
-        (Row(from), Row(to)) => {
-            from.fields.len() == to.fields.len()
-                && from.fields.iter().zip(&to.fields).all(|(from, to)| is_assignable(from.1, to.1))
-        }
-        _ => from == to,
+        _ => from == to || from.parts_fit(to, is_assignable),
     }
 }
 
@@ -70,15 +60,7 @@ fn swapped_columns(query: &Relation, targets: &[&str], location: &TextRange) -> 
     })?;
     let text =
         format!("the query's names: columns go by position, so `{from}` is written to `{to}`");
-    Some(ScriptNote {
-        topic: NoteTopic::LikelyMistake,
-        ..ScriptNoteKind::PassedOver.at(location, text)
-    })
-}
-
-fn cast_syntax(operand: Expr, to: SqlType) -> Expr {
-    let location = operand.location.clone();
-    Expr { kind: ExprKind::Cast { operand: Box::new(operand), to, is_try: false }, location }
+    Some(mistake(location, text))
 }
 
 impl ScriptReader<'_> {
@@ -104,7 +86,7 @@ impl ScriptReader<'_> {
             let at = self.declare(table, Some(kind.to_string()))?;
             let text =
                 format!("table `{}`: the columns of its query stand in for its own", path[2]);
-            self.note(ScriptNoteKind::StandIn, location, text);
+            self.notes.push(ScriptNoteKind::StandIn.at(location, text));
             Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
             self.namespace.insert(path, false, SchemaObject::Table(at));
             self.use_table(at, location, TableUse::Write)?;
@@ -159,7 +141,7 @@ impl ScriptReader<'_> {
         let (written, table_name) = (table.written_columns(), &table.description.declared_name);
         let mut named = Vec::new();
         for name in partition.iter().map(|(name, _)| name).chain(names) {
-            let at = column_index(table, name)?;
+            let at = column_index(&table.columns, name)?;
             if !written.contains(&at) || named.contains(&at) {
                 let why = if named.contains(&at) { "given twice" } else { "computed or VIRTUAL" };
                 let message = format!("`{}` is {why}", name.name);
@@ -187,7 +169,10 @@ impl ScriptReader<'_> {
             let expr = if let Some(from) = position(&filled) {
                 self.assign(&mut relation, from, &table.columns[at], location)?
             } else if let Some(from) = position(constant) {
-                bind_over_columns(&cast_syntax(partition[from].1.clone(), *ty), &[])?
+                let operand = Box::new(partition[from].1.clone());
+                let location = operand.location.clone();
+                let kind = ExprKind::Cast { operand, to: *ty, is_try: false };
+                bind_over_columns(&Expr { kind, location }, &[])?
             } else if table.description.columns[at].is_not_null {
                 let message = format!("`{name}` of `{table_name}` is NOT NULL, but gets no value");
                 return fail_at(location, message, "add it to the columns and to the query");
@@ -234,18 +219,13 @@ impl ScriptReader<'_> {
             let help = format!("columns are matched by position; write CAST(... AS {})", to.ty);
             return fail_at(location, message, help);
         }
-        // Binds the conversion like a written `CAST`, in a scope that names only this column.
-        let mut columns = vec![Column::new("", Null); from];
-        columns.push(Column { name: to.name.clone(), ..relation.columns[from].clone() });
-        let name = Ident::new(&to.name, location);
-        let column = Expr { kind: ExprKind::Name(vec![name]), location: location.clone() };
-        let bind = |expr| bind_over_columns(expr, &columns);
-        match (ty, to.ty) {
+        let column = Expression::column(from, ty);
+        Ok(match (ty, to.ty) {
             // A value that is too long for its own type stays so, for the length enforcer.
-            (Char(length) | Varchar(length), Varchar(limit)) if length <= limit => bind(&column),
-            _ if ty == to.ty => bind(&column),
-            _ => bind(&cast_syntax(column.clone(), to.ty)),
-        }
+            (Char(length) | Varchar(length), Varchar(limit)) if length <= limit => column,
+            _ if ty == to.ty || ty == Null => column.typed_if_null(to.ty),
+            _ => Expression::call(Operation::Cast { is_try: false }, vec![column], to.ty),
+        })
     }
 
     pub(super) fn add_insert(

@@ -40,7 +40,7 @@ impl ScriptReader<'_> {
             && columns.len() == width
             && !self.needs_storage.contains(&table.declared_name)
         {
-            let values = (0..width).map(|at| Expression::column(at, columns[at].ty)).collect();
+            let values = Expression::columns(columns);
             let mut rows = rows.clone().step(Step::Project(values), columns.clone());
             rows.locate_joins(&parsed.location);
             let written = WrittenSource::Materialized(query.clone(), at);

@@ -50,16 +50,15 @@ impl ScriptReader<'_> {
 
     /// Declares a table with one generated record, and returns its scan.
     fn one_record(&mut self, location: &TextRange) -> Result<Relation, Refusal> {
-        let name = |name: &str| Ident { name: name.into(), location: location.clone() };
         let option = |(key, value): (&str, &str)| TableOption {
             key: key.into(),
             value: value.into(),
             location: location.clone(),
         };
         let table = CreateTable {
-            columns: vec![(name("start"), ColumnDef::Type(SqlType::Int))],
+            columns: vec![(Ident::new("start", location), ColumnDef::Type(SqlType::Int))],
             options: [("connector", "datagen"), ("number-of-rows", "1")].map(option).into(),
-            ..CreateTable::named(name("values"))
+            ..CreateTable::named(Ident::new("values", location))
         };
         let at = self.declare(table, None)?;
         Arc::make_mut(&mut self.tables[at].description).is_internal = true;
