@@ -25,7 +25,7 @@ use stormglass_cluster::message::store::{Get, GetDone};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::SparedTasks;
 use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, PARTIAL_DIR, id_of, path_of};
-use stormglass_cluster::model::files::{Discard, FileId, FileReadError, checksum};
+use stormglass_cluster::model::files::{Discard, FileId, FileReadError};
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_cluster::services::fence::Fence;
@@ -270,7 +270,7 @@ impl Store {
         } else if let Some((purpose, before)) = self.reading.remove(&ticket) {
             let (_, expected) = purpose.file();
             let suspect = match &result {
-                Ok(DiskReply::Data(data)) if checksum(data) != expected => Some(data.clone()),
+                Ok(DiskReply::Data(data)) if data.checksum() != expected => Some(data.clone()),
                 _ => None,
             };
             let result = match suspect.map(|data| SuspectRead::check(before, &data)) {
@@ -417,7 +417,7 @@ fn verify_read(
     expected: u64,
 ) -> Result<Payload, FileReadError> {
     match result {
-        Ok(DiskReply::Data(data)) if checksum(&data) == expected => Ok(data),
+        Ok(DiskReply::Data(data)) if data.checksum() == expected => Ok(data),
         Ok(DiskReply::Data(_)) => Err(FileReadError::Rotten),
         Err(DiskError::NotFound) => Err(FileReadError::Missing),
         _ => Err(FileReadError::Unknown),

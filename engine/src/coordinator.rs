@@ -314,6 +314,7 @@ impl Coordinator {
     }
 
     fn observe_applied(&self, applied: &ApplyResult, cx: &mut Cx) {
+        let generation = self.log.metadata.generation();
         match applied {
             ApplyResult::Granted(assignment) => {
                 let generation = assignment.generation;
@@ -335,7 +336,6 @@ impl Coordinator {
                 cx.observe(done);
             }
             ApplyResult::Stopped(checkpoint) => {
-                let generation = self.log.metadata.generation();
                 cx.observe(Observation::Stopped { generation, checkpoint: *checkpoint });
             }
             ApplyResult::Stepped(TransactionProgress {
@@ -343,7 +343,6 @@ impl Coordinator {
                 version,
             }) => {
                 let (txid, phase, version) = (*txid, *phase, *version);
-                let generation = self.log.metadata.generation();
                 let stepped = AckingEvent::Stepped { generation, txid, phase, version };
                 cx.observe(Observation::Acking(stepped));
                 // State that all tasks have prepared is the restore point from now on.
@@ -353,15 +352,12 @@ impl Coordinator {
                 }
             }
             ApplyResult::Failed(delay) => {
-                let (generation, delay) = (self.log.metadata.generation(), *delay);
-                cx.observe(Observation::FailureCounted { generation, delay });
+                cx.observe(Observation::FailureCounted { generation, delay: *delay });
             }
             ApplyResult::Activated(active) => {
-                let (generation, active) = (self.log.metadata.generation(), *active);
-                cx.observe(Observation::Activated { generation, active });
+                cx.observe(Observation::Activated { generation, active: *active });
             }
             ApplyResult::Killed => {
-                let generation = self.log.metadata.generation();
                 cx.observe(Observation::Killed { generation });
             }
             ApplyResult::MarkedUnreadable(checkpoint) => {

@@ -4,7 +4,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::jobs;
 use stormglass_inputs::file::{InputFile, no_such_file};
-use stormglass_sim::settings::{nearest, suggest};
+use stormglass_sim::settings::suggest;
 
 #[cfg(test)]
 mod tests;
@@ -77,11 +77,6 @@ pub const fn figure_scenarios() -> &'static [CatalogEntry] {
 pub fn find(name: &str) -> Option<&'static str> {
     let unlisted = BUGS.iter().chain(FIGURES);
     ENTRIES.iter().chain(unlisted).find(|entry| entry.name == name).map(|entry| entry.text)
-}
-
-/// Returns the name in the general catalog that is closest to a mistyped name.
-pub fn nearest_to(name: &str) -> Option<&'static str> {
-    nearest(name, ENTRIES.iter().map(|entry| entry.name))
 }
 
 /// Loads a shipped scenario and applies `settings` (see [`Scenario::parse_with`]).

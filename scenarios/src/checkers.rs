@@ -293,28 +293,16 @@ impl Checkers {
         match observation {
             Observation::Executed { .. } => self.on_executed(at, node, batch),
             Observation::Staged { .. } => self.on_staged(at, node, batch),
-            Observation::Heard { .. } => self.on_heartbeat(at, node, batch),
+            Observation::Heard { .. } => self.on_frequent(Frequent::Heard, at, node, batch),
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
                 self.on_snapshots(at, node, batch);
             }
-            Observation::Stepped { .. } => self.on_checkpoint_step(at, node, batch),
-            Observation::Accepted { .. } => self.on_accepted(at, node, batch),
+            Observation::Stepped { .. } => self.on_frequent(Frequent::Stepped, at, node, batch),
+            Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, batch),
             Observation::Raft(_) => self.on_frequent(Frequent::Raft, at, node, batch),
             Observation::Applied { .. } => self.on_frequent(Frequent::Applied, at, node, batch),
             _ => self.on_other(at, node, observation),
         }
-    }
-
-    /// Fast path for [`Observation::Heard`], the most frequent observation of an idle cluster.
-    #[inline]
-    pub(crate) fn on_heartbeat(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
-        self.on_frequent(Frequent::Heard, at, node, batch);
-    }
-
-    /// Fast path for [`Observation::Accepted`], which follows each request to a fenced resource.
-    #[inline(always)]
-    pub(crate) fn on_accepted(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
-        self.on_frequent(Frequent::Accepted, at, node, batch);
     }
 
     /// Fast path for [`Observation::GroupCut`] or [`Observation::OperatorCut`]. Each checkpoint
@@ -328,13 +316,6 @@ impl Checkers {
             _ => self.on_frequent(Frequent::OperatorCut, at, node, batch),
         }
         self.recovery.on_snapshot_state(at, node, batch);
-    }
-
-    /// Fast path for [`Observation::Stepped`], which each task reports several times per
-    /// checkpoint.
-    #[inline(always)]
-    pub(crate) fn on_checkpoint_step(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
-        self.on_frequent(Frequent::Stepped, at, node, batch);
     }
 
     /// Fast path for [`Observation::Executed`], the most frequent observation. Takes all inputs of
@@ -357,7 +338,13 @@ impl Checkers {
     }
 
     #[inline(always)]
-    fn on_frequent(&mut self, kind: Frequent, at: Instant, node: NodeId, batch: &[Observation]) {
+    pub(crate) fn on_frequent(
+        &mut self,
+        kind: Frequent,
+        at: Instant,
+        node: NodeId,
+        batch: &[Observation],
+    ) {
         self.findings.now = at;
         self.common.on_frequent(kind, at, node, batch, &mut self.findings);
     }

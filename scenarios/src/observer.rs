@@ -30,7 +30,7 @@ use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::checkers::Checkers;
-use crate::checkers::checker::RunDescription;
+use crate::checkers::checker::{Frequent, RunDescription};
 use crate::metrics::Metrics;
 use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
@@ -472,7 +472,7 @@ impl Watcher<Node> for RunObserver {
                     if *generation == self.protocols.generations.generation {
                         self.metrics.restarts.on_heartbeat(at.time, *node);
                     }
-                    self.checkers.on_heartbeat(at.time, at.node, batch);
+                    self.checkers.on_frequent(Frequent::Heard, at.time, at.node, batch);
                 }
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
@@ -486,14 +486,13 @@ impl Watcher<Node> for RunObserver {
             }
             Observation::Stepped { .. } => {
                 if self.is_judging {
-                    self.checkers.on_checkpoint_step(at.time, at.node, batch);
+                    self.checkers.on_frequent(Frequent::Stepped, at.time, at.node, batch);
                 }
                 return self.track_checkpoint(at, observation);
             }
             Observation::Accepted { .. } => {
                 if self.is_judging {
-                    self.checkers.on_accepted(at.time, at.node, batch);
-                    self.metrics.on_observation(at, observation, &self.protocols);
+                    self.checkers.on_frequent(Frequent::Accepted, at.time, at.node, batch);
                 }
                 return self.count_and_fire(at, observation, self.awaits_phase);
             }

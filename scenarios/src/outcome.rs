@@ -248,145 +248,143 @@ named! {
     /// The reason why a run is not judged.
     Why:
     /// No fault of the plan took effect.
-    NeverDisturbed = "never-disturbed":
+    NeverDisturbed:
         "no fault of the plan took effect",
     /// The operators or the plan before a sink could not be judged. Its checks say why.
-    Unaudited { sink: Name, reason: Name } = "unaudited":
+    Unaudited { sink: Name, reason: Name }:
         "the result in {sink} could not be audited ({reason}); `--allow unaudited:{sink}` accepts \
         that",
     /// No sink of a script has published a row.
-    NoRows { records: u64, sink: Name } = "no-rows":
+    NoRows { records: u64, sink: Name }:
         "no sink got a row from {records:record}; check the formats, the filters and the \
         watermarks, or expect that with `--set expected-rows.{sink}=none`",
     /// No sink has a row, and the first window in processing time has not closed.
-    WindowStillOpen { window: Span } = "window-still-open":
+    WindowStillOpen { window: Span }:
         "no sink got a row, because the run ended before a window of {window} in processing time \
         closed; shorten the window, or slow the input down with `--set topics.TABLE.rate=N/h`",
     /// The operations of clients on a register have too many possible orders.
-    TooManyOrders { register: u16, operations: u64 } = "too-many-orders":
+    TooManyOrders { register: u16, operations: u64 }:
         "{operations:operation} on register {register} have too many possible orders to check",
     /// The newest checkpoint was destroyed in every store and an older one was restored, so outputs
     /// became visible twice.
-    CheckpointDestroyed { gone: CheckpointId, restored: CheckpointId } = "checkpoint-destroyed":
+    CheckpointDestroyed { gone: CheckpointId, restored: CheckpointId }:
         "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
         {restored:#}, and published the outputs of checkpoint {gone:#} twice",
     /// The job fell back to a checkpoint whose later input a queue has removed.
-    AcknowledgedInputLost { gone: CheckpointId, restored: CheckpointId }
-        = "acknowledged-input-lost":
+    AcknowledgedInputLost { gone: CheckpointId, restored: CheckpointId }:
         "faults destroyed checkpoint {gone:#} in every store; the job restored checkpoint \
         {restored:#}, but its queue no longer has the records of checkpoint {gone:#}",
     /// Every retained checkpoint was destroyed in every store.
-    AllCheckpointsDestroyed = "all-checkpoints-destroyed":
+    AllCheckpointsDestroyed:
         "faults destroyed every retained checkpoint in every store",
     /// The backlog grows even without faults. Rates are in thousandths of records per second.
-    Overloaded { most: u64, arrive: u64, bottleneck: Option<Bottleneck> } = "overloaded":
+    Overloaded { most: u64, arrive: u64, bottleneck: Option<Bottleneck> }:
         "more work than the cluster can do: even without faults the job manages about \
         {most:milli} of {arrive:milli} records/s{bottleneck:; the bottleneck is *|}",
     /// The work exceeds a timeout even without faults.
-    TimeoutsTooShort { bottleneck: Bottleneck } = "timeouts-too-short":
+    TimeoutsTooShort { bottleneck: Bottleneck }:
         "more work than the cluster can do: even without faults the job needs longer timeouts, \
         such as `checkpoint.timeout` or `acking.message-timeout`; the bottleneck is {bottleneck}",
     /// Deployments time out after a failover, as they do without faults on the remaining workers.
-    NeedsAllWorkers { bottleneck: Bottleneck } = "needs-all-workers":
+    NeedsAllWorkers { bottleneck: Bottleneck }:
         "more work than the cluster can do: with one worker fewer the job needs a longer \
         `cluster.deploy-timeout`, even without faults; the bottleneck is {bottleneck}",
     /// Commits of replayed tuples expire, until the object store admits all requests.
-    ReplaysThrottled = "replays-throttled":
+    ReplaysThrottled:
         "the store admits too few requests to commit a replay in time, and the job finishes once \
         it admits all; raise `store.objects.requests` or `acking.message-timeout`",
     /// Checkpoints expire while the tasks work off a backlog, until they get more time.
-    BacklogTooLarge = "backlog-too-large":
+    BacklogTooLarge:
         "checkpoints expire while the job works off its backlog, and it finishes once they may \
         take longer; raise `checkpoint.timeout`",
     /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
-    StateTooLarge { most: u64 } = "state-too-large":
+    StateTooLarge { most: u64 }:
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \
         of `state.backend = \"memory\"`; use \"file\"",
     /// The run has more events than its limit; `task` was running then.
-    EventLimit { limit: u64, task: Option<TaskId> } = "event-limit":
+    EventLimit { limit: u64, task: Option<TaskId> }:
         "the run reached its limit of {limit:event}{task: while * was running|}; look for a loop \
         or a very short interval, or raise `limits.events`",
     /// The run needs more memory than its limit; `task` was running then.
-    MemoryLimit { limit: u64, task: Option<TaskId> } = "memory-limit":
+    MemoryLimit { limit: u64, task: Option<TaskId> }:
         "the run reached its limit of {limit:byte} of memory{task: while * was running|}; look \
         for state or output that grows faster than the input, or raise `limits.memory`",
     /// The run did not finish, and could not have finished.
-    Unfinished { what: UnfinishedRun } = "unfinished",
+    Unfinished { what: UnfinishedRun },
     /// Outputs of completed checkpoints were destroyed with the receiver's log.
-    OutputsDestroyed { outputs: u64 } = "outputs-destroyed":
+    OutputsDestroyed { outputs: u64 }:
         "{outputs:output} of completed checkpoints were only in a log that a fault destroyed",
     /// Outputs expired in an outage that the scenario assumes not to happen.
-    OutputsExpired { outputs: u64, outage: Span, timeout: Span, enough: Option<Span> }
-        = "outputs-expired":
+    OutputsExpired { outputs: u64, outage: Span, timeout: Span, enough: Option<Span> }:
         "{outputs:output} of completed checkpoints were lost with a transaction that was open for \
         {outage}; the scenario assumes that outages fit into `sink.transaction-timeout`, which is \
         {timeout:=}{enough:; = would have been enough|}",
     /// The broker dropped records before a completed checkpoint covered them, because their
     /// retention expired or a fault deleted them.
-    RecordsGone { first: Root, last: Root, retention: Option<Span> } = "records-gone":
+    RecordsGone { first: Root, last: Root, retention: Option<Span> }:
         "the broker dropped {first} to {last} {retention:after their retention of =|because a \
         fault made it do so}, before a completed checkpoint covered them",
     /// User code fails on a record, also outside of the engine.
     RecordFails { root: Root, component: ComponentId, topic: Name, partition: u16, offset: u64,
-        text: UserText, error: UserText } = "record-fails":
+        text: UserText, error: UserText }:
         "{component} fails on the record at offset {offset} of partition {partition} of topic \
         {topic}, \"{text}\": {error}",
     /// A bolt fails with the same error after each restart, in a timer or on a timer's output.
-    BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
+    BoltFails { component: ComponentId, error: UserText }:
         "{component} fails again after each restart: {error}",
     /// A bolt fails on records that come twice, also outside of the engine.
-    ReplayFails { component: ComponentId, error: UserText } = "replay-fails":
+    ReplayFails { component: ComponentId, error: UserText }:
         "{component} fails on records that at-least-once recovery delivers again: {error}; use \
         exactly-once checkpoints, or remove duplicates before it",
     /// A child process has ended or broken the protocol. `output` is its last one.
-    ProgramFails { component: ComponentId, error: UserText, output: UserText } = "program-fails":
+    ProgramFails { component: ComponentId, error: UserText, output: UserText }:
         "{component} fails: {error}",
     /// A second child does not give the answers of the first.
-    NotRepeatable { component: ComponentId, why: UserText } = "not-repeatable":
+    NotRepeatable { component: ComponentId, why: UserText }:
         "runs do not repeat because of {component}: {why}",
     /// A child leaves tuples without an ack, even without faults.
-    NeverAcked { component: ComponentId, note: UserText } = "never-acked":
+    NeverAcked { component: ComponentId, note: UserText }:
         "tuples are replayed for ever because of {component}, even without faults: {note}",
     /// The rows of a Java job have no reference, or differ from it by order, clock or chance.
-    RowsNotComparable { why: UserText } = "rows-not-comparable": "{why}",
+    RowsNotComparable { why: UserText }: "{why}",
     /// Two runs without faults have different rows.
-    TimingDecides { sink: Name, key: Name } = "timing-decides":
+    TimingDecides { sink: Name, key: Name }:
         "the rows of {sink} depend on the timing, even without faults; if only the last row of \
          each key counts, name its fields in `{key}`",
     /// An aggregating sink received a value that it cannot add.
-    NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root } = "not-summable":
+    NotSummable { sink: ComponentId, field: Name, value: UserText, root: Root }:
         "{sink} adds up the last field of each tuple, which must be an integer, but `{field}` is \
         {value} for {root}: emit an integer there, such as cents",
     /// The job failed more often than its restart strategy allows. `last` is the last failure.
-    JobFailed { failures: u64, strategy: Name, last: Witness } = "job-failed",
+    JobFailed { failures: u64, strategy: Name, last: Witness },
     /// The run of the upstream scenario, which publishes the input, did not pass its checks.
-    UpstreamFailed { scenario: Name, seed: u64, verdict: Name } = "upstream-failed":
+    UpstreamFailed { scenario: Name, seed: u64, verdict: Name }:
         "the input is a topic of {scenario}, and with seed {seed} that run is {verdict}",
     /// The job before an upgrade is not judged.
-    OldJobUnjudged { verdict: Name } = "old-job-unjudged":
+    OldJobUnjudged { verdict: Name }:
         "the job before the upgrade is {verdict}; replace `upgrade` by `stop-with-savepoint` to \
         see its report",
     /// The job before an upgrade did not stop, or its savepoint is unreadable.
-    NoSavepoint = "no-savepoint":
+    NoSavepoint:
         "the job was not upgraded, because it did not stop with a readable savepoint",
     /// The retained checkpoint is unreadable, or has tuples in flight.
-    NoCheckpoint { why: Name } = "no-checkpoint": "the job was not upgraded, because {why}",
+    NoCheckpoint { why: Name }: "the job was not upgraded, because {why}",
     /// The new job cannot restore the savepoint.
-    UpgradeRefused { effect: Name, component: Name, reason: Name } = "upgrade-refused":
+    UpgradeRefused { effect: Name, component: Name, reason: Name }:
         "the upgrade is {effect} because of `{component}`: {reason}",
     /// A setting, option, hint or function bears on the result, and had no effect.
-    NotSimulated { reason: Name } = "not-simulated":
+    NotSimulated { reason: Name }:
         "{reason}",
     /// The topology was deactivated, and not activated again.
-    LeftInactive = "left-inactive":
+    LeftInactive:
         "the topology was still deactivated when time was up",
     /// Watermark alignment makes a partition wait for one that gets no more records.
-    HeldByAlignment { partition: Partition, by: Partition } = "held-by-alignment":
+    HeldByAlignment { partition: Partition, by: Partition }:
         "{partition} is not read to its end: its spout aligns watermarks, and waits for {by}, \
         which gets no more records; add `.idle_after(..)` to the watermarks, or let it end \
         (no `input.endless`, no dead letters)",
     /// A topology that was submitted to the cluster is not judged.
-    SubmittedUnjudged { topology: Name, verdict: Name } = "submitted-unjudged":
+    SubmittedUnjudged { topology: Name, verdict: Name }:
         "the submitted topology {topology} is {verdict}",
 }
 
@@ -411,24 +409,12 @@ pub enum Cause {
 }
 
 impl Unjudged {
-    /// No fault took effect.
-    pub fn vacuous() -> Unjudged {
-        Unjudged { cause: Cause::Vacuous, why: Why::NeverDisturbed, proofs: Vec::new() }
-    }
     /// Faults destroyed more than the fault budget allows.
     pub fn out_of_budget(why: Why, proofs: Vec<LossProof>) -> Unjudged {
         Unjudged { cause: Cause::OutOfBudget, why, proofs }
     }
-    /// The load exceeds the capacity of the cluster.
-    pub fn overloaded(why: Why) -> Unjudged {
-        Unjudged { cause: Cause::Overloaded, why, proofs: Vec::new() }
-    }
     pub fn job_failed(why: Why) -> Unjudged {
         Unjudged { cause: Cause::JobFailed, why, proofs: Vec::new() }
-    }
-    /// The run reached its limit on events or memory.
-    pub fn limit_reached(why: Why) -> Unjudged {
-        Unjudged { cause: Cause::LimitReached, why, proofs: Vec::new() }
     }
     pub fn undecided(why: Why) -> Unjudged {
         Unjudged { cause: Cause::Undecided, why, proofs: Vec::new() }
@@ -782,6 +768,11 @@ impl RunOutcome {
 }
 
 impl Verdict {
+    /// Returns the verdict of a run that could not be judged, without proofs of lost data.
+    pub fn not_judged(cause: Cause, why: Why) -> Verdict {
+        Verdict::CouldNotJudge(Unjudged { cause, why, proofs: Vec::new() })
+    }
+
     /// Returns the verdict and its reason in a few words.
     pub fn summary(&self) -> String {
         match self {

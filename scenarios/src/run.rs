@@ -381,7 +381,8 @@ impl Run {
         let now = self.now();
         let mut period = Some(QuietPeriod::before(self.submitted.next_due()));
         self.for_each_job(&mut |run| {
-            period = run.quiet_period().zip(period).map(|(own, all)| all.shared_with(own))
+            let own = run.quiet.sample(&mut run.cluster, &run.faults, &run.progress);
+            period = own.zip(period).map(|(own, all)| all.shared_with(own))
         });
         let Some(period) = period else { return };
         let Some(limit) = period.end(now) else { return };

@@ -63,14 +63,6 @@ impl PendingOp {
     }
 }
 
-/// A read through the blocking API.
-#[derive(Clone, Copy)]
-struct ReadRequest<'a> {
-    file: &'a str,
-    offset: u64,
-    bytes: u64,
-}
-
 /// State of an asynchronous operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OpStatus {
@@ -326,15 +318,8 @@ impl Disk {
         owner: ProcessId,
         file: &str,
     ) -> (Result<u64, DiskError>, Instant) {
-        let (injection, completes) =
-            self.reserve_read(now, departs, owner, ReadRequest { file, offset: 0, bytes: 0 });
-        let result = match injection {
-            Injection::Healthy => {
-                self.newest().content(file).map(Content::len).ok_or(DiskError::NotFound)
-            }
-            injection => self.faulty_read(injection, completes, file, 0, &mut []).map(|()| 0),
-        };
-        (result, completes)
+        let (result, completes) = self.read_at(now, departs, owner, file, 0, &mut []);
+        (result.map(|()| self.newest().content(file).map_or(0, Content::len)), completes)
     }
 
     /// Fills `out` from a file for the blocking API. Also returns the completion time.
@@ -348,24 +333,6 @@ impl Disk {
         out: &mut [u8],
     ) -> (Result<(), DiskError>, Instant) {
         let bytes = out.len() as u64;
-        let (injection, completes) =
-            self.reserve_read(now, departs, owner, ReadRequest { file, offset, bytes });
-        let result = match injection {
-            Injection::Healthy => read(self.newest(), file, offset, out),
-            injection => self.faulty_read(injection, completes, file, offset, out),
-        };
-        (result, completes)
-    }
-
-    /// Reserves the device for a blocking read. Returns the fault that applies and the completion
-    /// time.
-    fn reserve_read(
-        &mut self,
-        now: Instant,
-        departs: Instant,
-        owner: ProcessId,
-        ReadRequest { file, offset, bytes }: ReadRequest<'_>,
-    ) -> (Injection, Instant) {
         self.advance_to(now);
         if !self.log.is_empty() {
             self.begin_speculation(now);
@@ -375,10 +342,14 @@ impl Disk {
         let completes = self.occupy_until(start + duration);
         self.add_waiter(now, owner, completes);
         if self.armed.is_empty() && departs >= self.missing_until {
-            return (Injection::Healthy, completes);
+            return (read(self.newest(), file, offset, out), completes);
         }
         let action = Action::ReadAt { file: file.into(), offset, bytes };
-        (self.choose_injection(departs, completes, &action), completes)
+        let result = match self.choose_injection(departs, completes, &action) {
+            Injection::Healthy => read(self.newest(), file, offset, out),
+            injection => self.faulty_read(injection, completes, file, offset, out),
+        };
+        (result, completes)
     }
 
     /// Performs a blocking read to which a fault applies.

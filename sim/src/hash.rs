@@ -207,6 +207,15 @@ impl QuickMixer {
     }
 }
 
+/// Advances `state` and returns the next word of the generator SplitMix64.
+#[inline]
+pub const fn split_mix(state: &mut u64) -> u64 {
+    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let z = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}
+
 /// Returns a 64-bit checksum of contents of any length.
 #[inline]
 pub fn checksum(contents: &[u8]) -> u64 {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::disk::Disk;
 use crate::machine::slowdown::{Slowdown, slowest};
 use crate::net::card::Card;
+use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 use crate::world::queue::Handle;
 
@@ -64,8 +65,8 @@ pub(crate) struct Machine {
     pub(crate) clock: Clock,
     pub(crate) card: Card,
     pub(crate) disk: Disk,
-    /// (port, index of the process), sorted by port.
-    pub(crate) ports: Vec<(u16, u32)>,
+    /// Index of the process at each port.
+    pub(crate) ports: SortedMap<u16, u32>,
     /// Index of the process at each low port, which saves most messages a search in `ports`.
     pub(crate) low_ports: [Option<u32>; 4],
 }
@@ -84,7 +85,7 @@ impl Machine {
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
             card: Card::new(spec.nic),
             disk,
-            ports: Vec::new(),
+            ports: SortedMap::new(),
             low_ports: [None; 4],
             spec,
         }
@@ -96,9 +97,7 @@ impl Machine {
         if let Some(slot) = self.low_ports.get(usize::from(port)) {
             return *slot;
         }
-        let at = self.ports.binary_search_by_key(&port, |&(port, _)| port).ok()?;
-        let (_, slot) = self.ports[at];
-        Some(slot)
+        self.ports.get(&port).copied()
     }
 
     /// Schedules work on the core that is free first, no earlier than `from`, and returns its end

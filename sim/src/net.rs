@@ -217,16 +217,17 @@ impl Net {
     }
 
     /// Returns the link between two machines if it has been created.
+    #[inline(always)]
     pub(crate) fn find_link(&self, from: MachineId, to: MachineId) -> Option<u32> {
         let (mask, key) = (self.index.len() - 1, link_key(from, to));
         let mut at = hash(key) & mask;
-        while self.index[at] != EMPTY {
-            if self.index[at].0 == key {
-                return Some(self.index[at].1);
+        loop {
+            match self.index[at] {
+                (found, id) if found == key => return Some(id),
+                EMPTY => return None,
+                _ => at = (at + 1) & mask,
             }
-            at = (at + 1) & mask;
         }
-        None
     }
 
     /// Returns the additional latency between two machines: zero within a zone.
@@ -249,15 +250,7 @@ impl Net {
     /// Returns the link between two machines, creating it if necessary.
     #[inline]
     pub(crate) fn link(&mut self, from: MachineId, to: MachineId, rng: &RngRoot) -> u32 {
-        let (mask, key) = (self.index.len() - 1, link_key(from, to));
-        let mut at = hash(key) & mask;
-        loop {
-            match self.index[at] {
-                (found, id) if found == key => return id,
-                EMPTY => return self.make_link(from, to, rng),
-                _ => at = (at + 1) & mask,
-            }
-        }
+        self.find_link(from, to).unwrap_or_else(|| self.make_link(from, to, rng))
     }
 
     #[cold]
@@ -320,13 +313,12 @@ impl Net {
     /// Heals all cuts of a link early. Returns true if there were any.
     pub(crate) fn heal_early(&mut self, id: u32, now: Instant) -> bool {
         let link = &mut self.links[id as usize];
-        let cuts = core::mem::take(&mut link.cuts);
+        let cuts = link.cuts;
         if cuts > 0 {
             link.heal_epoch = link.heal_epoch.wrapping_add(1);
-            link.healed_at = now;
-            self.cut_by.remove(&id);
-            self.cuts -= u32::from(cuts);
-            self.healed_at = now;
+        }
+        for _ in 0..cuts {
+            self.heal(id, now);
         }
         cuts > 0
     }

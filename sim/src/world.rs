@@ -4,6 +4,7 @@
 //! have the same history, in any order and on any thread. Bulk data is shared and copied on write,
 //! so a clone costs little more than its processes and pending events.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -17,9 +18,10 @@ use limits::WorkMeter;
 use planted::{PlantedBugs, RareEvents};
 
 pub use crate::disk::files::FileVersion;
+use crate::disk::files::Files;
 use crate::disk::{Disk, ProcessId};
 use crate::draw::rng::{Purpose, RngRoot};
-use crate::hash::Digest;
+use crate::hash::{Digest, Mixer};
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
 use crate::net::conn::{Conns, SegmentBody};
 use crate::net::{CorruptionStats, Net, NetworkSpec, Retransmissions};
@@ -32,7 +34,6 @@ use crate::time::Instant;
 use crate::watch::{Stamp, Watcher};
 use crate::world::causality::CausalLog;
 use crate::world::queue::{Handle, Queue};
-use crate::world::run_digest::{Trace, TraceMark};
 
 pub mod causality;
 mod context;
@@ -43,11 +44,14 @@ mod kernel;
 mod limits;
 mod planted;
 pub(crate) mod queue;
-pub mod run_digest;
+mod run_digest;
 #[cfg(test)]
 mod tests;
 pub mod timers;
 mod transport;
+
+/// Number of events between two checks for a livelock and for the limits on work.
+const EVENTS_PER_CHECK: u64 = 4096;
 
 /// A simulated world with one type of process and one watcher.
 ///
@@ -91,6 +95,8 @@ pub enum Ended {
 impl<P: Process, W: Watcher<P>> World<P, W> {
     /// Creates an empty world at time zero.
     pub fn new(seed: u64, network: NetworkSpec, watcher: W) -> Self {
+        let mut mixer = Mixer::new();
+        mixer.word(seed);
         let kernel = Kernel {
             now: Instant::ZERO,
             events: 0,
@@ -101,7 +107,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             net: Net::new(network),
             conns: Conns::new(),
             rng: RngRoot::new(seed),
-            trace: Trace::new(seed),
+            mixer,
             last_ticket: 0,
             message_faults: vec![],
             crash_loops: vec![],
@@ -163,8 +169,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     /// If there is no such machine.
     pub fn clear_machine(&mut self, machine: MachineId) {
         let (now, kernel) = (self.kernel.now, &mut self.kernel);
-        for index in 0..kernel.machine(machine).ports.len() {
-            let (_, slot) = kernel.machine(machine).ports[index];
+        for slot in kernel.machine(machine).ports.clone().into_values() {
             kernel.nodes[slot as usize].image = None;
             if kernel.nodes[slot as usize].alive {
                 kernel.end_process(slot, Exit::Killed, false);
@@ -223,8 +228,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             cold_path();
             self.kernel.queue.set_current_cause(0);
         }
-        if self.kernel.events == self.kernel.trace.next_mark {
-            self.kernel.trace.mark(self.kernel.events);
+        if self.kernel.events.is_multiple_of(EVENTS_PER_CHECK) {
             self.kernel.check_livelock();
             self.kernel.enforce_limits(None);
         }
@@ -246,7 +250,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             Envelope::Segment { conn, pipe, body: SegmentBody::Data(message) }
                 if let Some((slot, lane, peer)) = kernel.ready_receiver(*conn, *pipe, message) =>
             {
-                kernel.trace.mixer.fast_pair(kernel.now.0, envelope.kind());
+                kernel.mixer.fast_pair(kernel.now.0, envelope.kind());
                 (slot, lane, kernel.take_segment(handle, peer))
             }
             _ => return self.on_kernel_event(handle),
@@ -259,7 +263,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     fn on_kernel_event(&mut self, handle: Handle) -> WorldStep {
         let kernel = &mut self.kernel;
         let envelope = kernel.queue.take(handle).expect("a popped item is parked");
-        kernel.trace.mixer.fast_pair(kernel.now.0, envelope.kind());
+        kernel.mixer.fast_pair(kernel.now.0, envelope.kind());
         if self.describes_events {
             self.last_event = Some(alloc::format!("{envelope:?}"));
         }
@@ -426,7 +430,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let me = node.id;
         let owner = ProcessId { slot, incarnation: node.incarnation };
         let mut process = node.process.take().expect("a living process is not in a handler");
-        let mixer = &mut kernel.trace.mixer;
+        let mixer = &mut kernel.mixer;
         let address = (me.word() << 16) | u64::from(lane.0);
         mixer.fast_pair(now.0, (run_digest::kind(&event) << 56) | address);
         run_digest::hash_event(&event, mixer);
@@ -466,7 +470,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         }
         match exit_at {
             Some(at) if at > now => {
-                self.kernel.queue.push_in_order(at, Envelope::Exit { owner });
+                self.kernel.queue.push(at, Envelope::Exit { owner });
             }
             Some(_) => self.kernel.end_process(slot, Exit::Finished, false),
             None => {}
@@ -480,7 +484,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     }
 
     /// Sets the maximum of [`World::work`]. A step beyond it panics: at once if a handler charges
-    /// the work, and otherwise at the next of [`World::marks`]. The world must not be used to
+    /// the work, and otherwise within the next 4,096 events. The world must not be used to
     /// continue the run afterwards. [`World::exceeded`] distinguishes this panic from others.
     ///
     /// # Panics
@@ -512,12 +516,7 @@ impl<P: Process, W> World<P, W> {
     }
     /// Digest of the run so far.
     pub fn digest(&self) -> Digest {
-        self.kernel.trace.digest()
-    }
-    /// Samples of the digest, initially one per 4,096 events. The spacing doubles as needed to keep
-    /// at most 4,096 of them.
-    pub fn marks(&self) -> &[TraceMark] {
-        self.kernel.trace.marks()
+        Digest(self.kernel.mixer.finish())
     }
     /// Number of kernel events handled so far, including those for a busy lane or a dead process.
     pub fn events(&self) -> u64 {
@@ -563,8 +562,7 @@ impl<P: Process, W> World<P, W> {
     }
     /// Returns the current state of a process, or `None` if it is down.
     pub fn process(&self, node: NodeId) -> Option<&P> {
-        let slot = self.kernel.slot(node)?;
-        self.kernel.nodes[slot as usize].process.as_deref()
+        self.kernel.node(node)?.process.as_deref()
     }
     /// As [`World::process`], for a cache or an experiment on a copy. No replay has the change.
     pub fn process_mut(&mut self, node: NodeId) -> Option<&mut P> {
@@ -577,7 +575,7 @@ impl<P: Process, W> World<P, W> {
     }
     /// Whether a process runs at an address.
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.kernel.slot(node).is_some_and(|slot| self.kernel.nodes[slot as usize].alive)
+        self.kernel.node(node).is_some_and(|node| node.alive)
     }
     /// Returns the process whose handler was interrupted by a panic, if there is one.
     pub fn panicked_process(&self) -> Option<NodeId> {
@@ -619,8 +617,7 @@ impl<P: Process, W> World<P, W> {
     }
     /// Whether a lane is working, waits for the disk, or has a backlog.
     pub fn is_lane_busy(&self, node: NodeId, lane: Lane) -> bool {
-        let slot = self.kernel.slot(node).map(|slot| &self.kernel.nodes[slot as usize]);
-        let lane = slot.and_then(|node| node.lanes.get(usize::from(lane.0)));
+        let lane = self.kernel.node(node).and_then(|node| node.lanes.get(usize::from(lane.0)));
         lane.is_some_and(|l| l.busy_until > self.kernel.now || !l.backlog.is_empty())
     }
     /// The machines of a failure domain, in order.
@@ -630,8 +627,7 @@ impl<P: Process, W> World<P, W> {
     }
     /// Bytes of memory that a process has reserved; zero if it is down.
     pub fn memory_held(&self, node: NodeId) -> u64 {
-        let slot = self.kernel.slot(node);
-        slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total())
+        self.kernel.node(node).map_or(0, |node| node.memory.total())
     }
     /// Returns the first site that matches `filter`, among those at which a process holds memory.
     pub fn find_memory_site(
@@ -639,13 +635,12 @@ impl<P: Process, W> World<P, W> {
         node: NodeId,
         filter: impl Fn(&SiteOf<P>) -> bool,
     ) -> Option<SiteOf<P>> {
-        let sites = self.kernel.nodes[self.kernel.slot(node)? as usize].memory.sites();
+        let sites = self.kernel.node(node)?.memory.sites();
         sites.map(|site| <SiteOf<P>>::ALL[usize::from(site)]).find(filter)
     }
     /// The part of [`World::memory_held`] that is reserved at `site`.
     pub fn memory_held_at(&self, node: NodeId, site: SiteOf<P>) -> u64 {
-        let slot = self.kernel.slot(node);
-        slot.map_or(0, |slot| self.kernel.nodes[slot as usize].memory.total_at(site.index() as u16))
+        self.kernel.node(node).map_or(0, |node| node.memory.total_at(site.index() as u16))
     }
     /// Bytes of memory that all processes have reserved.
     pub fn memory_in_use(&self) -> u64 {
@@ -664,12 +659,11 @@ impl<P: Process, W> World<P, W> {
     }
     /// Returns the time at which a process last ended at this address, if any has.
     pub fn died_at(&self, node: NodeId) -> Option<Instant> {
-        self.kernel.nodes[self.kernel.slot(node)? as usize].died_at
+        self.kernel.node(node)?.died_at
     }
     /// Returns the number of times that a process has started; zero if it never ran.
     pub fn incarnation(&self, node: NodeId) -> u32 {
-        let slot = self.kernel.slot(node);
-        slot.map_or(0, |slot| self.kernel.nodes[slot as usize].incarnation)
+        self.kernel.node(node).map_or(0, |node| node.incarnation)
     }
     /// Creates a durable file on a machine's disk instantly, as if it had existed before the run.
     ///
@@ -678,37 +672,34 @@ impl<P: Process, W> World<P, W> {
     pub fn put_file(&mut self, machine: MachineId, file: FileName, data: Payload) {
         self.kernel.machines[usize::from(machine.0)].disk.put(file, data);
     }
+
+    fn files(&self, machine: MachineId) -> Option<Cow<'_, Arc<Files>>> {
+        Some(self.kernel.machines.get(usize::from(machine.0))?.disk.files_at(self.kernel.now))
+    }
     /// Returns the contents that a file would have if all unsynced data were lost now.
     pub fn durable_file(&self, machine: MachineId, file: &str) -> Option<Payload> {
-        let machine = self.kernel.machines.get(usize::from(machine.0))?;
-        machine.disk.files_at(self.kernel.now).durable(file)
+        self.files(machine)?.durable(file)
     }
     /// Returns the contents of a file in its machine's page cache.
     pub fn cached_file(&self, machine: MachineId, file: &str) -> Option<Payload> {
-        let machine = self.kernel.machines.get(usize::from(machine.0))?;
-        machine.disk.files_at(self.kernel.now).content(file).map(|c| c.read())
+        self.files(machine)?.content(file).map(|c| c.read())
     }
     /// Returns the checksum of [`World::cached_file`], and the version that has it.
     pub fn file_checksum(&self, machine: MachineId, file: &str) -> Option<(u64, FileVersion)> {
-        let machine = self.kernel.machines.get(usize::from(machine.0))?;
-        machine.disk.files_at(self.kernel.now).checksum(file)
+        self.files(machine)?.checksum(file)
     }
     /// Whether no operation or fault has touched a file since it had this version.
     pub fn is_file_unchanged(&self, machine: MachineId, version: FileVersion) -> bool {
-        let machine = self.kernel.machines.get(usize::from(machine.0));
-        machine.is_some_and(|machine| machine.disk.files_at(self.kernel.now).is_unchanged(version))
+        self.files(machine).is_some_and(|files| files.is_unchanged(version))
     }
     /// Whether [`World::cached_file`] would find a file.
     pub fn has_file(&self, machine: MachineId, file: &str) -> bool {
-        let machine = self.kernel.machines.get(usize::from(machine.0));
-        machine
-            .is_some_and(|machine| machine.disk.files_at(self.kernel.now).content(file).is_some())
+        self.files(machine).is_some_and(|files| files.content(file).is_some())
     }
     /// Returns a counter that grows whenever a file on the machine is written, renamed, removed or
     /// damaged.
     pub fn disk_edits(&self, machine: MachineId) -> u64 {
-        let machine = self.kernel.machines.get(usize::from(machine.0));
-        machine.map_or(0, |machine| machine.disk.files_at(self.kernel.now).edits())
+        self.files(machine).map_or(0, |files| files.edits())
     }
     /// Enables a planted bug, which then acts on every occasion.
     pub fn enable_bug(&mut self, bug: BugOf<P>) {
@@ -768,13 +759,6 @@ impl<P: Process, W> World<P, W> {
     pub fn causal_log(&self) -> Option<&CausalLog> {
         self.causal_log.as_deref()
     }
-    /// Sets whether simultaneous events are handled in an order derived from the seed, instead of
-    /// in scheduling order. Guaranteed orders (a process's posts, a connection's messages) are
-    /// preserved.
-    pub fn scramble_ties(&mut self, on: bool) {
-        let key = self.kernel.rng.draws(Purpose::Ties, 0).word(0, 0);
-        self.kernel.queue.scramble_ties(on.then_some(key));
-    }
 }
 
 impl<P: Process + Clone, W: Clone> World<P, W> {
@@ -800,8 +784,5 @@ impl<P: Process> Kernel<P> {
             node.draws = rng.draws(Purpose::Process, owner);
         }
         self.rare.reseed::<RareEventOf<P>>(&rng);
-        if self.queue.scrambles_ties() {
-            self.queue.scramble_ties(Some(rng.draws(Purpose::Ties, 0).word(0, 0)));
-        }
     }
 }

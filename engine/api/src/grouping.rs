@@ -19,6 +19,7 @@ use crate::value::Value;
 mod choice;
 
 use choice::{Custom, PartialKey, Ranges};
+use stormglass_sim::hash::split_mix;
 
 /// The task, counted from 0, that owns a key group.
 #[inline]
@@ -289,11 +290,7 @@ pub fn shuffle_order(
     let mut seed = u64::from(generation.0) << 32 | u64::from(from.0) << 16 | u64::from(stream.0);
     let mut choices: Vec<u16> = (0..tasks).collect();
     for last in (1..choices.len()).rev() {
-        seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = seed;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^= word >> 31;
+        let word = split_mix(&mut seed);
         let at = ((u128::from(word) * (last as u128 + 1)) >> 64) as usize;
         choices.swap(last, at);
     }

@@ -322,6 +322,10 @@ impl Component {
     pub const fn is_sink(&self) -> bool {
         matches!(self.kind, ComponentKind::Sink(_))
     }
+    /// Whether this is a sink that writes in transactions.
+    pub const fn has_transactions(&self) -> bool {
+        matches!(self.kind, ComponentKind::Sink(delivery) if delivery.is_transactional())
+    }
     #[inline]
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
@@ -426,6 +430,10 @@ impl Topology {
     #[inline]
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
+    }
+    /// Returns the stream that an input subscribes to.
+    pub fn stream_of(&self, input: &Input) -> &Stream {
+        &self.component(input.from).streams[usize::from(input.stream.0)]
     }
     pub fn services(&self) -> &[ServiceBinding] {
         &self.services

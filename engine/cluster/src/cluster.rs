@@ -346,26 +346,12 @@ pub struct ReplacementSettings {
     pub tasks_stay: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LoadSettings {
-    /// Period over which load is measured.
-    pub window: Span,
-    /// Conditions under which tasks are moved.
-    pub rebalance: RebalanceSettings,
-}
+/// Period over which load is measured.
+pub const LOAD_WINDOW: Span = Span::secs(5);
 
-impl LoadSettings {
-    /// Measures over 5 s, and rebalances at most every 15 s if a worker has 1.3 times the mean load
-    /// and uses 5 % of a core.
-    pub const DEFAULT: LoadSettings = LoadSettings {
-        window: Span::secs(5),
-        rebalance: RebalanceSettings {
-            threshold_permille: 1_300,
-            busy_permille: 50,
-            cool_down: Span::secs(15),
-        },
-    };
-}
+/// Rebalances at most every 15 s if a worker has 1.3 times the mean load and uses 5 % of a core.
+pub const REBALANCE: RebalanceSettings =
+    RebalanceSettings { threshold_permille: 1_300, busy_permille: 50, cool_down: Span::secs(15) };
 
 /// Processing guarantee of a run or a checkpoint, from strongest to weakest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -29,10 +29,11 @@ use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
+use crate::cluster::control::ConsensusSettings;
 use crate::raft::log::Log;
 use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;
-use crate::raft::replica::{AppendRequest, DiskState, SnapshotChunk};
+use crate::raft::replica::DiskState;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -56,10 +57,10 @@ pub mod types;
 
 pub use entry::{Entry, EntryBody, RaftDurableState, RaftSnapshot, fingerprint};
 pub use membership::Membership;
-pub use message::{MessageKind, RaftMessage};
+pub use message::{AppendRequest, MessageKind, RaftMessage, SnapshotChunk};
 pub use output::{PersistId, RaftOutput, RaftPoint, RaftWrite};
 pub use replica::Raft;
-pub use types::{ClockBound, Index, RaftRefusal, RaftRole, ReplicaId, ReplicaSettings, Term};
+pub use types::{Index, RaftRefusal, RaftRole, ReplicaId, Term};
 
 impl Raft {
     /// Creates a replica from its durable state. `bootstrap` is the initial membership of every
@@ -68,7 +69,7 @@ impl Raft {
     pub fn new(
         id: ReplicaId,
         bootstrap: Membership,
-        settings: ReplicaSettings,
+        settings: ConsensusSettings,
         durable: RaftDurableState,
         switches: BugSwitches,
         timeout_seed: u64,
@@ -90,7 +91,7 @@ impl Raft {
         out.push(RaftOutput::Point(RaftPoint::Recovered { term, last }));
         out.extend(log.snapshot().map(|snapshot| RaftOutput::Restore(snapshot.clone())));
         // Before the crash, this replica may have replied to a leader whose lease relies on that.
-        let leader_seen_at = (settings.lease.is_some() && term > Term(0)).then_some(now);
+        let leader_seen_at = (settings.lease && term > Term(0)).then_some(now);
         let (membership_index, membership) = memberships.newest().clone();
         let mut raft = Raft {
             id,
@@ -100,7 +101,7 @@ impl Raft {
             timeout_draws: 0,
             term,
             vote,
-            disk: DiskState::new(last),
+            disk: DiskState { durable_index: last, ..DiskState::default() },
             log,
             commit: base,
             applied: base,
@@ -198,9 +199,7 @@ impl Raft {
             MessageKind::Vote { .. } => {
                 self.reply(from, MessageKind::VoteReply { granted: false }, out)
             }
-            MessageKind::Append { .. }
-            | MessageKind::Heartbeat { .. }
-            | MessageKind::Chunk { .. } => {
+            MessageKind::Append(_) | MessageKind::Heartbeat { .. } | MessageKind::Chunk(_) => {
                 self.reply(from, MessageKind::Stale, out);
             }
             _ => {}
@@ -220,7 +219,7 @@ impl Raft {
         }
         let from_leader = matches!(
             kind,
-            MessageKind::Append { .. } | MessageKind::Heartbeat { .. } | MessageKind::Chunk { .. }
+            MessageKind::Append(_) | MessageKind::Heartbeat { .. } | MessageKind::Chunk(_)
         );
         if from_leader {
             if self.role == RaftRole::Leader {
@@ -236,9 +235,7 @@ impl Raft {
             MessageKind::VoteReply { granted } if self.role == RaftRole::Candidate => {
                 self.count_vote(from, granted, now, out);
             }
-            MessageKind::Append { prev, prev_term, entries, commit } => {
-                self.on_append(from, AppendRequest { prev, prev_term, entries, commit }, now, out);
-            }
+            MessageKind::Append(request) => self.on_append(from, request, now, out),
             MessageKind::AppendReply { matched } => self.on_append_reply(from, matched, now, out),
             MessageKind::AppendReject { prev, hint, hint_term } => {
                 self.on_append_reject(from, prev, hint, hint_term, out);
@@ -254,10 +251,7 @@ impl Raft {
                 self.reply(from, MessageKind::HeartbeatReply { round }, out);
             }
             MessageKind::HeartbeatReply { round } => self.on_heartbeat_reply(from, round, now, out),
-            MessageKind::Chunk { index, last_term: term, membership, offset, total, data } => {
-                let chunk = SnapshotChunk { index, term, membership, offset, total, data };
-                self.on_chunk(from, chunk, now, out);
-            }
+            MessageKind::Chunk(chunk) => self.on_chunk(from, chunk, now, out),
             MessageKind::ChunkReply { index, received } => {
                 self.on_chunk_reply(from, index, received, out)
             }
@@ -299,9 +293,9 @@ impl Raft {
 
     fn send(&self, to: ReplicaId, kind: MessageKind, out: &mut Vec<RaftOutput>) {
         match kind {
-            MessageKind::Append { .. }
+            MessageKind::Append(_)
             | MessageKind::Heartbeat { .. }
-            | MessageKind::Chunk { .. }
+            | MessageKind::Chunk(_)
             | MessageKind::TimeoutNow => {
                 assert!(self.role == RaftRole::Leader, "only a leader gives orders")
             }

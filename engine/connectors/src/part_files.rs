@@ -65,12 +65,11 @@ impl Connector for PartFileSettings {
         topology: &Arc<Topology>,
         service: ServiceId,
     ) -> Option<Box<dyn ServiceChecker>> {
-        let policy = checker::RollingPolicy { size: self.roll_size, interval: self.roll_interval };
-        Some(Box::new(checker::RollingChecker::new(topology, service, policy)))
+        Some(Box::new(checker::RollingChecker::new(topology, service, *self)))
     }
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
-        let writer = writer::PartWriter::new(self.roll_size.0, self.roll_interval);
+        let writer = writer::PartWriter::new(*self);
         setup.writer(&[Delivery::Transactional, Delivery::Plain], writer)
     }
 }

@@ -15,8 +15,8 @@ use crate::chain::binding_of;
 use crate::input::{self, EPOCH, InputPartition};
 use crate::job::LoadedJob;
 use crate::protocol::{
-    HostFailure, HostedRow, RestoreFrom, SentElement, SessionMode, SourceRecord, TaskAction,
-    TaskAnswer, TaskCall, TaskDeployment,
+    HostFailure, HostedRow, SentElement, SessionMode, SourceRecord, TaskAction, TaskAnswer,
+    TaskCall, TaskDeployment,
 };
 use crate::session::Session;
 
@@ -206,11 +206,9 @@ impl ClusterHost {
             .expect("a hosted bolt is a chain");
         let snapshot =
             state.and_then(|state| state.items().first()?.as_int()).map(|number| number as u64);
-        let restore = match snapshot.filter(|snapshot| *snapshot >= self.inherited_turns) {
-            Some(snapshot) => RestoreFrom::Checkpoint { snapshot },
-            None if self.session.savepoint.is_empty() => RestoreFrom::Nothing,
-            None => RestoreFrom::Savepoint { snapshots: self.session.savepoint.clone() },
-        };
+        let restore = self
+            .session
+            .restore_from(snapshot.filter(|snapshot| *snapshot >= self.inherited_turns));
         let subtask = self.subtask(task);
         let attempts = &self.attempts[&task];
         TaskDeployment {

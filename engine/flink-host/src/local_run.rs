@@ -8,8 +8,7 @@ use stormglass_sim::hash::fingerprint;
 use crate::input::{self, EPOCH, InputPartition};
 use crate::job::LoadedJob;
 use crate::protocol::{
-    HostFailure, HostedRow, RestoreFrom, SessionMode, StateMatch, TaskAction, TaskCall,
-    TaskDeployment,
+    HostFailure, HostedRow, SessionMode, StateMatch, TaskAction, TaskCall, TaskDeployment,
 };
 use crate::session::Session;
 
@@ -22,7 +21,7 @@ struct Delivery {
 }
 
 /// Each method returns when all channels are empty. An error ends the run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct LocalRun {
     pub(crate) session: Session,
     /// By chain and subtask.
@@ -47,15 +46,9 @@ impl LocalRun {
     pub fn new(job: &Arc<LoadedJob>, mode: SessionMode, now: i64) -> LocalRun {
         LocalRun {
             session: Session::new(job, mode),
-            tasks: Vec::new(),
             now,
             salt: now.wrapping_sub(EPOCH) as u32,
-            race: None,
-            timers: BTreeMap::new(),
-            snapshots: BTreeMap::new(),
-            checkpoints: 0,
-            attempts: 0,
-            rows: Vec::new(),
+            ..LocalRun::default()
         }
     }
 
@@ -89,13 +82,9 @@ impl LocalRun {
                     attempt: self.attempts,
                     is_superseded: false,
                     worker: 0,
-                    restore: match self.snapshots.get(&(chain, subtask)) {
-                        Some(&snapshot) => RestoreFrom::Checkpoint { snapshot },
-                        None if self.session.savepoint.is_empty() => RestoreFrom::Nothing,
-                        None => {
-                            RestoreFrom::Savepoint { snapshots: self.session.savepoint.clone() }
-                        }
-                    },
+                    restore: self
+                        .session
+                        .restore_from(self.snapshots.get(&(chain, subtask)).copied()),
                     splits: input::splits(partitions, chain, subtask, tasks),
                 };
                 let task = (self.session.turns.len() + starts.len()) as u32;

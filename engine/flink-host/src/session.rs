@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde::de::DeserializeOwned;
-
 use crate::job::LoadedJob;
 use crate::jvm::{Jvm, with_jvm};
 use crate::protocol::{
@@ -16,7 +14,7 @@ use crate::protocol::{
 /// Source of [`Turn::id`]. The ids decide only whether a JVM must catch up.
 static TURNS: AtomicU64 = AtomicU64::new(0);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Turn {
     /// Shared by the turns of one request.
     id: u64,
@@ -110,12 +108,9 @@ impl Session {
             if let TaskAction::Start(TaskDeployment { restore: RestoreFrom::Nothing, .. }) =
                 turn.call.action
             {
-                let call = TaskCall {
-                    now: turn.call.now - EARLIER_MS,
-                    seed: !turn.call.seed,
-                    ..turn.call.clone()
-                };
-                *turn = Arc::new(Turn { id: turn.id, call, answer: turn.answer.clone() });
+                let call = &mut Arc::make_mut(turn).call;
+                call.now -= EARLIER_MS;
+                call.seed = !call.seed;
             }
         }
         copy
@@ -138,11 +133,9 @@ impl Session {
             }
             _ => None,
         }));
-        session.query(&HostRequest::Match {
-            job: new.number,
-            snapshots: &self.savepoint,
-            later: &later,
-        })
+        let request =
+            HostRequest::Match { job: new.number, snapshots: &self.savepoint, later: &later };
+        with_jvm(&session.jobs, |jvm| session.catch_up(jvm).and_then(|()| jvm.ask(&request)))
     }
 
     pub(crate) fn files(&self) -> Result<Vec<WrittenFile>, HostFailure> {
@@ -152,10 +145,6 @@ impl Session {
             jvm.last_turn = None;
             jvm.ask(&HostRequest::Files)
         })
-    }
-
-    fn query<A: DeserializeOwned>(&self, request: &HostRequest<'_>) -> Result<A, HostFailure> {
-        with_jvm(&self.jobs, |jvm| self.catch_up(jvm).and_then(|()| jvm.ask(request)))
     }
 
     /// Takes a turn for each call, also after an exception. An error ends the session.
@@ -239,6 +228,15 @@ impl Session {
     /// Returns the task that has taken a snapshot.
     pub(crate) fn owner(&self, snapshot: u64) -> u32 {
         self.turns[snapshot as usize].call.task
+    }
+
+    /// Chooses the state of a starting task: its own snapshot, or else the savepoint, if any.
+    pub(crate) fn restore_from(&self, snapshot: Option<u64>) -> RestoreFrom {
+        match snapshot {
+            Some(snapshot) => RestoreFrom::Checkpoint { snapshot },
+            None if self.savepoint.is_empty() => RestoreFrom::Nothing,
+            None => RestoreFrom::Savepoint { snapshots: self.savepoint.clone() },
+        }
     }
 
     /// Returns the indexes of the turns that have led to the present state of these tasks. The

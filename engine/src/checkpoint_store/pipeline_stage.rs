@@ -107,14 +107,9 @@ impl Store {
         }
         if let Some((_, onward)) = downstream {
             let put = PutPacket {
-                id: put.id,
-                generation: put.generation,
-                pipeline: put.pipeline,
                 downstream: put.downstream[1..].to_vec(),
-                packet: put.packet,
-                packets: put.packets,
-                checksum: put.checksum,
                 data: put.data.clone(),
+                ..*put
             };
             self.replies.write(onward, Message::Put(put.into()), cx);
         }

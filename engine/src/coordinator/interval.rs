@@ -163,12 +163,12 @@ fn max_initial_interval(history: &FailureHistory) -> Span {
 
 /// Returns the optimal interval for the observed history.
 pub fn target(initial: Span, history: &FailureHistory) -> Span {
-    let cost = seconds(history.cost);
+    let cost = history.cost.as_secs_f64();
     if cost <= 0.0 {
         // A free checkpoint is never too frequent.
         return Span::ZERO;
     }
-    let mtbf = 1.0 / rate(&history.long_window, seconds(initial), cost);
+    let mtbf = 1.0 / rate(&history.long_window, initial.as_secs_f64(), cost);
     let period = formulas::optimum(cost, mtbf) + cost;
     // Cap at about a century.
     Span::nanos((period.min(3e9) * 1e9) as u64)
@@ -191,7 +191,7 @@ const NEWTON_STEPS: u32 = 64;
 /// `r0` is. In contrast, a prior of one pseudo-failure at a rate a hundred times too low would
 /// weigh as much as a hundred failures.
 pub fn rate(window: &FailureRate, initial: f64, cost: f64) -> f64 {
-    let (failures, running) = (window.failures_micro as f64 / 1e6, seconds(window.running));
+    let (failures, running) = (window.failures_micro as f64 / 1e6, window.running.as_secs_f64());
     let prior = libm::log(2.0 * cost / (initial * initial));
     if running <= 0.0 {
         return libm::exp(prior);
@@ -207,8 +207,4 @@ pub fn rate(window: &FailureRate, initial: f64, cost: f64) -> f64 {
         log_rate += residual / (expected + precision);
     }
     libm::exp(log_rate)
-}
-
-fn seconds(span: Span) -> f64 {
-    span.as_nanos() as f64 / 1e9
 }

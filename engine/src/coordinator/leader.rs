@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{ControlSender, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
-use stormglass_cluster::cluster::LoadSettings;
+use stormglass_cluster::cluster::LOAD_WINDOW;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Deployment, Message, not_to, to};
@@ -93,7 +93,7 @@ impl Leader {
         };
         let term = log.replica.term();
         let env = &mut Env { cx, log, job: &mut job };
-        let mut staffing = WorkerPool::new(LoadSettings::DEFAULT.window);
+        let mut staffing = WorkerPool::new(LOAD_WINDOW);
         staffing.discover_slots(env);
         let monitor_timer = env.set_timer(cluster.control.monitor_interval, MONITOR);
         staffing.slots.keys().for_each(|node| env.cx.send(*node, Message::Leader { term }));

@@ -274,7 +274,7 @@ impl Metadata {
     }
     /// Whether this request, or a later one of the same client, was already applied.
     pub fn is_retry(&self, request: &Request) -> bool {
-        self.sessions.get(&request.client).is_some_and(|(newest, _)| request.sequence <= *newest)
+        self.cached_answer(request.client, request.sequence).is_some()
     }
     /// Drops a client's session, so that its next request counts as new.
     pub fn drop_session(&mut self, client: NodeId) {

@@ -344,7 +344,7 @@ impl Replica {
         let id = ReplicaId(me.expect("a coordinator is one of the coordinators") as u16);
         let voters = (0..self.cluster.coordinators.len() as u16).map(ReplicaId).collect();
         let bootstrap = Membership::new(voters, Vec::new());
-        let (settings, random, now) = (self.cluster.raft.for_replica(), cx.random(), self.now(cx));
+        let (settings, random, now) = (self.cluster.raft, cx.random(), self.now(cx));
         let (switches, mut out) = (self.switches.clone(), Vec::new());
         let raft = Raft::new(id, bootstrap, settings, durable, switches, random, now, &mut out);
         self.raft = Some(raft);

@@ -1,7 +1,7 @@
 //! Load-driven reassignment: measuring load, and deciding when to act on it.
 //!
 //! Workers count their work in a [`LoadCounter`] and send [`LoadReport`]s with the counts since the
-//! previous report. The coordinator's [`LoadMeter`] turns them into rates over a window. [`decide`]
+//! previous report. The coordinator's [`LoadMeter`] turns them into rates over a window. [`is_due`]
 //! determines whether the rates call for a new assignment, which
 //! [`Scheduler::Load`](stormglass_cluster::cluster::control::Scheduler::Load) then makes.
 
@@ -68,15 +68,6 @@ impl LoadCounter {
     }
 }
 
-/// Throughput and CPU usage of a task.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct TaskRate {
-    /// Tuples per second.
-    pub executed: u64,
-    /// CPU time, in per mille of a core.
-    pub cpu_permille: u32,
-}
-
 /// Turns the reports of one generation into rates over a window.
 #[derive(Clone, Debug)]
 pub struct LoadMeter {
@@ -90,7 +81,6 @@ pub struct LoadMeter {
 /// Invariant: there is only one report, or all but the oldest cover less than the window.
 #[derive(Clone, Debug, Default)]
 struct ReportWindow {
-    last_number: Option<u32>,
     covered: Span,
     loads: VecDeque<LoadReport>,
 }
@@ -113,10 +103,9 @@ impl LoadMeter {
             return false;
         }
         let reports = self.workers.entry(worker).or_default();
-        if reports.last_number.is_some_and(|last| load.number <= last) {
+        if reports.loads.back().is_some_and(|last| load.number <= last.number) {
             return false;
         }
-        reports.last_number = Some(load.number);
         reports.covered += load.duration;
         reports.loads.push_back(load);
         while reports.loads.len() > 1 && reports.covered - reports.loads[0].duration >= self.window
@@ -138,19 +127,17 @@ impl LoadMeter {
         self.workers.get(&worker).is_some_and(|reports| reports.covered >= self.window)
     }
 
-    /// The rates of a worker's tasks, ascending; none until its reports cover a window.
-    pub fn rates(&self, worker: NodeId) -> Option<SortedMap<TaskId, TaskRate>> {
+    /// The CPU load of each task of a worker, in per mille of a core; none until its reports cover
+    /// a window.
+    pub fn rates(&self, worker: NodeId) -> Option<SortedMap<TaskId, u32>> {
         let reports = self.workers.get(&worker).filter(|_| self.has_full_window(worker))?;
-        let mut sums: SortedMap<TaskId, (u64, u64)> = SortedMap::new();
+        let mut sums: SortedMap<TaskId, Span> = SortedMap::new();
         for load in reports.loads.iter().flat_map(|report| &report.tasks) {
-            let (executed, cpu) = sums.entry(load.task).or_default();
-            *executed = executed.saturating_add(load.executed);
-            *cpu = cpu.saturating_add(load.cpu.as_nanos());
+            *sums.entry(load.task).or_default() += load.cpu;
         }
-        let rate = |(executed, cpu): (u64, u64)| TaskRate {
-            executed: scaled_rate(executed, 1_000_000_000, reports.covered),
-            cpu_permille: u32::try_from(scaled_rate(cpu, 1_000, reports.covered))
-                .unwrap_or(u32::MAX),
+        let rate = |cpu: Span| match reports.covered.as_nanos() {
+            0 => 0,
+            covered => u32::try_from(cpu.scale(1_000, covered).as_nanos()).unwrap_or(u32::MAX),
         };
         Some(sums.into_iter().map(|(task, sum)| (task, rate(sum))).collect())
     }
@@ -158,30 +145,22 @@ impl LoadMeter {
     /// The CPU load of a worker, in per mille of a core; none until its reports cover a window.
     pub fn worker_load(&self, worker: NodeId) -> Option<u32> {
         let rates = self.rates(worker)?;
-        Some(rates.values().fold(0, |sum, rate| sum.saturating_add(rate.cpu_permille)))
+        Some(rates.values().fold(0, |sum, rate| sum.saturating_add(*rate)))
     }
 
     /// Returns the CPU load of each executor, in per mille of a core, as the scheduler needs it;
     /// `None` until the reports of all `workers` cover a window.
     pub fn executor_loads(&self, executors: &[Executor], workers: &[NodeId]) -> Option<Vec<u32>> {
-        let mut rates: SortedMap<TaskId, TaskRate> = SortedMap::new();
+        let mut rates: SortedMap<TaskId, u32> = SortedMap::new();
         for worker in workers {
             rates.extend(self.rates(*worker)?);
         }
         let load = |executor: &Executor| {
             let tasks = executor.tasks().filter_map(|task| rates.get(&task));
-            tasks.fold(0u32, |sum, rate| sum.saturating_add(rate.cpu_permille))
+            tasks.fold(0u32, |sum, rate| sum.saturating_add(*rate))
         };
         Some(executors.iter().map(load).collect())
     }
-}
-
-/// Returns `count * unit / elapsed` with `elapsed` in nanoseconds, rounded down; 0 if no time has
-/// elapsed.
-fn scaled_rate(count: u64, unit: u64, elapsed: Span) -> u64 {
-    let wide = u128::from(count) * u128::from(unit);
-    let rate = wide.checked_div(u128::from(elapsed.as_nanos())).unwrap_or(0);
-    u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -195,42 +174,18 @@ pub struct RebalanceFacts<'a> {
     pub settings: &'a RebalanceSettings,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RebalanceDecision {
-    /// No assignment is running, or some worker has not been measured yet.
-    Unknown,
-    /// No worker is overloaded.
-    Balanced,
-    /// A worker is overloaded, but the cool-down lasts until this time.
-    CoolingDown(Instant),
-    /// A worker is overloaded: make a new assignment.
-    Reassign {
-        /// Index in `loads` of the most loaded worker.
-        worker: usize,
-        /// Load of that worker, in per mille of the mean.
-        permille: u64,
-    },
-}
-
-/// Decides whether the load is uneven enough for a new assignment.
-pub fn decide(facts: &RebalanceFacts<'_>) -> RebalanceDecision {
+/// Whether the load is uneven enough for a new assignment, and the cool-down is over.
+pub fn is_due(facts: &RebalanceFacts<'_>) -> bool {
     let loads: Option<Vec<u64>> = facts.loads.iter().map(|load| load.map(u64::from)).collect();
     let (Some(since), Some(loads)) = (facts.running_since, loads) else {
-        return RebalanceDecision::Unknown;
+        return false;
     };
-    // Reversed, so that the first of several equal workers is chosen.
-    let heaviest = loads.iter().enumerate().rev().max_by_key(|(_, load)| **load);
-    let Some((worker, peak)) = heaviest else { return RebalanceDecision::Unknown };
+    let Some(peak) = loads.iter().max() else { return false };
     let (settings, total) = (facts.settings, loads.iter().sum::<u64>());
     // Compare the peak with the mean (total / workers), in per mille.
     let scaled = peak * loads.len() as u64 * 1_000;
     let is_overloaded = scaled > total * u64::from(settings.threshold_permille);
-    if !is_overloaded || *peak < settings.busy_permille.into() {
-        return RebalanceDecision::Balanced;
-    }
-    let until = since + settings.cool_down;
-    if facts.now < until {
-        return RebalanceDecision::CoolingDown(until);
-    }
-    RebalanceDecision::Reassign { worker, permille: scaled / total }
+    is_overloaded
+        && *peak >= u64::from(settings.busy_permille)
+        && facts.now >= since + settings.cool_down
 }

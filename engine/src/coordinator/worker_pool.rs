@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_cluster::cluster::LoadSettings;
+use stormglass_cluster::cluster::REBALANCE;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::command::GenerationEnd;
@@ -251,9 +251,9 @@ impl WorkerPool {
         };
         let loads: Vec<Option<u32>> = ready.iter().map(load).collect();
         let (now, running_since) = (env.cx.now(), self.running_since);
-        let settings = &LoadSettings::DEFAULT.rebalance;
+        let settings = &REBALANCE;
         let facts = rebalance::RebalanceFacts { now, running_since, loads: &loads, settings };
-        if let rebalance::RebalanceDecision::Reassign { .. } = rebalance::decide(&facts) {
+        if rebalance::is_due(&facts) {
             self.is_load_rebalance = true;
             let (tasks, _) = self.plan(&ready, env.log);
             if tasks == assignment.tasks {

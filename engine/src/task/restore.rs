@@ -16,7 +16,7 @@ use stormglass_cluster::connector::sink::Committable;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::{Get, GetDone, PacketNumber};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
-use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
+use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
@@ -221,7 +221,7 @@ impl File {
             return None;
         }
         let contents = Payload::concat(&core::mem::take(&mut self.packets));
-        if checksum(&contents) != self.file.checksum {
+        if contents.checksum() != self.file.checksum {
             return Some(FileReadError::Rotten);
         }
         self.contents = Some(contents);

@@ -1,6 +1,7 @@
 //! Keyed and operator state of a bolt task.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -9,7 +10,7 @@ use stormglass_api::operators::recorder::{Recorder, TaskState};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::operator::OperatorState;
 use stormglass_api::state_table::rows::GroupedKey;
-use stormglass_api::state_table::schema::{Mapping, RestoreError, StateSchema};
+use stormglass_api::state_table::schema::{Mapping, StateSchema};
 use stormglass_api::time::BEGINNING;
 use stormglass_api::time::task_watermark::WatermarkValve;
 use stormglass_api::topology::Component;
@@ -402,7 +403,7 @@ fn mappings(
     stored: &[StateSchema],
     component: &Component,
     drops_unclaimed: bool,
-) -> Result<(Mapping, Mapping), RestoreError> {
+) -> Result<(Mapping, Mapping), String> {
     let first = stored.iter().position(|state| !state.kind.is_keyed()).unwrap_or(stored.len());
     let (keyed, operator) = stored.split_at(first);
     Ok((

@@ -9,11 +9,12 @@ use std::sync::Arc;
 
 use stormglass_api::codec::Encode;
 use stormglass_api::planted::BugSwitches;
+use stormglass_cluster::cluster::control::ConsensusSettings;
 use stormglass_cluster::model::frame::FrameEncoder;
 use stormglass_cluster::raft::storage::{recover, rewrite};
 use stormglass_cluster::raft::{
     Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftWrite, ReplicaId,
-    ReplicaSettings, Term,
+    Term,
 };
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::machine::{DiskSpec, MachineSpec};
@@ -67,7 +68,7 @@ pub(crate) struct Load {
 pub(crate) struct Replica {
     id: ReplicaId,
     voters: u16,
-    settings: ReplicaSettings,
+    settings: ConsensusSettings,
     load: Load,
     raft: Option<Raft>,
     /// Length of the log file in bytes.
@@ -89,7 +90,7 @@ const FILE: &str = "raft";
 const TEMP_FILE: &str = "raft.new";
 
 impl Replica {
-    fn new(id: u16, voters: u16, settings: ReplicaSettings, load: Load) -> Self {
+    fn new(id: u16, voters: u16, settings: ConsensusSettings, load: Load) -> Self {
         Replica {
             id: ReplicaId(id),
             voters,
@@ -273,15 +274,8 @@ impl Process for Replica {
     }
 }
 
-pub(crate) fn settings() -> ReplicaSettings {
-    ReplicaSettings {
-        election_timeout: (Span::millis(150), Span::millis(300)),
-        heartbeat: Span::millis(50),
-        append_bytes: 64 << 10,
-        inflight_bytes: 1 << 20,
-        chunk_bytes: 64 << 10,
-        lease: None,
-    }
+pub(crate) fn settings() -> ConsensusSettings {
+    ConsensusSettings::default()
 }
 
 /// Builds a world in which all replicas are voters.

@@ -36,6 +36,6 @@ fn a_leader_is_replaced_within_two_election_timeouts() {
     spans.sort();
     let (median, worst) = (spans[50], spans[99]);
     println!("from the crash of a leader to a commit: median {median}, worst {worst}");
-    let (_, upper) = settings().election_timeout;
+    let upper = settings().election_timeout.max;
     assert!(median <= upper * 2, "{median}");
 }

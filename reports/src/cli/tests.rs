@@ -1,5 +1,5 @@
 use clap::CommandFactory;
-use stormglass_scenarios::outcome::{Unjudged, Verdict};
+use stormglass_scenarios::outcome::{Cause, Verdict, Why};
 
 use super::values::{jobs, seed, seeds, shard, wall};
 use super::{Cli, ExitStatus};
@@ -72,7 +72,7 @@ fn a_verdict_decides_the_exit_code() {
     let codes = [
         exit_status(&Verdict::Holds),
         exit_status(&Verdict::Broken { violations: Vec::new() }),
-        exit_status(&Verdict::CouldNotJudge(Unjudged::vacuous())),
+        exit_status(&Verdict::not_judged(Cause::Vacuous, Why::NeverDisturbed)),
         ExitStatus::Usage,
         ExitStatus::Internal,
         ExitStatus::Unwritable,

@@ -14,7 +14,6 @@ use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::Rate;
 use stormglass_topologies::Registry;
 
 use crate::file::csv::CsvParser;
@@ -281,11 +280,6 @@ pub fn digest(log: &InputLog) -> Digest {
 pub fn duration(log: &InputLog) -> Span {
     let ends = log.partitions.iter().filter_map(|partition| partition.arrivals().next_back());
     ends.map(|last| last.since(Instant::ZERO)).max().unwrap_or_default()
-}
-
-/// Returns the arrival time of record `i`, counted from 0.
-pub fn arrival(rate: Rate, i: u64) -> Instant {
-    Instant::ZERO + rate.time_for(i + 1)
 }
 
 /// The partition, if any, that a file names for the latest record.

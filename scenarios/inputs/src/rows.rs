@@ -36,13 +36,12 @@ pub struct RowField {
 impl RowField {
     /// Whether the tuples of a sink's input are changes of a table: their first field is `change`.
     pub fn has_changes(topology: &Topology, input: &Input) -> bool {
-        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-        stream.fields.has_changes()
+        topology.stream_of(input).fields.has_changes()
     }
 
     /// Returns the fields of the tuples of a sink's input.
     pub fn for_input(topology: &Topology, input: &Input) -> Vec<RowField> {
-        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        let stream = topology.stream_of(input);
         let sink = topology.sinks().find(|sink| sink.input(input.from, input.stream).is_some());
         let reference = sink.and_then(|sink| topology.whole_input_of(sink));
         let types = reference.map_or(Vec::new(), |whole| whole.column_types());
@@ -220,7 +219,7 @@ impl PartialEq<&str> for PublishedRow {
     }
 }
 
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

@@ -74,7 +74,6 @@ fn every_shipped_row_is_a_flight() {
 
 #[test]
 fn a_mistyped_name_gets_the_nearest() {
-    assert_eq!(nearest_to("flight-delay"), Some("flight-delays"));
     let problem = load("wordcount", &[] as &[&str]).unwrap_err();
     insta::assert_snapshot!(problem, @r#"
     unknown scenario `wordcount`

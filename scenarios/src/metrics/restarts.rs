@@ -11,7 +11,7 @@ use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::ColdSort;
+use stormglass_sim::sorted::{ColdSort, ascending};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
@@ -204,9 +204,7 @@ impl RestartTracker {
             }
             Observation::Leads { .. } => {
                 let tasks = generations.history.last().into_iter().flat_map(|last| &last.tasks);
-                let mut workers: Vec<NodeId> = tasks.map(|(_, node)| *node).collect();
-                workers.cold_sort();
-                workers.dedup();
+                let workers = ascending(tasks.map(|(_, node)| *node));
                 // After several elections, keep the time of the first leader that could have
                 // detected the failure.
                 let earlier = self.takeover.take().filter(|(_, missing)| !missing.is_empty());

@@ -11,6 +11,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::raft::Index;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,7 @@ pub(crate) struct DecisionDeduplicator {
     newest: (Index, u32),
     /// For each coordinator: its last applied index, and the number of decisions that it has
     /// reported for that entry.
-    coordinators: Vec<(NodeId, Index, u32)>,
+    coordinators: SortedMap<NodeId, (Index, u32)>,
 }
 
 impl DecisionDeduplicator {
@@ -32,8 +33,7 @@ impl DecisionDeduplicator {
     pub(crate) fn is_repeat(&mut self, node: NodeId, observation: &Observation) -> bool {
         match *observation {
             Observation::Applied { index, .. } => {
-                self.coordinators.retain(|(coordinator, ..)| *coordinator != node);
-                self.coordinators.push((node, index, 0));
+                self.coordinators.insert(node, (index, 0));
                 if index > self.newest.0 {
                     self.newest = (index, 0);
                 }
@@ -55,8 +55,7 @@ impl DecisionDeduplicator {
     /// Counts a decision that `node` reports for its last entry, and returns whether it was
     /// reported before.
     fn was_reported(&mut self, node: NodeId) -> bool {
-        let entry = self.coordinators.iter_mut().find(|(coordinator, ..)| *coordinator == node);
-        let Some((_, index, reported)) = entry else { return false };
+        let Some((index, reported)) = self.coordinators.get_mut(&node) else { return false };
         *reported += 1;
         let (newest, known) = &mut self.newest;
         if *index == *newest && *reported > *known {

@@ -4,7 +4,7 @@
 //! never reaches that commit, and has more to read again with each day. For it, the effects are the
 //! hazard `no-checkpoints`. For any other job they are a warning, unless it has failed for good.
 
-use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::topology::{Component, Topology};
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::graph::{JobGraph, JobSinkKind};
 use stormglass_flink_rules::{HazardKind, has_moving_start};
@@ -110,8 +110,6 @@ fn commits(scenario: &Scenario, graph: Option<&JobGraph>, sink: &Component) -> b
         (None, Some(graph)) => graph.sinks.iter().any(|own| {
             own.name == sink.name.as_str() && matches!(own.kind, Committing | KafkaExactlyOnce)
         }),
-        (None, None) => {
-            matches!(sink.kind, ComponentKind::Sink(delivery) if delivery.is_transactional())
-        }
+        (None, None) => sink.has_transactions(),
     }
 }

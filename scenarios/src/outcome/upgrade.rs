@@ -1,6 +1,6 @@
 //! Facts about an upgrade: the old job, and the effect on each state.
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{HandOver, JobIdentity, StartFrom, StopMode};
 use stormglass_sim::time::Instant;
@@ -50,7 +50,6 @@ pub struct UpgradedState {
     pub component: String,
     /// Name of the state; `offsets` for a spout, and `outputs` for a sink.
     pub state: String,
-    #[serde(serialize_with = "effect_name")]
     pub effect: UpgradeEffect,
     /// Details; empty for a state that is kept.
     pub reason: String,
@@ -58,6 +57,7 @@ pub struct UpgradedState {
 
 /// The effect of an upgrade on a state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
+#[names(what = "an effect", plural = "effects")]
 pub enum UpgradeEffect {
     /// The new job is not deployed.
     #[name = "refused at submission"]
@@ -140,8 +140,4 @@ impl UpgradeEffect {
     pub const fn is_refusal(self) -> bool {
         matches!(self, UpgradeEffect::RefusedAtSubmission | UpgradeEffect::RefusedAtTaskStart)
     }
-}
-
-fn effect_name<S: Serializer>(effect: &UpgradeEffect, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(effect.name())
 }

@@ -8,7 +8,6 @@ use stormglass_cluster::model::state_transaction::TransactionPhase;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_format::scenario::Phase;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use self::SnapshotProgress::{
@@ -37,8 +36,6 @@ pub(crate) struct CheckpointTracker {
 #[derive(Clone, Debug, Default)]
 struct Recording {
     checkpoints: Vec<CheckpointHistory>,
-    /// Index of each checkpoint in `checkpoints`.
-    indices: SortedMap<CheckpointId, usize>,
 }
 
 /// Progress of a task in a checkpoint. It only advances.
@@ -280,8 +277,6 @@ impl Recording {
     fn on_observation(&mut self, now: Instant, observation: &Observation) {
         match *observation {
             Observation::CheckpointTriggered { checkpoint, kind, generation } => {
-                let index = self.checkpoints.len();
-                self.indices.entry(checkpoint).or_insert(index);
                 let (end, parts) = (None, Vec::new());
                 let triggered = now;
                 let history =
@@ -321,17 +316,13 @@ impl Recording {
     }
 
     fn end(&mut self, now: Instant, checkpoint: CheckpointId, end: CheckpointEnd) {
-        if let Some(index) = self.index_of(checkpoint) {
-            self.checkpoints[index].end.get_or_insert((now, end));
+        if let Some(history) = self.find(checkpoint) {
+            history.end.get_or_insert((now, end));
         }
     }
 
-    fn index_of(&self, checkpoint: CheckpointId) -> Option<usize> {
-        // Fast path: usually it is the last checkpoint.
-        match self.checkpoints.last() {
-            Some(last) if last.checkpoint == checkpoint => Some(self.checkpoints.len() - 1),
-            _ => self.indices.get(&checkpoint).copied(),
-        }
+    fn find(&mut self, checkpoint: CheckpointId) -> Option<&mut CheckpointHistory> {
+        self.checkpoints.iter_mut().rfind(|history| history.checkpoint == checkpoint)
     }
 
     /// Returns the history of a task in a checkpoint, creating it if necessary.
@@ -340,8 +331,7 @@ impl Recording {
         checkpoint: CheckpointId,
         task: TaskId,
     ) -> Option<&mut TaskCheckpointHistory> {
-        let index = self.index_of(checkpoint)?;
-        let parts = &mut self.checkpoints[index].parts;
+        let parts = &mut self.find(checkpoint)?.parts;
         let slot = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|slot| {
             parts.insert(slot, TaskCheckpointHistory { task, ..Default::default() });
             slot

@@ -26,8 +26,8 @@ pub(crate) struct GenerationTracker {
     /// By task: whether it has restored its state in this generation.
     restored: Vec<bool>,
     last_restored: Option<TaskId>,
-    /// Workers that faults have made unresponsive since the generation was granted, and until when.
-    silenced: Vec<(NodeId, Instant)>,
+    /// Time until which faults keep a worker of this generation silent.
+    silenced_until: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,7 +63,7 @@ impl GenerationTracker {
             workers: vec![None; tasks],
             restored: vec![false; tasks],
             last_restored: None,
-            silenced: Vec::new(),
+            silenced_until: Instant::ZERO,
         }
     }
 
@@ -81,7 +81,7 @@ impl GenerationTracker {
                 self.restored.fill(false);
                 self.spared.tasks(generation).for_each(|task| self.restored[task.index()] = true);
                 self.last_restored = None;
-                self.silenced.clear();
+                self.silenced_until = Instant::ZERO;
                 let running = None;
                 let tasks = Vec::new();
                 let entry = GenerationHistory { generation, granted: now, running, restore, tasks };
@@ -144,8 +144,9 @@ impl GenerationTracker {
             _ => return,
         };
         let mut workers = self.workers.iter().flatten().filter(|worker| worker.machine == machine);
-        let worker = workers.find(|worker| node.is_none_or(|node| node == **worker));
-        self.silenced.extend(worker.map(|worker| (*worker, until)));
+        if workers.any(|worker| node.is_none_or(|node| node == *worker)) {
+            self.silenced_until = self.silenced_until.max(until);
+        }
     }
 
     /// Returns the recovery phase. Replay and catch-up are reported as `Running`.
@@ -156,9 +157,7 @@ impl GenerationTracker {
             (JobState::Starting, GenerationCause::First) => Phase::Deployment,
             (JobState::Starting, GenerationCause::Failure) => Phase::Restore,
             (JobState::Starting, GenerationCause::Planned) => Phase::Rescale,
-            (JobState::Running, _) if self.silenced.iter().any(|(_, until)| now < *until) => {
-                Phase::Detection
-            }
+            (JobState::Running, _) if now < self.silenced_until => Phase::Detection,
             (JobState::Running, _) => Phase::Running,
         }
     }

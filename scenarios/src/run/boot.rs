@@ -47,22 +47,6 @@ pub(crate) struct DeploymentSetup {
     pub inherited: InheritedMetadata,
 }
 
-/// Builds a world that contains the whole cluster, at time zero. Clients are active for the
-/// duration of the input. The job starts from `origin`, if given.
-pub fn build<W: Watcher<Node>>(
-    layout: &ClusterLayout,
-    scenario: &Scenario,
-    topology: &Arc<Topology>,
-    log: &InputLog,
-    plan: &Plan,
-    origin: Option<Arc<InitialSavepoint>>,
-    watcher: W,
-) -> World<Node, W> {
-    let mut world = World::new(plan.seed, network_spec(scenario), watcher);
-    add_to_world(layout, scenario, topology, log, plan, origin, &mut world);
-    world
-}
-
 /// Adds the whole cluster to an existing world at time zero. The world keeps its own network
 /// settings.
 ///
@@ -74,12 +58,11 @@ pub fn add_to_world<W: Watcher<Node>>(
     topology: &Arc<Topology>,
     log: &InputLog,
     plan: &Plan,
-    origin: Option<Arc<InitialSavepoint>>,
     world: &mut World<Node, W>,
 ) {
     add_machines(layout, scenario, plan.seed, world);
     let (deployments, inherited) = (Deployments::single(topology), InheritedMetadata::default());
-    let deployment = DeploymentSetup { origin, deployments, inherited };
+    let deployment = DeploymentSetup { origin: None, deployments, inherited };
     boot(layout, scenario, topology, log, plan, deployment, world);
 }
 
@@ -208,7 +191,7 @@ fn input_files(
     placed
 }
 
-pub(crate) fn network_spec(scenario: &Scenario) -> NetworkSpec {
+pub fn network_spec(scenario: &Scenario) -> NetworkSpec {
     let network = &scenario.network;
     let (_, send_buffer) = scenario.simulated_packets();
     NetworkSpec {

@@ -186,24 +186,24 @@ pub(super) fn outcome(
     if !violations.is_empty() {
         outcome.verdict = Verdict::Broken { violations };
     } else if let Some(why) = exceeded {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::limit_reached(why));
+        outcome.verdict = Verdict::not_judged(Cause::LimitReached, why);
     } else if let Some(topic) = upstream {
         let [scenario, verdict] = [&topic.scenario, &topic.verdict].map(|name| Name(name.clone()));
         let why = Why::UpstreamFailed { scenario, seed: plan.seed, verdict };
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
     } else if let Some(unjudged) = observer.checkers.unjudged() {
         outcome.verdict = Verdict::CouldNotJudge(unjudged);
     } else if let Some(overload) = severe_overload {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(overload.why()));
+        outcome.verdict = Verdict::not_judged(Cause::Overloaded, overload.why());
     } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::job_failed(why));
+        outcome.verdict = Verdict::not_judged(Cause::JobFailed, why);
     } else if let Some(violations) = sink_rows::check_expected_rows(cluster, progress, &mut outcome)
     {
         outcome.verdict = Verdict::Broken { violations };
     } else if let Some(why) = sink_rows::lack_of_rows(cluster, &outcome) {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
     } else if outcome.is_vacuous() {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
+        outcome.verdict = Verdict::not_judged(Cause::Vacuous, Why::NeverDisturbed);
     } else if cluster.setup.next_hand_over().is_none() {
         outcome.check_thresholds(&scenario.thresholds);
     }
@@ -250,7 +250,7 @@ fn require_audit(scenario: &Scenario, outcome: &mut RunOutcome) {
     let refused = unaudited.find(|(sink, _)| !scenario.allows(&format!("unaudited:{sink}")));
     if let Some((sink, reason)) = refused.filter(|_| outcome.verdict == Verdict::Holds) {
         let why = Why::Unaudited { sink: Name(sink.into()), reason: Name(reason.name().into()) };
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
     }
 }
 
@@ -269,8 +269,8 @@ fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
         && outcome.unjudged().is_none_or(is_replaceable)
         && let Some(reason) = scenario.unsimulated_reason()
     {
-        let (cause, why) = (Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged { cause, why, proofs: Vec::new() });
+        let why = Why::NotSimulated { reason: Name(reason) };
+        outcome.verdict = Verdict::not_judged(Cause::NotSimulated, why);
     }
 }
 

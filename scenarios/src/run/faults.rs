@@ -280,11 +280,7 @@ impl FaultInjector {
     /// Whether the machine of a process was the target of a fault that can destroy durable data. A
     /// lying sync does so only at the next power loss.
     pub(super) fn may_have_lost_data(&self, cluster: &SimulatedCluster, node: NodeId) -> bool {
-        let mut plan = cluster.setup.plan.faults.iter().zip(&self.states);
-        plan.any(|(planned, state)| {
-            let here = |(struck, _): (NodeId, Instant)| struck.machine == node.machine;
-            planned.action.destroys() && state.target_until.is_some_and(here)
-        })
+        self.damaging_fault(cluster, node, Instant::FAR).is_some()
     }
 
     /// Returns the number of the last destructive fault on the machine of a process up to `at`.

@@ -12,7 +12,7 @@ use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 use super::cluster::SimulatedCluster;
 use super::savepoint::start_effects;
 use super::savepoint::state_match::hosted_state;
-use crate::outcome::{RunOutcome, Unjudged, UpgradeEffect, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, UpgradeEffect, Verdict, Why};
 
 /// Adds the check `same-rows` to an outcome, and changes its verdict if that does not pass.
 pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
@@ -39,7 +39,7 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     if outcome.verdict == Verdict::Holds && host.has_read_all() && !host.session.has_rows() {
         let sink = cluster.setup.topology.sinks().next().map_or("", |sink| &sink.name);
         let why = Why::NoRows { records: outcome.input.records, sink: Name(sink.into()) };
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+        outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
     }
 }
 
@@ -113,7 +113,7 @@ fn apply(diagnosis: Diagnosis, outcome: &mut RunOutcome) -> Result<(), Skipped> 
         }
         Diagnosis::Undecided(why) => {
             let why = Why::RowsNotComparable { why: UserText(why) };
-            outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+            outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
             return Err(Skipped::AlreadyDecided);
         }
     }

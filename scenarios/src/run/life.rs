@@ -17,7 +17,7 @@ use super::savepoint::hand_over;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::observer::targets::TriggerContext;
-use crate::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 
 /// Roles whose machines belong to one deployment.
 const REPLACED: [Role; 5] =
@@ -101,7 +101,7 @@ impl TopologyRun {
         let has_no_failure = outcome.violations().is_empty()
             && matches!(cause, None | Some(Cause::Vacuous | Cause::NotSimulated));
         if inherited.is_none() && has_no_failure {
-            outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(Why::NoSavepoint));
+            outcome.verdict = Verdict::not_judged(Cause::Undecided, Why::NoSavepoint);
         }
         next.select_deployment(index);
         let stopped_at = self.progress.stopped_at.unwrap_or(now);

@@ -31,7 +31,7 @@ const MAX_IDLE_EVENTS: u64 = 200_000_000;
 const STATE_COPIES: u64 = 3;
 
 /// The limits of a run, and its use of memory.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Limits {
     max: Work,
     /// Completed checkpoints plus committed offsets, and the generation, at the last sample.
@@ -54,14 +54,7 @@ impl Limits {
             events: stated.events.unwrap_or(BASE.events + default.events),
             bytes: stated.memory.map_or(BASE.bytes + default.bytes, |size| size.0),
         };
-        Limits {
-            max,
-            epoch: (0, Generation(0)),
-            released: 0,
-            state: 0,
-            measured: 0,
-            skipped: Span::ZERO,
-        }
+        Limits { max, ..Limits::default() }
     }
 
     /// Returns the world's work limit until the next sample. Each sample counts as an event.

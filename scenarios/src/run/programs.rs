@@ -21,7 +21,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violati
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
 use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::outcome::{RunOutcome, Unjudged, Verdict, Why};
+use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 
 /// The difference between two tables of a sink.
 #[derive(Debug, Default)]
@@ -126,7 +126,7 @@ fn verify(
     for component in setup.topology.externals().filter(|_| !setup.record.trusts_children) {
         if let Err(why) = outcome.children.verify(component, extent(component)) {
             let why = Why::NotRepeatable { component: component.id, why: UserText(why) };
-            return Err(Verdict::CouldNotJudge(Unjudged::undecided(why)));
+            return Err(Verdict::not_judged(Cause::Undecided, why));
         }
     }
     Ok(())
@@ -185,7 +185,7 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
     let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
     match bolts.find_map(|bolt| Some((bolt.id, UserText(outcome.children.unacked(bolt)?)))) {
         Some((component, note)) => {
-            Err(Verdict::CouldNotJudge(Unjudged::job_failed(Why::NeverAcked { component, note })))
+            Err(Verdict::not_judged(Cause::JobFailed, Why::NeverAcked { component, note }))
         }
         None => Ok(()),
     }
@@ -275,7 +275,7 @@ fn compare_rows(
             let owner = if is_declared { sink } else { emitter };
             let key = Name(format!("topology.components.{}.key", owner.name));
             let why = Why::TimingDecides { sink: name(sink), key };
-            outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+            outcome.verdict = Verdict::not_judged(Cause::Undecided, why);
             continue;
         }
         let sink = name(sink);

@@ -6,7 +6,7 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
-use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::deployments::{DeployedJob, Deployments};
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_flink_host::job::LoadedJob;
@@ -293,14 +293,6 @@ impl Setup {
                 || self.scenario.audits_all(self.log.len()))
     }
 
-    /// Whether all rows of at least one sink are needed.
-    pub(super) fn needs_all_rows(&self) -> bool {
-        self.record.rows == RowRecording::All
-            || self.topology.externals().next().is_some()
-            || !self.expected.is_empty()
-            || self.compares_visible_rows()
-    }
-
     /// Whether this run records every row that it publishes to `sink`.
     pub(super) fn has_all_rows(&self, sink: &str) -> bool {
         self.record.rows == RowRecording::All
@@ -316,10 +308,8 @@ impl Setup {
         // The upsert sink of a script can keep rows that a failed attempt wrote.
         let has_upserts = self.scenario.origin.script().is_some()
             && self.scenario.topology.sinks.values().any(|delivery| delivery.is_keyed());
-        let shows_replays = self.evaluates_queries()
-            && self.topology.sinks().any(|sink| {
-                matches!(sink.kind, ComponentKind::Sink(delivery) if !delivery.is_transactional())
-            });
+        let shows_replays =
+            self.evaluates_queries() && self.topology.sinks().any(|sink| !sink.has_transactions());
         self.topology.whole_input().is_some() && (!has_oracle || has_upserts || shows_replays)
     }
 
@@ -327,10 +317,10 @@ impl Setup {
     /// `read` is a sink whose topic another job reads.
     pub(super) fn row_recorder(&self, read: Option<&str>) -> Option<Box<RowRecorder>> {
         let keeps_first = self.record.rows >= RowRecording::First;
-        if !keeps_first && read.is_none() && !self.needs_all_rows() {
+        let keeps_all = |sink: &str| self.has_all_rows(sink) || read == Some(sink);
+        if !keeps_first && !self.topology.sinks().any(|sink| keeps_all(&sink.name)) {
             return None;
         }
-        let keeps_all = |sink: &str| self.has_all_rows(sink) || read == Some(sink);
         let recorder = RowRecorder::new(&self.scenario, &self.topology, keeps_first, keeps_all);
         Some(Box::new(recorder))
     }

@@ -10,8 +10,7 @@ use stormglass_cluster::cluster::deployments::first_generation;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
-use stormglass_format::plan::PlannedAction as Action;
-use stormglass_format::scenario::{AuditScope, Guarantee};
+use stormglass_format::scenario::{AuditScope, Guarantee, Harm};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 use stormglass_reference_sql::meaning::ClockRange;
 use stormglass_reference_sql::run_oracle::JobOracle;
@@ -98,17 +97,11 @@ pub(super) fn add_files(cluster: &SimulatedCluster, progress: &Progress, outcome
 }
 
 fn moves_clock(setup: &Setup) -> bool {
-    setup.plan.faults.iter().any(|fault| {
-        matches!(
-            fault.action,
-            Action::DriftClock { .. }
-                | Action::StepClock { .. }
-                | Action::SetClock { .. }
-                | Action::FreezeClock { .. }
-                | Action::SmearClock { .. }
-                | Action::StrobeClock { .. }
-        )
-    })
+    setup
+        .plan
+        .faults
+        .iter()
+        .any(|fault| matches!(fault.action.kind().harm(), Harm::WallClock | Harm::ClockDrift))
 }
 
 /// Returns bounds of all readings of wall clocks. `None` if a fault can move a clock, or if another
@@ -344,9 +337,8 @@ pub(super) fn compare_with_topic(
         return;
     };
     let sink = topology.component(topic.sink);
-    let is_transactional =
-        matches!(sink.kind, ComponentKind::Sink(delivery) if delivery.is_transactional());
-    if !is_transactional || cluster.setup.scenario.recovery.uses_acking() {
+
+    if !sink.has_transactions() || cluster.setup.scenario.recovery.uses_acking() {
         return;
     }
     let Some(outputs) = visible_outputs(topology, sink, &cluster.rows()) else { return };

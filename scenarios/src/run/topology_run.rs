@@ -6,7 +6,7 @@ use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::inspect::load::ResourceSampler;
-use super::inspect::quiet::{QuietPeriod, QuietTime};
+use super::inspect::quiet::QuietTime;
 use super::inspect::{Inspector, load};
 use super::other_jobs::topic_sealer::TopicSealer;
 use super::setup::Setup;
@@ -108,10 +108,6 @@ impl TopologyRun {
         {
             self.sealer.seal(&mut self.cluster);
         }
-    }
-
-    pub(super) fn quiet_period(&mut self) -> Option<QuietPeriod> {
-        self.quiet.sample(&mut self.cluster, &self.faults, &self.progress)
     }
 
     pub(super) fn skip_until(&mut self, end: Instant, empty_until: Instant) {

@@ -423,7 +423,7 @@ pub(super) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
 fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning> {
     let (topology, records) = (&cluster.setup.topology, outcome.flow.records);
     let is_reject_stream = |input: &Input| {
-        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        let stream = topology.stream_of(input);
         [LATE, TIMED_OUT].contains(&stream.name.as_str())
     };
     let expected = &cluster.setup.scenario.expected_rows;

@@ -16,7 +16,6 @@
 use std::cell::RefCell;
 
 use serde::Serialize;
-use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Guarantee, Override, Scenario, StateBackend};
@@ -160,10 +159,7 @@ impl TriedSettings {
 
     /// Returns the names of the sinks that wait for commits.
     pub fn transactional_sinks(&self) -> Vec<String> {
-        let sinks = self
-            .topology
-            .sinks()
-            .filter(|sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()));
+        let sinks = self.topology.sinks().filter(|sink| sink.has_transactions());
         sinks.map(|sink| sink.name.to_string()).collect()
     }
 

@@ -424,7 +424,7 @@ impl Calibration<'_> {
     }
 
     fn setup(&self, scenario: &Arc<Scenario>) -> Result<Setup, Diagnostic> {
-        Setup::new(scenario, self.registry, &|file| (self.loader)(file), 0)
+        Setup::new(scenario, self.registry, self.loader, 0)
     }
 }
 

@@ -26,35 +26,24 @@ fn rejection_reason(text: &str) -> Option<&'static str> {
 
 /// Forwards words, and sends malformed records to the dead letters.
 #[derive(Clone, Debug)]
-pub struct Check;
+pub struct Check {
+    /// Whether it fails on a bad record instead.
+    is_strict: bool,
+}
 
 impl Bolt for Check {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.named_stream(WORDS, &["word"]).named_stream(DEAD_LETTERS, &["text", "reason"]);
-    }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let text = &tuple.values[0];
-        match rejection_reason(text.as_str().unwrap_or_default()) {
-            None => cx.emit_to(WORDS, std::slice::from_ref(text)),
-            Some(reason) => cx.emit_to(DEAD_LETTERS, &[text.clone(), Value::from(reason)]),
-        }
-        Ok(())
-    }
-}
-
-/// Forwards words, and fails on a malformed record.
-#[derive(Clone, Debug)]
-pub struct Strict;
-
-impl Bolt for Strict {
-    fn declare(&self, declarer: &mut Declarer) {
         declarer.named_stream(WORDS, &["word"]);
+        if !self.is_strict {
+            declarer.named_stream(DEAD_LETTERS, &["text", "reason"]);
+        }
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let text = &tuple.values[0];
         match rejection_reason(text.as_str().unwrap_or_default()) {
             None => cx.emit_to(WORDS, std::slice::from_ref(text)),
-            Some(reason) => return Err(ComponentError(reason.into())),
+            Some(reason) if self.is_strict => return Err(ComponentError(reason.into())),
+            Some(reason) => cx.emit_to(DEAD_LETTERS, &[text.clone(), Value::from(reason)]),
         }
         Ok(())
     }
@@ -64,7 +53,7 @@ impl Bolt for Strict {
 pub fn checked() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("checked-words");
     builder.spout("words", Words, 2);
-    builder.bolt("check", Check, 2).shuffle("words");
+    builder.bolt("check", Check { is_strict: false }, 2).shuffle("words");
     add_counting(&mut builder);
     builder.sink("dead-letters", 1).shuffle_stream("check", DEAD_LETTERS).key(&["text"]);
     builder
@@ -74,7 +63,7 @@ pub fn checked() -> TopologyBuilder {
 pub fn strict() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("strict-words");
     builder.spout("words", Words, 2);
-    builder.bolt("check", Strict, 2).shuffle("words");
+    builder.bolt("check", Check { is_strict: true }, 2).shuffle("words");
     add_counting(&mut builder);
     builder
 }

@@ -60,7 +60,7 @@ impl Delays {
     /// Creates delays of at most `max_delay`. For one in `stragglers` records, the limit is ten
     /// times higher.
     pub(crate) fn new(max_delay: Span, stragglers: u32) -> Delays {
-        Delays { max_delay_ms: ms(max_delay), straggler_one_in: stragglers.into() }
+        Delays { max_delay_ms: max_delay.as_millis() as u64, straggler_one_in: stragglers.into() }
     }
     /// Returns a hash of the record, for use as a random number, and its event time in
     /// milliseconds.
@@ -81,10 +81,6 @@ impl Delays {
 pub struct Visits {
     delays: Delays,
     visitors: u64,
-}
-
-const fn ms(span: Span) -> u64 {
-    span.as_nanos() / 1_000_000
 }
 
 impl Spout for Visits {
@@ -172,7 +168,7 @@ impl PageViews {
 pub fn visitors(settings: &PageViews) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("visitors");
     settings.add_spout(&mut builder);
-    let timeout_ms = ms(settings.window) as i64;
+    let timeout_ms = settings.window.as_millis();
     builder.bolt("left", VisitorTimeout { timeout_ms }, 3).fields("visits", &["visitor"]);
     builder.sink("publish", 2).shuffle("left").key(&["visitor", "time"]);
     builder

@@ -58,222 +58,220 @@ named! {
     /// The reason why a check did not run.
     Skipped:
     /// The guarantee of the scenario does not include the check.
-    NotClaimed { guarantee: Name } = "not-claimed": "{guarantee} does not promise it",
+    NotClaimed { guarantee: Name }: "{guarantee} does not promise it",
     /// The recovery mechanism repeats or loses effects by design.
-    NoOracle = "no-oracle":
+    NoOracle:
         "the oracle needs exactly-once processing, which this kind of recovery does not give",
     /// With changelogs, state is not observed.
-    StateNotObserved = "state-not-observed":
+    StateNotObserved:
         "state in changelogs is checked only through the outputs that it leads to",
     /// The oracle for changelogs cannot repeat what the job did.
-    NotRepeated = "not-repeated":
+    NotRepeated:
         "with changelogs the oracle cannot repeat timers, clocks, random numbers or custom \
         groupings",
     /// Only runs with exactly-once checkpoints are evaluated in another order.
-    NeedsCheckpoints = "needs-checkpoints": "it needs exactly-once checkpoints or micro-batches",
+    NeedsCheckpoints: "it needs exactly-once checkpoints or micro-batches",
     /// The oracle cannot know what to expect after a violation.
-    AfterViolation = "after-violation": "the oracle stopped at the first violation",
+    AfterViolation: "the oracle stopped at the first violation",
     /// Faults destroyed checkpoints.
-    CheckpointsLost = "checkpoints-lost": "faults destroyed every checkpoint",
+    CheckpointsLost: "faults destroyed every checkpoint",
     /// The job ended early, or did not finish.
-    Unfinished = "unfinished": "the job did not process its whole input",
+    Unfinished: "the job did not process its whole input",
     /// The run ended with a panic or at a limit, before the final checks.
-    CutShort = "cut-short": "the run was cut short, and checked only up to there",
+    CutShort: "the run was cut short, and checked only up to there",
     /// The verdict was decided without the check.
-    AlreadyDecided = "already-decided": "the run is broken or not judged",
+    AlreadyDecided: "the run is broken or not judged",
     /// The input is endless, so the final watermark never arrives.
-    Endless = "endless": "the input is endless, so some results still wait for event time",
+    Endless: "the input is endless, so some results still wait for event time",
     /// After a restart without event time, bolts cannot tell which records are late.
-    EventTimeLost = "event-time-lost":
+    EventTimeLost:
         "event time began anew after a restart (`checkpoint.event-time`), so late records may \
         have passed unnoticed",
     /// The watermark of a bolt overtook results of an upstream bolt.
-    Overtaken = "overtaken": "results of timers were late for the bolt after them",
+    Overtaken: "results of timers were late for the bolt after them",
     /// User code asked for the time or for a random number.
-    UsesClock = "uses-clock": "a spout or bolt uses the clock or random numbers",
+    UsesClock: "a spout or bolt uses the clock or random numbers",
     /// User code fails in the other order.
-    FailsInOtherOrder { error: UserText } = "fails-in-other-order":
+    FailsInOtherOrder { error: UserText }:
         "a spout or bolt fails in the other order: {error}",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
-    InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
+    InputRemoved: "a queue has removed records that the job may not have read",
     /// An upgrade has changed or drained the job, or left its state behind.
-    Upgraded = "upgraded": "after the upgrade, the results are not those of one job and one input",
+    Upgraded: "after the upgrade, the results are not those of one job and one input",
     /// The input has too many records for a naive evaluation, and nothing suggests wrong rows.
-    LargeInput { records: u64 } = "large-input":
+    LargeInput { records: u64 }:
         "the input is large, so the plan was checked on its first {records:record}; `--audit all` \
         compares all rows",
     /// Effects were repeated or lost, as the guarantee allows.
-    EffectsRepeated { restarts: u64, replayed: u64 } = "effects-repeated":
+    EffectsRepeated { restarts: u64, replayed: u64 }:
         "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
         results",
     /// The topology has no reference computation for this result.
-    NoReference = "no-reference":
+    NoReference:
         "there is no `whole_input`, so a mistake in the job's own logic is not found",
     /// The reference computation gave no result.
-    Abstained { reason: UserText } = "abstained": "{reason}",
+    Abstained { reason: UserText }: "{reason}",
     /// The service has no `rows`, or was still recovering.
-    RowsNotListed = "rows-not-listed":
+    RowsNotListed:
         "the service lists no `rows`, so outputs that it drops after their commit are not found",
     /// A fault may have destroyed rows of the service.
-    DiskDamaged = "disk-damaged":
+    DiskDamaged:
         "the disk of the service was damaged, so it may lack rows from before its last crash",
     /// An operator has restored a state that no known inputs explain, as after an upgrade that
     /// changes it. Its other keys are audited.
-    UnknownState { bolt: Name, key: OutputRow } = "unknown-state":
+    UnknownState { bolt: Name, key: OutputRow }:
         "the inputs behind the state that {bolt} restored for the key {key} are unknown",
     /// The metric of a threshold was never measured.
-    NoSample = "no-sample": "the run has no sample of it",
+    NoSample: "the run has no sample of it",
     /// A checker of the cluster could not reach a decision.
-    Undecided = "undecided": "the operations on a register have too many possible orders",
+    Undecided: "the operations on a register have too many possible orders",
 }
 
 named! {
     /// A condition that breaks no invariant, but that the author of a job probably did not intend.
     Warning:
     /// A sink has published nothing from an input with records.
-    NothingPublished { sink: Name, records: u64 } = "nothing-published":
+    NothingPublished { sink: Name, records: u64 }:
         "{sink} published nothing from {records:record}",
     /// A remark on the child processes of a component.
-    Program { component: Name, note: UserText } = "program": "{component}: {note}",
+    Program { component: Name, note: UserText }: "{component}: {note}",
     /// The output of a Java job's own sink was not seen, or has repeated rows.
-    GuaranteeEndsAtSink { sink: Name, why: UserText } = "guarantee-ends-at-sink": "{sink}: {why}",
+    GuaranteeEndsAtSink { sink: Name, why: UserText }: "{sink}: {why}",
     /// A Java job has run with safer settings than its own.
-    SettingAssumed { condition: UserText } = "setting-assumed":
+    SettingAssumed { condition: UserText }:
         "on Flink the guarantee holds only if {condition}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
-    NoCheckpoints { effects: UserText } = "no-checkpoints": "checkpoints are off, so {effects}",
+    NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// Transactions of tasks with changelogs have timed out.
-    TransactionsExpired { count: u64, timeout: Span } = "transactions-expired":
+    TransactionsExpired { count: u64, timeout: Span }:
         "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
         their state and restored it from the changelog",
     /// The script has the shape of a known defect of Flink.
-    FlinkDefect { place: Name, defect: UserText } = "flink-defect": "{place}: {defect}",
+    FlinkDefect { place: Name, defect: UserText }: "{place}: {defect}",
     /// The child of a spout has emitted all its tuples before the first fault.
-    SpoutRanDry { spout: Name, tuples: u64 } = "spout-ran-dry":
+    SpoutRanDry { spout: Name, tuples: u64 }:
         "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \
          input to {tuples}, or raise `topology.storm.idle-calls` if it only pauses",
     /// A sink differs from the run without faults, as `topology.storm.tolerate` allows.
-    RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }
-        = "rows-tolerated":
+    RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }:
         "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
          without faults{cause:: *|}",
     /// The job has finished, but its backlog grew until the end of its input.
-    FallsBehind { job: Name, most: u64, arrive: u64 } = "falls-behind":
+    FallsBehind { job: Name, most: u64, arrive: u64 }:
         "the latency of {job} grows as long as input arrives: even without faults it manages \
         about {most:milli} of {arrive:milli} records/s",
     /// One partition held back the watermark of a bolt while others advanced.
     WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
-        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
+        partition: u16, newest: Option<Name>, idles: bool }:
         "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
         time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
         timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
         partition without records}",
     /// At the end of an endless input, one partition holds back the watermark of a bolt.
     WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
-        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stands":
+        partition: u16, newest: Option<Name>, idles: bool }:
         "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
         read {newest:no event time after *|no event time} from partition {partition} of topic \
         {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
         `.idle_after(..)`) passes over a partition without records}",
     /// A bolt looks up rows in a service that no component fills.
-    NothingToLookUp { bolt: Name, service: Name } = "nothing-to-look-up":
+    NothingToLookUp { bolt: Name, service: Name }:
         "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
         idempotent sink in `topology.services`, with a `recovery` whose sinks write to services",
     /// No record has a value for a column that the job needs.
-    EmptyColumn { table: Name, column: Name, place: Name, cause: UserText } = "empty-column":
+    EmptyColumn { table: Name, column: Name, place: Name, cause: UserText }:
         "column `{column}` of table {table} is null in all records of {place}: {cause}",
     /// The numbers of a column or field become times in the wrong unit.
-    MisreadTime { table: Name, column: Name, mistake: UserText } = "misread-time":
+    MisreadTime { table: Name, column: Name, mistake: UserText }:
         "as a time, `{column}` of table {table} is {mistake}",
     /// The file of a table has more disorder than its watermark allows.
-    TightWatermark { table: Name, delay: Name, records: u64, disorder: Name } = "tight-watermark":
+    TightWatermark { table: Name, delay: Name, records: u64, disorder: Name }:
         "the WATERMARK of table {table} waits {delay}, too little for {records:record}; raise it \
         above their disorder of {disorder}",
     /// Records of a sample do not arrive at their times.
-    UnusedTimes { table: Name, records: u64 } = "unused-times":
+    UnusedTimes { table: Name, records: u64 }:
         "no time passes for {records:record} of {table} with a placeholder or a time far out of \
         order, so state may not expire; sort the file by time, oldest first",
     /// `ignore-parse-errors` hides mistakes in the file of a table.
-    ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
-        = "parse-errors-ignored":
+    ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }:
         "`ignore-parse-errors` of table {table} drops {dropped:record} and puts nulls into \
         {damaged:record}; in the first, {error}",
     /// The file of a table has values for a metadata column, which gets others.
-    MetadataIgnored { table: Name, column: Name, place: Name } = "metadata-ignored":
+    MetadataIgnored { table: Name, column: Name, place: Name }:
         "metadata column `{column}` of table {table} does not get the values in {place}: a line \
         sets only the timestamp and the headers of its record, with values of the column's type",
     /// A file sink has added rows to a partition that its watermark had committed.
-    RowsAfterCommit { sink: Name, rows: u64, file: Name } = "rows-after-commit":
+    RowsAfterCommit { sink: Name, rows: u64, file: Name }:
         "{sink} shows {rows:row} after the commit of their partition, first in {file}: a reader \
         that starts at the commit misses them; raise `sink.partition-commit.delay`",
     /// A file sink cannot tell when to commit a partition.
-    PartitionCommitFails { sink: Name, error: UserText } = "partition-commit-fails":
+    PartitionCommitFails { sink: Name, error: UserText }:
         "with these rows, Flink fails at a checkpoint of {sink}: {error}",
     /// A setting of the receiver has no effect on this job.
-    SettingUnused { setting: Name, is_database: bool } = "setting-unused":
-        "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
-        to the receiver}",
+    SettingUnused { setting: Name, is_database: bool }:
+        "`{setting}` has no effect, because {is_database:the receiver is a database, which has its \
+        own `write-time`|no sink writes to the receiver}",
     /// A setting applies only under a condition that the scenario does not meet.
-    SettingInapplicable { setting: Name, condition: Name } = "setting-inapplicable":
+    SettingInapplicable { setting: Name, condition: Name }:
         "`{setting}` has no effect without {condition}",
     /// A Kafka service has a setting for spouts or for sinks, and none of them uses it.
-    KafkaSettingUnused { setting: Name, is_for_spouts: bool } = "kafka-setting-unused":
+    KafkaSettingUnused { setting: Name, is_for_spouts: bool }:
         "`{setting}` has no effect, because {is_for_spouts:no spout reads from|no sink writes to} \
         that service",
     /// The job that publishes the input has a setting that does not apply to such a job.
-    UpstreamSettingUnused { setting: Name, is_of_topic: bool } = "upstream-setting-unused":
+    UpstreamSettingUnused { setting: Name, is_of_topic: bool }:
         "`{setting}` of the job that publishes the input has no effect, because \
         {is_of_topic:its topic has `input.partitions` partitions and is never rewritten|the \
         reader's scenario describes the cluster}",
     /// Simulated records are too large for the network buffers.
-    CoarseScale { scale: u64, fitting: u64 } = "coarse-scale":
+    CoarseScale { scale: u64, fitting: u64 }:
         "at a scale of {scale}, channels hold more than their buffers, so checkpoints under \
         back-pressure take too long; lower `scale` to {fitting}",
     /// The checkpoint interval depends on a report that few sources of Flink make.
-    BacklogReported { setting: Name } = "backlog-reported":
+    BacklogReported { setting: Name }:
         "`{setting}` assumes a source that reports its backlog; Flink's Kafka source does not",
     /// A planted bug was switched on, and its code never ran.
-    BugNotReached { bug: Name } = "bug-not-reached":
+    BugNotReached { bug: Name }:
         "the planted bug {bug} was never reached, so this run says nothing about it",
     /// An upgrade has lost or repeated the effects of records.
-    UpgradeDamage { effect: Name, component: Name, state: Name } = "upgrade-damage":
+    UpgradeDamage { effect: Name, component: Name, state: Name }:
         "{effect} after the upgrade: `{state}` of {component}",
     /// A job starts from a savepoint that has the name and length of an open file.
-    OpenFileChanged { sink: Name } = "open-file-changed":
+    OpenFileChanged { sink: Name }:
         "the open file of {sink} can have changed since the savepoint: Flink then fails to start, \
         or commits a torn row; roll files at each checkpoint, or stop with the savepoint",
     /// A job starts without the state that names the open file of a sink.
-    OpenFileAbandoned { sink: Name } = "open-file-abandoned":
+    OpenFileAbandoned { sink: Name }:
         "on Flink the open or uncompacted files of {sink} stay hidden after a start without \
         state, so their rows are lost; drain the job, or start from a savepoint",
     /// The last deployment of a job stops without draining.
-    OpenFileHidden { sink: Name } = "open-file-hidden":
+    OpenFileHidden { sink: Name }:
         "on Flink the last rows of {sink} can stay hidden in open or uncompacted files until the \
         job starts again; stop it with `drain = true`",
     /// A job starts from a savepoint again, after a checkpoint has subsumed it.
-    SavepointClaimed = "savepoint-claimed":
+    SavepointClaimed:
         "an earlier job has started from the same savepoint: in the claim mode CLAIM, Flink has \
         deleted it at that job's first checkpoint, and this start fails; keep NO_CLAIM",
     /// A job is drained whose asynchronous calls have a retry strategy.
-    RetriesEnded { operator: Name } = "retries-ended":
+    RetriesEnded { operator: Name }:
         "on Flink a drain gives each waiting retry of {operator} one last attempt: its result is \
         final, and an exception fails the stop; stop without draining",
     /// The options of a source choose another start than `upgrade.from`.
-    StartsElsewhere { source: Name, position: Name, has_offsets: bool } = "starts-elsewhere":
+    StartsElsewhere { source: Name, position: Name, has_offsets: bool }:
         "without state, Flink starts {source} at {position}, not at {has_offsets:the committed \
         offsets|the first record}, so it loses or repeats other rows; change its startup mode, or \
         `upgrade.from`",
     /// A job starts from a savepoint that a restart has restored. Flink takes the last checkpoint.
-    FailoverBehindSavepoint { sink: Name } = "failover-behind-savepoint":
+    FailoverBehindSavepoint { sink: Name }:
         "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \
         then get the rows before the savepoint twice, or lose them; take a new savepoint",
     /// A job starts from the offsets of a checkpoint that completed while a broker was away.
-    OffsetsNotCommitted { source: Name, records: u64 } = "offsets-not-committed":
+    OffsetsNotCommitted { source: Name, records: u64 }:
         "a broker was out of reach, so the commit of these offsets can have failed: on Flink, \
         {source} then reads {records:record} before them again, whose outputs repeat; start from \
         the checkpoint",
     /// A planted bug acted, and no invariant was broken.
-    BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
+    BugNotNoticed { bug: Name, times: u64 }:
         "the planted bug {bug} was reached {times:time}, and broke no invariant",
 }
 

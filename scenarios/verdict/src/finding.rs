@@ -117,33 +117,24 @@ impl fmt::Display for Subject {
 }
 
 /// Defines an enum whose variants have a machine-readable name and an optional message template.
+/// The name is that of the variant in kebab-case, unless `#[name = ".."]` gives another.
 #[macro_export]
 macro_rules! named {
     (
         $(#[$doc:meta])* $name:ident:
         $(
             $(#[$about:meta])*
-            $variant:ident $({ $($field:ident: $of:ty),+ })? = $text:literal $(: $says:literal)?,
+            $variant:ident $({ $($field:ident: $of:ty),+ })? $(: $says:literal)?,
         )+
     ) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, Debug)]
+        #[derive(Clone, PartialEq, Eq, Debug, stormglass_sim::units::Names)]
         #[expect(missing_docs, reason = "fields are named after what they hold")]
         pub enum $name {
             $($(#[$about])* $variant $({ $($field: $of),+ })?,)+
         }
 
         impl $name {
-            /// The names of all variants, in order.
-            pub const NAMES: &[&str] = &[$($text),+];
-
-            /// Returns the machine-readable name.
-            pub const fn name(&self) -> &'static str {
-                match self {
-                    $($name::$variant { .. } => $text,)+
-                }
-            }
-
             /// Returns the message template and its arguments; empty if the variant has no
             /// template.
             #[allow(unused_variables, reason = "those without a template name no facts")]
@@ -179,17 +170,17 @@ macro_rules! findings {
         $(#[$doc:meta])* $name:ident:
         $([$invariant:ident] $(
             $(#[$about:meta])*
-            $variant:ident $({ $($field:ident: $of:ty),+ })? = $text:literal $(: $says:literal)?,
+            $variant:ident $({ $($field:ident: $of:ty),+ })? $(: $says:literal)?,
         )+)+
         $([_]
             $(#[$others:meta])*
-            $outer:ident { $process:ident: $node:ty, $inner:ident: $kind:ty } = $other:literal,
+            $outer:ident { $process:ident: $node:ty, $inner:ident: $kind:ty },
         )*
     ) => {
         named! {
             $(#[$doc])* $name:
-            $($($(#[$about])* $variant $({ $($field: $of),+ })? = $text $(: $says)?,)+)+
-            $($(#[$others])* $outer { $process: $node, $inner: $kind } = $other,)*
+            $($($(#[$about])* $variant $({ $($field: $of),+ })? $(: $says)?,)+)+
+            $($(#[$others])* $outer { $process: $node, $inner: $kind },)*
         }
 
         impl $name {
@@ -211,529 +202,503 @@ findings! {
 
     [NoLoss]
     /// Records that completed checkpoints cover have no effect in a component. `first` lists a few.
-    RecordsWithoutEffect { component: ComponentId, records: u64, first: Vec<Root> }
-        = "records-without-effect",
+    RecordsWithoutEffect { component: ComponentId, records: u64, first: Vec<Root> },
     /// Outputs of a completed checkpoint never became visible.
     OutputsMissing { task: TaskId, outputs: u64, checkpoint: CheckpointId, generation: Generation,
-        first: Root } = "outputs-missing":
+        first: Root }:
         "{task} never published {outputs:output} of checkpoint {checkpoint:#}, which completed in \
         generation {generation:#}; the first is of {first}",
     /// A checkpoint completed before a non-transactional sink had written the outputs that it
     /// covers.
-    OutputsLate { task: TaskId, outputs: u64, checkpoint: CheckpointId } = "outputs-late":
+    OutputsLate { task: TaskId, outputs: u64, checkpoint: CheckpointId }:
         "{task} had not written {outputs:output} of checkpoint {checkpoint:#} when the checkpoint \
         completed",
     /// The job ended before outputs were visible.
-    EndedEarly { task: TaskId, outputs: u64, checkpoint: CheckpointId } = "job-ended-early":
+    #[name = "job-ended-early"]
+    EndedEarly { task: TaskId, outputs: u64, checkpoint: CheckpointId }:
         "the job ended before {task} had published {outputs:output} of checkpoint {checkpoint:#}",
     /// Outputs were lost because transactions timed out. The fields describe the first transaction.
     OutputsExpired { outputs: u64, task: TaskId, checkpoint: CheckpointId, outage: Span,
-        timeout: Span, enough: Option<Span> } = "outputs-expired":
+        timeout: Span, enough: Option<Span> }:
         "{outputs:output} of completed checkpoints were lost because transactions expired; the \
         one of {task} for checkpoint {checkpoint:#} waited {outage} for its commit, and \
         `sink.transaction-timeout` is {timeout:=}{enough:; = would have been enough|}",
     /// A source committed its offset past a record whose effects are not all durable.
-    PassedEarly { root: Root, component: ComponentId } = "passed-early":
+    PassedEarly { root: Root, component: ComponentId }:
         "{root} will not be replayed, but {component} has not committed all of its effects",
     /// A source acknowledged a record to its queue, and no completed checkpoint covers it.
-    AcknowledgedEarly { root: Root, component: ComponentId } = "acknowledged-early":
+    AcknowledgedEarly { root: Root, component: ComponentId }:
         "{component} acknowledged {root} to its queue before a completed checkpoint covered it",
     /// The broker dropped a record before its retention was over.
-    DroppedEarly { root: Root } = "dropped-early":
+    DroppedEarly { root: Root }:
         "the broker dropped {root} before its retention was over",
     /// The broker dropped records without a request.
-    DroppedUnasked = "dropped-unasked":
+    DroppedUnasked:
         "the broker dropped records without a request to do so",
     /// A source skipped a record that the broker has.
-    SkippedRecord { root: Root } = "skipped-record":
+    SkippedRecord { root: Root }:
         "a source skipped {root}, though the broker still has it",
     /// A service restarted with a row that had been replaced.
-    RowReverted { task: TaskId, key: u64 } = "row-reverted":
+    RowReverted { task: TaskId, key: u64 }:
         "the service has {key:a row with key @|a row} that {task} had replaced",
     /// A service restarted without a row.
-    RowForgotten { component: ComponentId, key: u64 } = "row-forgotten":
+    RowForgotten { component: ComponentId, key: u64 }:
         "the service lacks {key:the row with key @|a row} that {component} had written",
     /// A key that was written has no row.
-    RowMissing { component: ComponentId, key: u64, root: Root } = "row-missing":
+    RowMissing { component: ComponentId, key: u64, root: Root }:
         "{component} has no row {key:with key @|for a key}, though {root} wrote one",
     /// State that was rebuilt from the input misses a record that was read for it.
-    NotRebuilt { root: Root, component: ComponentId } = "not-rebuilt":
+    NotRebuilt { root: Root, component: ComponentId }:
         "{component} has no effect of {root} in its state, though a source read it again",
     /// A sum lacks records.
-    SumIncomplete { component: ComponentId, key: u64, found: u64, expected: u64 }
-        = "sum-incomplete":
+    SumIncomplete { component: ComponentId, key: u64, found: u64, expected: u64 }:
         "{component} has {found} of {expected} records in the sum of {key:key @|a key}",
 
     [NoDuplicate]
     /// Records count more than once in a sum.
-    SumCountedAgain { component: ComponentId, key: u64, found: u64, expected: u64 }
-        = "sum-counted-again":
+    SumCountedAgain { component: ComponentId, key: u64, found: u64, expected: u64 }:
         "{component} counted {found} records in the sum of {key:key @|a key}, but there are only \
         {expected}",
     /// A tuple changes the same state a second time.
     CountedTwice { task: TaskId, tuple: TupleId, from: Sender, checkpoint: CheckpointId,
-        generation: Generation } = "counted-twice":
+        generation: Generation }:
         "{task} updated its state twice for {tuple} from {from}; the second time is in checkpoint \
         {checkpoint:#} of generation {generation:#}",
     /// An output became visible a second time.
     PublishedTwice { task: TaskId, tuple: TupleId, checkpoint: CheckpointId,
-        generation: Generation } = "published-twice":
+        generation: Generation }:
         "{task} published {tuple} twice; the second time with checkpoint {checkpoint:#} of \
         generation {generation:#}",
 
     /// With a changelog: two transactions of a task contain an effect of the same tuple.
-    CommittedTwice { task: TaskId, tuple: TupleId } = "committed-twice":
+    CommittedTwice { task: TaskId, tuple: TupleId }:
         "{task} committed the effect of {tuple} twice",
 
     [StateEqualsOracle]
     /// A key group differs; `owner` is the task that should have it.
     KeyGroupDiffers { task: TaskId, owner: TaskId, group: u16, checkpoint: CheckpointId,
-        keys: u32, found: u64, expected_keys: u32, expected: u64 } = "key-group-differs",
+        keys: u32, found: u64, expected_keys: u32, expected: u64 },
     /// A key group is in no snapshot.
-    KeyGroupMissing { component: ComponentId, group: u16, checkpoint: CheckpointId, keys: u32 }
-        = "key-group-missing":
+    KeyGroupMissing { component: ComponentId, group: u16, checkpoint: CheckpointId, keys: u32 }:
         "{component} left the state of {keys:key} out of checkpoint {checkpoint:#}",
     /// Operator or broadcast state differs.
     OperatorStateDiffers { task: TaskId, checkpoint: CheckpointId, found: Option<u64>,
-        expected: u64 } = "operator-state-differs":
+        expected: u64 }:
         "{task} saved wrong operator state in checkpoint {checkpoint:#}",
     /// A query returned a value that differs from the oracle's at that moment.
-    QueryDiffers { task: TaskId, generation: Generation } = "query-differs":
+    QueryDiffers { task: TaskId, generation: Generation }:
         "{task} of generation {generation:#} answered a query with another value than the oracle \
         has at that moment",
     /// A task with remote state saved a row that differs from the oracle's at that moment.
-    SavedRowDiffers { task: TaskId, generation: Generation } = "saved-row-differs":
+    SavedRowDiffers { task: TaskId, generation: Generation }:
         "{task} of generation {generation:#} saved another row of a key than the oracle has at \
         that moment",
     /// A tuple updated a key group other than that of its key.
-    WrongKeyGroup { task: TaskId, tuple: StreamElement, found: Option<u16>, expected: Option<u16> }
-        = "wrong-key-group":
+    WrongKeyGroup { task: TaskId, tuple: StreamElement, found: Option<u16>, expected: Option<u16> }:
         "{task} executed {tuple} under another key than the oracle",
     /// A keyed task got a watermark where the result of a timer was due.
-    WatermarkBeforeResult { task: TaskId, from: Sender, missing: StreamElement }
-        = "watermark-before-result":
+    WatermarkBeforeResult { task: TaskId, from: Sender, missing: StreamElement }:
         "{task} got a watermark from {from}, but not {missing}, which is due before it",
     /// A keyed task got a tuple where a watermark was due.
-    TupleBeforeWatermark { task: TaskId, from: Sender, watermark: StreamElement }
-        = "tuple-before-watermark":
+    TupleBeforeWatermark { task: TaskId, from: Sender, watermark: StreamElement }:
         "{task} got a surplus tuple from {from} where {watermark} was due",
     /// User code failed in the oracle and not in the engine.
-    FailsInOracle { task: TaskId, tuple: StreamElement, error: UserText } = "fails-in-oracle":
+    FailsInOracle { task: TaskId, tuple: StreamElement, error: UserText }:
         "{task} executed {tuple} in the engine, but fails on it in the oracle: {error}",
     /// The number of clock, random or routing calls differs between the engine and the oracle.
-    CallsDiffer { task: TaskId, tuple: StreamElement, found: u64, expected: u64 } = "calls-differ":
+    CallsDiffer { task: TaskId, tuple: StreamElement, found: u64, expected: u64 }:
         "{task} asked for the time, a random number or a route {found:time} for {tuple} in the \
         engine, and {expected:time} in the oracle",
     /// User code wrote a cell of state that it has not declared.
-    UndeclaredState { task: TaskId, tuple: StreamElement, cell: u16 } = "undeclared-state":
+    UndeclaredState { task: TaskId, tuple: StreamElement, cell: u16 }:
         "{task} wrote state cell {cell} for {tuple}, which it has not declared",
     /// User code emits in the oracle where it emitted nothing in the engine.
-    EmitsInOracle { task: TaskId, tuple: StreamElement } = "emits-in-oracle":
+    EmitsInOracle { task: TaskId, tuple: StreamElement }:
         "{task} emitted nothing for {tuple} in the engine, and emits a tuple in the oracle",
     /// User code fails when records arrive in a different order.
-    FailsInOtherOrder { component: ComponentId, root: Root, error: UserText }
-        = "fails-in-other-order":
+    FailsInOtherOrder { component: ComponentId, root: Root, error: UserText }:
         "{component} fails on {root} when records come in another order: {error}",
     /// The state depends on the order of records, though the topology declares that it does not.
-    OrderMatters { component: ComponentId, found: Option<StateRow>, expected: Option<StateRow> }
-        = "order-matters":
+    OrderMatters { component: ComponentId, found: Option<StateRow>, expected: Option<StateRow> }:
         "the state of {component} depends on the order of records, though the topology is \
         declared commutative: {found|there is no further key}; in another order {expected|there \
         is no further key}",
 
     [OutputEqualsOracle]
     /// A transaction published a different number of outputs than were staged at the receiver.
-    PublishedUnstaged { task: TaskId, outputs: u64, staged: u64, checkpoint: CheckpointId }
-        = "published-unstaged":
+    PublishedUnstaged { task: TaskId, outputs: u64, staged: u64, checkpoint: CheckpointId }:
         "{task} published {outputs:output} of checkpoint {checkpoint:#}, of which {staged:,} had \
         been written",
     /// An output is in no transaction of the oracle.
-    OutputUnexpected { task: TaskId, tuple: TupleId, checkpoint: CheckpointId }
-        = "output-unexpected":
+    OutputUnexpected { task: TaskId, tuple: TupleId, checkpoint: CheckpointId }:
         "{task} published {tuple} with checkpoint {checkpoint:#}; the oracle has no such output \
         there",
     /// An output has wrong values.
     OutputDiffers { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, found: u64,
-        expected: u64 } = "output-differs":
+        expected: u64 }:
         "{task} published {found:@|wrong values} with checkpoint {checkpoint:#}; expected \
         {expected:@|others} for {tuple:root}",
     /// A different output was published in place of the expected one.
-    OutputReplaced { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, expected: TupleId }
-        = "output-replaced":
+    OutputReplaced { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, expected: TupleId }:
         "{task} published {tuple} with checkpoint {checkpoint:#}; expected {expected}",
     /// A write of a non-transactional sink differs from the oracle's.
-    WriteDiffers { task: TaskId, found: SinkWrite, expected: SinkWrite } = "write-differs":
+    WriteDiffers { task: TaskId, found: SinkWrite, expected: SinkWrite }:
         "{task} wrote {found}, which differs from the expected output: {expected}",
     /// A row differs from the oracle's last write of its key.
     RowDiffers { component: ComponentId, key: u64, generation: Generation, found: u64,
-        expected: u64, root: Root } = "row-differs":
+        expected: u64, root: Root }:
         "{component} has {found:the row @|a wrong row} for {key:key @|a key}, written in \
         generation {generation:#}; expected {expected:@|the row} of {root}",
     /// A sum has the right number of records but the wrong value.
-    SumDiffers { component: ComponentId, key: u64, found: i64, expected: i64 } = "sum-differs":
+    SumDiffers { component: ComponentId, key: u64, found: i64, expected: i64 }:
         "{component} has the sum {found} for {key:key @|a key}; expected {expected}",
     /// A row exists that the oracle never wrote.
-    RowUnexpected { component: ComponentId, key: u64, generation: Generation } = "row-unexpected":
+    RowUnexpected { component: ComponentId, key: u64, generation: Generation }:
         "{component} has an unexpected row{key: with key @|}, written in generation {generation:#}",
     /// A row is from a write that a restart rolled back, and the replay did not write it again.
-    RowRolledBack { component: ComponentId, key: u64, generation: Generation } = "row-rolled-back":
+    RowRolledBack { component: ComponentId, key: u64, generation: Generation }:
         "{component} still has {key:the row with key @|a row} that generation {generation:#} \
         wrote after its last checkpoint: the replay gave other results and did not replace it. \
         An idempotent sink \
         is exactly-once only if a replay writes the same keys, which timers, joins and the order \
         of inputs can prevent; use a transactional sink, or set guarantee = \"at-least-once\"",
     /// A sink's database table differs from the rows that the sink has committed.
-    CommittedRowsDiffer { component: ComponentId, rows: u64, committed: u64 }
-        = "committed-rows-differ":
+    CommittedRowsDiffer { component: ComponentId, rows: u64, committed: u64 }:
         "the table of {component} has {rows:row} in the end, and not exactly the \
         {committed:output} that were committed",
 
     /// The results depend on the order of records, though the topology declares that they do not.
     OutputsDependOnOrder { component: ComponentId, outputs: u64,
-        example: Option<OutputRow> }
-        = "outputs-depend-on-order":
+        example: Option<OutputRow> }:
         "{component} published other results than in another order of the records, though the \
         topology declares that they do not depend on it: {outputs:output} missing, such as \
         {example|one too many}; either a component before it is wrong, or the declaration \
         `commutative_outputs`",
     /// The table built from a sink's changes differs from the reference computed from the whole
     /// input.
-    TableDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }
-        = "table-differs":
+    TableDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }:
         "the changes that {component} published make another table than the whole input at once: \
         {rows:row} wrong, such as {example|one too many}",
     /// The table of a script on Flink differs from its reference.
     FlinkDiffers {
         component: ComponentId, version: Name, reference: Name, rows: u64,
         example: Option<OutputRow>
-    } = "flink-differs":
+    }:
         "Flink {version} gives {component} another table than {reference}: {rows:row} wrong, such \
         as {example|one too many}",
     /// The control run of a query differs from its meaning.
-    PlanDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> } = "plan-differs":
+    PlanDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }:
         "without expiry, late rows and faults, {component} gets another table than its query \
         means: {rows:row} wrong, such as {example|one too many}. This is a defect of Stormglass: \
         please report it",
 
     [OperatorEqualsSpecification]
     /// A step of a built-in operator differs from its specification.
-    OperatorDiffers { task: TaskId, difference: UserText, root: Option<Root> } = "operator-differs":
+    OperatorDiffers { task: TaskId, difference: UserText, root: Option<Root> }:
         "{task} {difference}{root:, on a tuple of *|}",
     /// An operator differs from its specification in the control run.
-    ControlStepDiffers { step: UserText } = "control-step-differs":
+    ControlStepDiffers { step: UserText }:
         "in a run without expiry, late rows and faults, {step}",
 
     [Repeatable]
     /// A restarted bolt gives a different result than a copy that was not restarted.
-    StateInField { component: ComponentId, root: Root } = "state-in-field":
+    StateInField { component: ComponentId, root: Root }:
         "{component} was restarted with the state that it had saved, and gives another result for \
         {root} than without the restart: it keeps state in a field of its own, which a crash \
         loses; keep it in a state cell, such as `ValueState`",
     /// Two new copies of a bolt give different results.
-    NotRepeatable { component: ComponentId, root: Root } = "not-repeatable":
+    NotRepeatable { component: ComponentId, root: Root }:
         "two copies of {component} give different results for {root} with the same state: it \
         depends on the clock, on random numbers, on the order of a hash map, or on memory that \
         copies share; use `now()` and `random()` of its context, and ordered maps",
 
     [LegalOrder]
     /// A task executed an input before it had restored its state.
-    ExecutedBeforeRestore { task: TaskId, root: Root, generation: Generation }
-        = "executed-before-restore":
+    ExecutedBeforeRestore { task: TaskId, root: Root, generation: Generation }:
         "{task} executed {root} in generation {generation:#} before it had restored its state",
     /// A task executed an input out of order.
     OutOfOrder { task: TaskId, tuple: StreamElement, from: Sender, generation: Generation,
-        why: OrderViolation } = "out-of-order":
+        why: OrderViolation }:
         "{task} executed {tuple} from {from} in generation {generation:#}, {why}",
     /// A watermark or the result of a timer has not arrived. Emissions are not observed, so either
     /// the sender or the channel is wrong. Results of timers and their watermark are numbered
     /// together: if the last is missing, the gap may be at the `earlier` one.
     ElementMissing { task: TaskId, from: TaskId, generation: Generation, missing: StreamElement,
-        earlier: Option<StreamElement> } = "element-missing":
+        earlier: Option<StreamElement> }:
         "{task} did not get {missing} {earlier:(or * before it)|} from {from} in generation \
         {generation:#}: it was not emitted, or was lost",
     /// With a changelog: a task consumed a tuple that no transaction had sent.
-    NeverSent { task: TaskId, tuple: TupleId } = "never-sent":
+    NeverSent { task: TaskId, tuple: TupleId }:
         "{task} consumed {tuple}, which no task had committed",
     /// With a changelog: a task consumed a different tuple than an earlier incarnation did at the
     /// same input position.
-    OrderChanged { task: TaskId, tuple: TupleId, expected: TupleId } = "order-changed":
+    OrderChanged { task: TaskId, tuple: TupleId, expected: TupleId }:
         "{task} consumed {tuple}; at the same place of its input it had consumed {expected} before",
     /// A tuple went to a task that its grouping does not choose.
     Misrouted { task: TaskId, tuple: StreamElement, child: Child, grouping: Name, found: TaskId,
-        expected: TaskId } = "misrouted":
+        expected: TaskId }:
         "{task} sent a result of {tuple} to {found}; its {grouping} grouping chooses \
         {expected}",
     /// A grouping chose a task index that does not exist.
     NoSuchTask { task: TaskId, tuple: StreamElement, child: Child, grouping: Name, to: ComponentId,
-        index: u64, tasks: u16 } = "no-such-task":
+        index: u64, tasks: u16 }:
         "{task} sent a result of {tuple} to {to}[{index}] by its {grouping} grouping, but \
         {to} has {tasks:task}",
 
     [ConsistentCut]
     /// A checkpoint has the effect of a tuple that was sent after the sender's snapshot.
-    SentAfterSnapshot { task: TaskId, tuple: StreamElement, from: TaskId, checkpoint: CheckpointId }
-        = "sent-after-snapshot":
+    SentAfterSnapshot { task: TaskId, tuple: StreamElement, from: TaskId,
+        checkpoint: CheckpointId }:
         "{task} executed {tuple} before its snapshot for checkpoint {checkpoint:#}; {from} sent \
         it after its own",
     /// A source's snapshot has an offset other than the next one to read.
     OffsetDiffers { task: TaskId, checkpoint: CheckpointId, generation: Generation,
-        partition: Partition, found: Option<u64>, expected: u64 } = "offset-differs":
+        partition: Partition, found: Option<u64>, expected: u64 }:
         "{task} saved {found:offset #|no offset} of {partition} in checkpoint {checkpoint:#} of \
         generation {generation:#}; expected {expected}",
     /// Tuples or watermarks that the oracle sends before a checkpoint are not in it.
     TuplesLeftOut { from: TaskId, to: TaskId, tuples: u64, checkpoint: CheckpointId,
-        first: StreamElement } = "tuples-left-out":
+        first: StreamElement }:
         "checkpoint {checkpoint:#} lacks {tuples:input} of {to} from {from}, due before it but \
         neither executed nor saved in flight; the first is {first}",
     /// A checkpoint has the wrong number of in-flight tuples.
     InFlightMiscounted { from: TaskId, to: TaskId, checkpoint: CheckpointId, found: u64,
-        expected: u64 } = "in-flight-miscounted":
+        expected: u64 }:
         "checkpoint {checkpoint:#} holds {found:tuple} in flight from {from} to {to}; expected \
         {expected:,}",
     /// A checkpoint has the wrong in-flight tuples, or has them in the wrong order.
     InFlightDiffers { task: TaskId, from: TaskId, to: TaskId, checkpoint: CheckpointId,
-        tuples: u64, first: StreamElement } = "in-flight-differs":
+        tuples: u64, first: StreamElement }:
         "{task} saved {tuples:tuple} in flight from {from} to {to} in checkpoint {checkpoint:#}, \
         but the wrong ones or in the wrong order; expected {first} first",
     /// A checkpoint holds tuples in flight on a channel that does not exist.
     InFlightInvented { task: TaskId, from: TaskId, to: TaskId, checkpoint: CheckpointId,
-        tuples: u64 } = "in-flight-invented":
+        tuples: u64 }:
         "{task} saved {tuples:tuple} in flight from {from} to {to} in checkpoint {checkpoint:#}; \
         it has no such channel",
     /// A checkpoint completed after a newer one.
-    CompletedOutOfOrder { checkpoint: CheckpointId, previous: CheckpointId }
-        = "completed-out-of-order":
+    CompletedOutOfOrder { checkpoint: CheckpointId, previous: CheckpointId }:
         "checkpoint {checkpoint:#} completed after checkpoint {previous:#}",
     /// A checkpoint completed after the savepoint that ended the job.
-    CompletedAfterEnd { checkpoint: CheckpointId } = "completed-after-end":
+    CompletedAfterEnd { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} completed after the savepoint that ended the job",
     /// A checkpoint completed without a task's snapshot or acknowledgement.
     CompletedWithout { checkpoint: CheckpointId, generation: Generation, task: TaskId,
-        omission: MissingStep } = "completed-without":
+        omission: MissingStep }:
         "checkpoint {checkpoint:#} of generation {generation:#} completed without {omission} of \
         {task}",
     /// A version was committed that a task had not prepared.
-    CommittedUnprepared { version: CheckpointId, task: TaskId } = "committed-unprepared":
+    CommittedUnprepared { version: CheckpointId, task: TaskId }:
         "version {version:#} was committed, but {task} has not prepared it",
     /// The job ended with a checkpoint that is not a completed savepoint.
-    EndedWithoutSavepoint { checkpoint: CheckpointId } = "ended-without-savepoint":
+    EndedWithoutSavepoint { checkpoint: CheckpointId }:
         "the job ended with checkpoint {checkpoint:#}, which is no complete savepoint",
     /// A generation was granted after the job had ended.
-    GrantedAfterEnd { generation: Generation } = "granted-after-end":
+    GrantedAfterEnd { generation: Generation }:
         "generation {generation:#} was granted after the job had ended with its savepoint",
     /// A task of the newest generation executed a tuple after the job had ended.
-    ExecutedAfterEnd { task: TaskId, root: Root } = "executed-after-end":
+    ExecutedAfterEnd { task: TaskId, root: Root }:
         "{task} executed {root} after the job had ended with its savepoint",
 
     [VisibleOnlyWhenComplete]
     /// Outputs became visible before their checkpoint completed, or with a savepoint that does not
     /// commit outputs.
     PublishedEarly { task: TaskId, root: Option<Root>, generation: Generation,
-        checkpoint: CheckpointId, savepoint: Option<CheckpointId> } = "published-early":
+        checkpoint: CheckpointId, savepoint: Option<CheckpointId> }:
         "{task} of generation {generation:#} published {root|an output} {savepoint:with savepoint \
         #, which does not make outputs visible, |}before checkpoint {checkpoint:#} completed",
 
     [ServiceRules]
     /// The checker of a connector found a violation.
-    ServiceRuleBroken { service: Name, rule: UserText } = "service-rule-broken":
+    ServiceRuleBroken { service: Name, rule: UserText }:
         "{service} {rule}",
 
     [Fencing]
     /// A generation was granted that is not newer than the last one.
-    GenerationReused { generation: Generation, newest: Generation } = "generation-reused":
+    GenerationReused { generation: Generation, newest: Generation }:
         "generation {generation:#} was granted after generation {newest:#}",
     /// A task started before a service had fenced off older generations.
     StartedUnfenced { task: TaskId, generation: Generation, resource: Resource, fenced: u64,
-        required: u64 } = "started-unfenced":
+        required: u64 }:
         "{task} started in generation {generation:#} before the {resource} had fenced off older \
         ones ({fenced} of {required} processes had)",
     /// A service accepted a request of an older generation after the newer one had started.
-    AcceptedOld { resource: Resource, task: TaskId, generation: Generation, newer: Generation }
-        = "accepted-old":
+    AcceptedOld { resource: Resource, task: TaskId, generation: Generation, newer: Generation }:
         "the {resource} accepted {task} of generation {generation:#} after generation {newer:#} \
         had started",
     /// A service accepted a request that it had itself fenced off.
-    AcceptedFenced { resource: Resource, task: TaskId, generation: Generation, newer: Generation }
-        = "accepted-fenced":
+    AcceptedFenced { resource: Resource, task: TaskId, generation: Generation, newer: Generation }:
         "the {resource} accepted {task} of generation {generation:#}, though it had fenced off \
         all generations before {newer:#}",
     /// A write of an older generation overwrote a row of a newer one.
-    RowOverwritten { task: TaskId, key: u64, generation: Generation, newer: Generation }
-        = "row-overwritten":
+    RowOverwritten { task: TaskId, key: u64, generation: Generation, newer: Generation }:
         "{task} of generation {generation:#} overwrote {key:the row with key @|a row} of \
         generation {newer:#}",
 
     [RestoreLatest]
     /// A checkpoint of an older generation completed.
-    CompletedTooLate { checkpoint: CheckpointId, generation: Generation, newest: Generation }
-        = "completed-too-late":
+    CompletedTooLate { checkpoint: CheckpointId, generation: Generation, newest: Generation }:
         "checkpoint {checkpoint:#} of generation {generation:#} completed in generation {newest:#}",
     /// A generation declared its state lost, though a completed checkpoint can be read.
-    StateDeclaredLost { generation: Generation } = "state-declared-lost":
+    StateDeclaredLost { generation: Generation }:
         "generation {generation:#} declared its state lost, but a completed checkpoint can be read",
     /// A checkpoint other than the newest was declared unreadable.
-    OldCheckpointUnreadable { checkpoint: CheckpointId } = "old-checkpoint-unreadable":
+    OldCheckpointUnreadable { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} was declared unreadable, but it is not the newest",
     /// A checkpoint was declared unreadable in a run that destroys nothing durable.
-    CheckpointUndamaged { checkpoint: CheckpointId } = "checkpoint-undamaged":
+    CheckpointUndamaged { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} was declared unreadable, but this run destroys no data",
     /// A checkpoint was declared unreadable, though every file has an undamaged copy.
-    CheckpointReadable { checkpoint: CheckpointId } = "checkpoint-readable":
+    CheckpointReadable { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} was declared unreadable, but its files have undamaged copies",
     /// A generation was granted with a checkpoint other than the newest.
     RestoresOld { generation: Generation, found: Option<CheckpointId>,
-        expected: Option<CheckpointId> } = "restores-old":
+        expected: Option<CheckpointId> }:
         "generation {generation:#} starts from {found:checkpoint #|empty state}; expected \
         {expected:checkpoint #|empty state}, the newest that completed",
     /// A task restored its state in a generation that was never granted.
-    NeverGranted { task: TaskId, generation: Generation } = "never-granted":
+    NeverGranted { task: TaskId, generation: Generation }:
         "{task} restored its state in generation {generation:#}, which was never granted",
     /// A task restored a checkpoint other than that of its generation.
     RestoredOther { task: TaskId, generation: Generation, found: Option<CheckpointId>,
-        expected: Option<CheckpointId> } = "restored-other":
+        expected: Option<CheckpointId> }:
         "{task} restored {found:checkpoint #|empty state} in generation {generation:#}; expected \
         {expected:checkpoint #|empty state}",
     /// A task restored its state twice.
-    RestoredTwice { task: TaskId, generation: Generation } = "restored-twice":
+    RestoredTwice { task: TaskId, generation: Generation }:
         "{task} restored its state twice in generation {generation:#}",
     /// A task rolled back to a state version other than the last committed one.
-    VersionDiffers { task: TaskId, found: Option<CheckpointId>, expected: Option<CheckpointId> }
-        = "version-differs":
+    VersionDiffers { task: TaskId, found: Option<CheckpointId>, expected: Option<CheckpointId> }:
         "{task} went back to {found:version # of its state|empty state}; {expected:version # of \
         its state|empty state} was committed last",
     /// A task rolled back to the right version, but its contents differ.
-    VersionAltered { task: TaskId, version: Option<CheckpointId> } = "version-altered":
+    VersionAltered { task: TaskId, version: Option<CheckpointId> }:
         "{task} went back to {version:version # of its state|empty state}, but with other \
         contents than it had",
     /// A source started its replay too late to rebuild the state.
-    BegunTooLate { task: TaskId, root: Root, expected: Root, window: Span } = "begun-too-late":
+    BegunTooLate { task: TaskId, root: Root, expected: Root, window: Span }:
         "{task} began with {root}; the last {window} before its committed offset begin with \
         {expected}",
 
     [Linearizable]
     /// A client received a reply to an operation that it had not sent.
-    AnswerUnasked { operation: OperationId } = "answer-unasked":
+    AnswerUnasked { operation: OperationId }:
         "operation {operation} was answered, but never sent",
     /// An operation was answered twice, with different values.
-    AnswersDiffer { operation: OperationId, first: u64, second: u64 } = "answers-differ":
+    AnswersDiffer { operation: OperationId, first: u64, second: u64 }:
         "operation {operation} was answered twice: with {first}, then with {second}",
     /// These operations have no linearization. `earlier` is the number of preceding operations that
     /// are not listed.
-    NoOrder { register: u16, start: Option<u64>, operations: Vec<RegisterCall>, earlier: u64 }
-        = "no-order",
+    NoOrder { register: u16, start: Option<u64>, operations: Vec<RegisterCall>, earlier: u64 },
 
     [FairSuspicion]
     /// A worker was suspected before its heartbeat timeout had expired.
-    SuspectedEarly { by: NodeId, worker: NodeId, silence: Span, timeout: Span }
-        = "suspected-early":
+    SuspectedEarly { by: NodeId, worker: NodeId, silence: Span, timeout: Span }:
         "{by} suspected {worker} {silence} after its last heartbeat, before the timeout of \
         {timeout:=}",
 
     [SingleOwner]
     /// A worker still claims tasks that it has lost.
-    ClaimsOldTasks { worker: NodeId, generation: Generation, lasted: Span, newest: Generation }
-        = "claims-old-tasks":
+    ClaimsOldTasks { worker: NodeId, generation: Generation, lasted: Span, newest: Generation }:
         "{worker} still claims tasks of generation {generation:#}, {lasted} after it could know \
         that generation {newest:#} runs",
 
     [Tolerance]
     /// The job failed over with fewer failed checkpoints in a row than it tolerates.
-    FailedOverEarly { failed: u64, tolerated: Option<u32> } = "failed-over-early":
+    FailedOverEarly { failed: u64, tolerated: Option<u32> }:
         "the job failed over after {failed:failed checkpoint} in a row, but tolerates \
         {tolerated|any number}",
 
     [CurrentAnswers]
     /// A client accepted as current a value that no task had read.
-    ValueInvented { generation: Generation } = "value-invented":
+    ValueInvented { generation: Generation }:
         "a query got a value of generation {generation:#} that no task had read",
     /// A client accepted as current a value that an older generation had read.
-    ValueOutdated { generation: Generation, newer: Generation } = "value-outdated":
+    ValueOutdated { generation: Generation, newer: Generation }:
         "a query took a value of generation {generation:#} for current, though generation \
         {newer:#} had been granted before the value was read",
     /// A task read a value of another component that no owner in its generation had returned.
-    ReadInvented { task: TaskId, generation: Generation } = "read-invented":
+    ReadInvented { task: TaskId, generation: Generation }:
         "{task} of generation {generation:#} read a value of another component that its owner in \
         this generation had not given",
 
     [PatientSpout]
     /// A spout timed out a record before its message timeout had expired.
-    FailedEarly { task: TaskId, root: Root, waited: Span, timeout: Span } = "failed-early":
+    FailedEarly { task: TaskId, root: Root, waited: Span, timeout: Span }:
         "{task} gave up {root} after {waited}, before the message timeout of {timeout:=}",
 
     [PendingLimit]
     /// A source has more pending records than allowed.
-    TooManyPending { task: TaskId, pending: u64, most: u32 } = "too-many-pending":
+    TooManyPending { task: TaskId, pending: u64, most: u32 }:
         "{task} has {pending:record} under way; `acking.max-pending` is {most}",
 
     [Progress]
     /// A sink task failed, though it runs no user code.
-    SinkFailed { task: TaskId } = "sink-failed":
+    SinkFailed { task: TaskId }:
         "{task} failed, though a sink runs no user code",
     /// The job did not finish in time after the last fault.
-    Unfinished { what: UnfinishedRun } = "unfinished",
+    Unfinished { what: UnfinishedRun },
 
     [NoPanic]
     /// User code panicked. `executing` is the task and record being executed.
-    Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> }
-        = "panicked",
+    Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> },
     /// An assertion of the engine failed in `process`; without one, an assertion of the simulator.
-    AssertionFailed { process: Option<NodeId>, message: UserText, event: u64, seed: u64 }
-        = "assertion-failed",
+    AssertionFailed { process: Option<NodeId>, message: UserText, event: u64, seed: u64 },
     /// Code of the topology panicked while the end of the run was checked.
-    CheckPanicked { check: Name, message: UserText, seed: u64 } = "check-panicked":
+    CheckPanicked { check: Name, message: UserText, seed: u64 }:
         "{check} panicked: {message} (seed {seed})",
     /// A run of jobs that a topic joins differs from its rehearsal.
-    RehearsalDiffers { seed: u64 } = "rehearsal-differs":
+    RehearsalDiffers { seed: u64 }:
         "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
         random numbers, a `HashMap` or a global variable in its code, or run each job alone with \
         a crash of a worker, which names the bolt",
 
     [ExpectedRows]
     /// The table of a sink differs from the file of its expected rows.
-    RowsDiffer { sink: Name, file: Name, difference: RowDifference } = "rows-differ",
+    RowsDiffer { sink: Name, file: Name, difference: RowDifference },
 
     [SameRows]
     /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.
     RowsDamaged { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
-        extra: Option<UserText>, cause: Option<UserText> } = "rows-damaged":
+        extra: Option<UserText>, cause: Option<UserText> }:
         "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
          without faults{cause:: *|}{missing:. Missing: *|}{extra:. Surplus: *|}",
     /// A child process has ended or broken the protocol, which it does not without faults.
-    ProgramFailed { component: ComponentId, error: UserText, output: UserText } = "program-failed":
+    ProgramFailed { component: ComponentId, error: UserText, output: UserText }:
         "{component} fails only with faults: {error}",
     /// An operator of a Java job has other results than without a restore, or than on the heap.
     /// `steps` has a line for each of its last steps up to the first wrong output.
-    OperatorDiverged { operator: UserText, mistake: UserText, effect: UserText, steps: UserText }
-        = "operator-diverged": "{operator}: {mistake}. {effect}",
+    OperatorDiverged { operator: UserText, mistake: UserText, effect: UserText, steps: UserText }:
+        "{operator}: {mistake}. {effect}",
 
     [Hazard]
     /// The table of a sink differs from the meaning of its query, for a cause in Flink's design.
     HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: Option<OutputRow>,
-        cause: UserText } = "hazard-occurred":
+        cause: UserText }:
         "{hazard}: {component} ends with {rows:row} wrong, such as {example|one too many}. {cause}",
     /// A job takes no checkpoints, and needs them.
-    NoCheckpoints { effects: UserText } = "no-checkpoints": "checkpoints are off, so {effects}",
+    NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// The new job of an upgrade starts without an error, and with wrong state.
-    UpgradeHarmed { effect: Name, owner: Name, state: Name } = "upgrade-harmed":
+    UpgradeHarmed { effect: Name, owner: Name, state: Name }:
         "`{state}` of {owner} is {effect} after the upgrade",
 
     [Threshold]
     /// A metric misses its threshold.
-    ThresholdMissed { threshold: Threshold, found: MetricValue } = "threshold-missed",
+    ThresholdMissed { threshold: Threshold, found: MetricValue },
     /// The recovery time has a threshold but cannot be measured.
-    ThresholdUnknown { threshold: Threshold, why: UnknownRecovery } = "threshold-unknown",
+    ThresholdUnknown { threshold: Threshold, why: UnknownRecovery },
 
     [_]
     /// A replica of the metadata broke an invariant of Raft.
-    Raft { replica: NodeId, what: RaftFinding } = "raft",
+    Raft { replica: NodeId, what: RaftFinding },
 
     [_]
     /// A process broke an invariant of cluster management.
-    Cluster { process: NodeId, what: ClusterFinding } = "cluster",
+    Cluster { process: NodeId, what: ClusterFinding },
 
     [_]
     /// A topology that was submitted to the cluster broke an invariant.
-    Submitted { of: Box<FindingTopology>, finding: Box<Finding> } = "submitted",
+    Submitted { of: Box<FindingTopology>, finding: Box<Finding> },
 }
 
 /// The submitted topology that a finding is about, with the context needed to format the finding.

@@ -65,7 +65,8 @@ pub fn is_fact(input: TokenStream) -> TokenStream {
 }
 
 /// Adds `ALL`, `NAMES`, `DOCS` and `name()` to a `Copy` enum without fields. A variant's name is in
-/// kebab-case, unless `#[name = ".."]` gives another.
+/// kebab-case, unless `#[name = ".."]` gives another. An enum with fields gets only `NAMES` and
+/// `name()`.
 ///
 /// An enum whose names users type has `#[names(what = "a scope", plural = "scopes")]`, the nouns
 /// for error messages. It also implements `Name`, `Text`, `Display`, `Serialize` and `Deserialize`.

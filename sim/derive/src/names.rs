@@ -9,8 +9,8 @@ use crate::input::{doc, find, name_of, variants};
 pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
     let (mut idents, mut names) = (Vec::new(), Vec::new());
     for variant in variants(input)? {
-        if !matches!(variant.fields, Fields::Unit) || variant.discriminant.is_some() {
-            let message = "`Names` needs variants without fields and without discriminants";
+        if variant.discriminant.is_some() {
+            let message = "`Names` needs variants without discriminants";
             return Err(Error::new_spanned(variant, message));
         }
         let name = name_of(variant)?;
@@ -20,8 +20,20 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
         idents.push(&variant.ident);
         names.push(name);
     }
-    let docs = variants(input)?.into_iter().map(|variant| doc(&variant.attrs));
     let ty = &input.ident;
+    if variants(input)?.iter().any(|variant| !matches!(variant.fields, Fields::Unit)) {
+        return Ok(quote! {
+            impl #ty {
+                /// Names of all variants, in declaration order.
+                pub const NAMES: &'static [&'static str] = &[#(#names),*];
+                /// Returns the name of this variant.
+                pub const fn name(&self) -> &'static str {
+                    match self { #(Self::#idents { .. } => #names,)* }
+                }
+            }
+        });
+    }
+    let docs = variants(input)?.into_iter().map(|variant| doc(&variant.attrs));
     let traits = find(&input.attrs, "names").map(|nouns| traits(ty, nouns)).transpose()?;
     Ok(quote! {
         impl #ty {

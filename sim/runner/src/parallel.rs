@@ -10,8 +10,6 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
-use crate::trial::Experiment;
-
 #[cfg(test)]
 mod tests;
 
@@ -83,13 +81,13 @@ pub(crate) fn find_first(
 ///
 /// # Errors
 /// The error of the lowest-numbered run that returned one.
-pub fn run<X: Experiment>(
-    experiment: &X,
+pub fn run<T: Send, E: Send>(
+    experiment: &(impl Fn(u64) -> Result<T, E> + Sync),
     jobs: usize,
     numbers: Range<u64>,
     is_selected: &(dyn Fn(u64) -> bool + Sync),
-    mut on_outcome: impl FnMut(X::Outcome) -> Next,
-) -> Result<(), X::Problem> {
+    mut on_outcome: impl FnMut(T) -> Next,
+) -> Result<(), E> {
     let (next, stopped) = (AtomicU64::new(numbers.start), AtomicBool::new(false));
     let (sender, receiver) = mpsc::channel();
     let mut first_error = None;
@@ -102,8 +100,7 @@ pub fn run<X: Experiment>(
                     if number >= end {
                         break;
                     }
-                    if is_selected(number) && sender.send((number, experiment.run(number))).is_err()
-                    {
+                    if is_selected(number) && sender.send((number, experiment(number))).is_err() {
                         break;
                     }
                 }

@@ -1,32 +1,9 @@
-//! Traits through which campaigns, shrinking and explanation access runs.
+//! Traits through which shrinking and explanation access runs.
 //!
 //! They only require that a run is a pure function of its input: seed, plan and settings. Runs of
 //! the stream engine and of a user's protocol both implement them.
 
 use stormglass_sim::time::Instant;
-
-/// A set of runs identified by number, such as seeds or positions in a grid of settings.
-pub trait Experiment: Sync {
-    /// The result of a run.
-    type Outcome: Send;
-    /// Error for a run that cannot be set up.
-    type Problem: Send;
-
-    /// Executes the run with this number.
-    ///
-    /// # Errors
-    /// If the input of the run is invalid.
-    fn run(&self, number: u64) -> Result<Self::Outcome, Self::Problem>;
-}
-
-impl<T: Send, E: Send, F: Fn(u64) -> Result<T, E> + Sync> Experiment for F {
-    type Outcome = T;
-    type Problem = E;
-
-    fn run(&self, number: u64) -> Result<T, E> {
-        self(number)
-    }
-}
 
 /// A failure against which candidate inputs can be tested.
 pub trait Failure: Sync {

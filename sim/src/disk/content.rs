@@ -49,6 +49,10 @@ fn logical_size(chunks: &[Payload]) -> u64 {
     chunks.iter().map(Payload::size).sum()
 }
 
+fn byte_len(chunks: &[Payload]) -> usize {
+    chunks.iter().map(|chunk| chunk.bytes().len()).sum()
+}
+
 impl Content {
     /// Creates a file that is empty both in the page cache and on the device.
     pub(crate) fn empty() -> Self {
@@ -66,7 +70,7 @@ impl Content {
     /// Length in bytes; the logical size may exceed it.
     pub(crate) fn len(&self) -> u64 {
         match self {
-            Content::Log { chunks, .. } => chunks.iter().map(|c| c.bytes().len() as u64).sum(),
+            Content::Log { chunks, .. } => byte_len(chunks) as u64,
             Content::Paged(paged) => paged.len,
         }
     }
@@ -196,7 +200,7 @@ impl Content {
         let rotten = [cached[0] ^ mask];
         Some(match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
-                let durable: usize = chunks[..*n].iter().map(|c| c.bytes().len()).sum();
+                let durable = byte_len(&chunks[..*n]);
                 splice(&mut Arc::make_mut(chunks)[..], at, &rotten);
                 at < durable as u64
             }
@@ -238,12 +242,12 @@ impl Content {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
                 let chunks = Arc::make_mut(chunks);
                 let lost = chunks.split_off(*n);
-                let zeros = vec![0; lost.iter().map(|c| c.bytes().len()).sum()];
+                let zeros = vec![0; byte_len(&lost)];
                 chunks.push(Payload::with_size(zeros, logical_size(&lost)));
             }
             Content::Log { chunks, durable: Durable::Replaced(old) } => {
                 let mut bytes = Payload::concat(old).bytes().to_vec();
-                bytes.resize(chunks.iter().map(|c| c.bytes().len()).sum(), 0);
+                bytes.resize(byte_len(chunks), 0);
                 *chunks = Arc::new(vec![Payload::with_size(bytes, logical_size(chunks))]);
             }
             Content::Paged(paged) => {
@@ -263,10 +267,9 @@ impl Content {
 
     /// Length of the durable contents in bytes.
     pub(crate) fn durable_len(&self) -> u64 {
-        let sum = |chunks: &[Payload]| chunks.iter().map(|c| c.bytes().len() as u64).sum();
         match self {
-            Content::Log { chunks, durable: Durable::Prefix(n) } => sum(&chunks[..*n]),
-            Content::Log { durable: Durable::Replaced(old), .. } => sum(old),
+            Content::Log { chunks, durable: Durable::Prefix(n) } => byte_len(&chunks[..*n]) as u64,
+            Content::Log { durable: Durable::Replaced(old), .. } => byte_len(old) as u64,
             Content::Paged(paged) => paged.durable_len,
         }
     }

@@ -24,8 +24,6 @@ pub(crate) enum Purpose {
     Link = 2,
     /// Survival of unsynced data and other disk faults; the owner is a machine.
     Disk = 3,
-    /// Order of simultaneous events, if ties are scrambled.
-    Ties = 4,
     /// Whether a rare event happens; the owner is the fingerprint of its name.
     RareEvent = 5,
 }

@@ -8,6 +8,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use crate::disk::ProcessId;
 use crate::node::NodeId;
 use crate::time::{Instant, Span};
 use crate::world::queue::Handle;
@@ -96,11 +97,18 @@ pub(crate) enum Phase {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) node: NodeId,
-    pub(crate) slot: u32,
-    pub(crate) incarnation: u32,
+    pub(crate) owner: ProcessId,
     pub(crate) phase: Phase,
     /// Whether the other end accepted the request, so that data may be sent.
     pub(crate) granted: bool,
+}
+
+impl Endpoint {
+    /// Whether the end is open or still opening.
+    #[inline]
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self.phase, Phase::Opening | Phase::Open)
+    }
 }
 
 /// A connection. `pipes[i]` carries the writes of `ends[i]`; end 0 is the initiator.
@@ -174,9 +182,7 @@ impl<M> Conn<M> {
     /// Returns the index of the end that an incarnation owns, unless that end is closed.
     pub(crate) fn end_of(&self, node: NodeId, incarnation: u32) -> Option<usize> {
         let is_owned = |end: &Endpoint| {
-            end.node == node
-                && end.incarnation == incarnation
-                && matches!(end.phase, Phase::Opening | Phase::Open)
+            end.node == node && end.owner.incarnation == incarnation && end.is_open()
         };
         self.ends.iter().position(is_owned)
     }
@@ -193,7 +199,7 @@ impl<M> Conn<M> {
 
     /// Whether both ends are closed or gone.
     pub(crate) fn is_closed(&self) -> bool {
-        self.ends.iter().all(|e| matches!(e.phase, Phase::Finished | Phase::Gone))
+        !self.ends.iter().any(Endpoint::is_open)
     }
 }
 

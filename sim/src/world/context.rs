@@ -63,8 +63,8 @@ impl<P: Process, W> HandlerContext<'_, P, W> {
     }
 
     fn digest(&mut self, observation: &ObservationOf<P>) {
-        self.kernel.trace.mixer.word(OBSERVATION_TAG | self.me.word());
-        observation.digest(&mut self.kernel.trace.mixer);
+        self.kernel.mixer.word(OBSERVATION_TAG | self.me.word());
+        observation.digest(&mut self.kernel.mixer);
     }
 
     fn stamp(&self) -> Stamp {
@@ -144,7 +144,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         if !self.stopped {
             let event = Event::Posted { message };
             let envelope = Envelope::Event { owner: self.owner, lane, event };
-            self.kernel.queue.push_in_order(self.effect_time, envelope);
+            self.kernel.queue.push(self.effect_time, envelope);
         }
     }
 
@@ -178,7 +178,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         let step = IoStep::of(&op);
         let completes = disk.submit(now, at, owner, ticket, op);
         let envelope = Envelope::Disk { machine, ticket, owner, lane, step };
-        self.kernel.queue.push_in_order(completes, envelope);
+        self.kernel.queue.push(completes, envelope);
         DiskTicket(ticket)
     }
 
@@ -261,7 +261,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         self.record_departure();
         let (parent, image) = (self.owner, Box::new(image.into()));
         let envelope = Envelope::Launch { parent, slot, image };
-        self.kernel.queue.push_in_order(self.effect_time, envelope);
+        self.kernel.queue.push(self.effect_time, envelope);
         true
     }
 
@@ -270,7 +270,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         if let Some(slot) = slot.filter(|_| !self.stopped) {
             self.record_departure();
             let envelope = Envelope::Kill { by: self.owner, slot };
-            self.kernel.queue.push_in_order(self.effect_time, envelope);
+            self.kernel.queue.push(self.effect_time, envelope);
         }
     }
 

@@ -35,7 +35,7 @@ impl<P: Process, W> World<P, W> {
         let incarnation = kernel.nodes[slot as usize].incarnation;
         let (owner, lane) = (ProcessId { slot, incarnation }, message.lane());
         let event = Event::Posted { message };
-        kernel.queue.push_in_order(kernel.now, Envelope::Event { owner, lane, event });
+        kernel.queue.push(kernel.now, Envelope::Event { owner, lane, event });
         true
     }
 
@@ -50,8 +50,7 @@ impl<P: Process, W> World<P, W> {
     /// disk, ordered by time. Only the first 4,096 records are stored. Below that limit, an
     /// unlisted file whose contents and name were synced is intact.
     pub fn damage(&self, machine: MachineId) -> Vec<Damage> {
-        let machine = self.kernel.machines.get(usize::from(machine.0));
-        machine.map_or(Vec::new(), |m| m.disk.files_at(self.kernel.now).damage())
+        self.files(machine).map_or(Vec::new(), |files| files.damage())
     }
 }
 
@@ -72,22 +71,29 @@ impl<P: Process> Kernel<P> {
 
     fn inject(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
         let effect = match fault {
-            Fault::Crash { .. }
-            | Fault::Start { .. }
-            | Fault::CrashLoop { .. }
-            | Fault::Pause { .. }
-            | Fault::SlowCpu { .. }
-            | Fault::CrashMachine { .. }
-            | Fault::StartMachine { .. }
-            | Fault::CrashDomain { .. }
-            | Fault::StartDomain { .. } => self.inject_machine(fault),
+            Fault::Crash { node } => self.crash(*node),
+            Fault::Start { node } => self.restart_process(*node),
+            Fault::CrashLoop { node, times, after, restart } => {
+                self.crash_loop(*node, *times, *after, *restart)
+            }
+            Fault::Pause { node, duration } => self.pause(*node, *duration),
+            Fault::SlowCpu { machine, factor_percent, duration } => {
+                self.slow_cpu(*machine, *factor_percent, *duration)
+            }
+            Fault::CrashMachine { machine } => self.crash_machine(*machine),
+            Fault::StartMachine { machine } => self.start_machine(*machine),
+            Fault::CrashDomain { domain } => self.crash_domain(*domain),
+            Fault::StartDomain { domain, stagger } => self.start_domain(*domain, *stagger),
             Fault::StepClock { .. }
             | Fault::SetClock { .. }
             | Fault::DriftClock { .. }
             | Fault::FreezeClock { .. }
             | Fault::SmearClock { .. }
             | Fault::StrobeClock { .. } => self.inject_clock(fault),
-            Fault::RefuseMemory { .. } | Fault::LimitMemory { .. } => self.inject_memory(fault),
+            Fault::RefuseMemory { node, site, count } => self.refuse_memory(*node, *site, *count),
+            Fault::LimitMemory { node, bytes, duration } => {
+                self.limit_memory(*node, *bytes, *duration)
+            }
             Fault::Cut { .. }
             | Fault::Impair { .. }
             | Fault::Heal { .. }
@@ -104,7 +110,7 @@ impl<P: Process> Kernel<P> {
             | Fault::NextPowerLoss { .. } => self.inject_disk(fault),
         }?;
         // The constant tags a fault in the digest.
-        self.trace.mixer.pair(self.now.0, 0xfa17 | (u64::from(effect.took_effect) << 32));
+        self.mixer.pair(self.now.0, 0xfa17 | (u64::from(effect.took_effect) << 32));
         Ok(effect)
     }
 

@@ -12,6 +12,7 @@ use super::limits::WorkMeter;
 use crate::disk::{OpStatus, ProcessId};
 use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::fault::ArmedId;
+use crate::hash::Mixer;
 use crate::machine::Machine;
 use crate::machine::memory::Memory;
 use crate::net::Net;
@@ -24,7 +25,6 @@ use crate::time::{Instant, Span};
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
 use crate::world::queue::{Handle, Queue};
-use crate::world::run_digest::Trace;
 
 /// An entry of the event queue: an event with its destination, or an internal action of the kernel.
 #[derive(Clone, Debug)]
@@ -206,7 +206,8 @@ pub(crate) struct Kernel<P: Process> {
     pub(crate) net: Net,
     pub(crate) conns: Conns<MessageOf<P>>,
     pub(crate) rng: RngRoot,
-    pub(crate) trace: Trace,
+    /// Hash of all events and observations of the run.
+    pub(crate) mixer: Mixer,
     pub(crate) last_ticket: u64,
     pub(crate) message_faults: Vec<MessageFault>,
     pub(crate) crash_loops: Vec<CrashLoop>,
@@ -261,6 +262,10 @@ impl<P: Process> Kernel<P> {
         self.machines.get(usize::from(node.machine.0))?.slot_at(node.port)
     }
 
+    pub(crate) fn node(&self, node: NodeId) -> Option<&Node<P>> {
+        Some(&self.nodes[self.slot(node)? as usize])
+    }
+
     /// Returns the slot of an address, creating it if necessary. The machine must exist.
     pub(crate) fn make_slot(&mut self, node: NodeId) -> u32 {
         if let Some(slot) = self.slot(node) {
@@ -268,8 +273,7 @@ impl<P: Process> Kernel<P> {
         }
         let slot = self.nodes.len() as u32;
         let machine = &mut self.machines[usize::from(node.machine.0)];
-        let at = machine.ports.partition_point(|&(port, _)| port < node.port);
-        machine.ports.insert(at, (node.port, slot));
+        machine.ports.insert(node.port, slot);
         if let Some(low) = machine.low_ports.get_mut(usize::from(node.port)) {
             *low = Some(slot);
         }
@@ -326,11 +330,11 @@ impl<P: Process> Kernel<P> {
         let Some((slot, lane)) = target else {
             cold_path();
             let kind = self.queue.take(handle).map_or(0, |e| e.kind());
-            self.trace.mixer.fast_pair(self.now.0, kind);
+            self.mixer.fast_pair(self.now.0, kind);
             return None;
         };
         if !self.admit(slot, lane, handle) {
-            self.trace.mixer.fast_pair(self.now.0, 1 | u64::from(slot) << 32);
+            self.mixer.fast_pair(self.now.0, 1 | u64::from(slot) << 32);
             return None;
         }
         target
@@ -388,7 +392,7 @@ impl<P: Process> Kernel<P> {
         owner: ProcessId,
         event: Event<MessageOf<P>>,
     ) {
-        self.queue.push_in_order(at, Envelope::Event { owner, lane: Lane(0), event });
+        self.queue.push(at, Envelope::Event { owner, lane: Lane(0), event });
     }
 
     /// Returns the completion event of a disk operation, or reschedules it if the operation was
@@ -416,7 +420,7 @@ impl<P: Process> Kernel<P> {
 
     /// Schedules the start of a booted process by the init system.
     pub(crate) fn boot_at(&mut self, slot: u32, at: Instant) {
-        let handle = self.queue.push_in_order(at, Envelope::Boot { slot });
+        let handle = self.queue.push(at, Envelope::Boot { slot });
         self.nodes[slot as usize].pending_boot = Some((at, handle));
     }
 

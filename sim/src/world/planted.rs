@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::hash::fingerprint;
 use crate::node::{BugId, Name, NodeId};
+use crate::sorted::SortedMap;
 
 /// The planted bugs that a world has enabled or reached.
 #[derive(Clone, Debug)]
@@ -94,7 +95,7 @@ struct RareEventState {
     /// Number of times that the event happened.
     fired: u64,
     /// Number of occasions per process while the event was enabled, sorted by process.
-    occasions: Vec<(NodeId, u64)>,
+    occasions: SortedMap<NodeId, u64>,
     draws: Draws,
 }
 
@@ -104,7 +105,7 @@ impl RareEvents {
         let event = |name: &T| RareEventState {
             ppm: 0,
             fired: 0,
-            occasions: Vec::new(),
+            occasions: SortedMap::new(),
             draws: rng.draws(Purpose::RareEvent, fingerprint(name.name().as_bytes())),
         };
         RareEvents(T::ALL.iter().map(event).collect())
@@ -141,16 +142,9 @@ impl RareEventState {
     /// in one process do not affect another.
     #[cold]
     fn draw(&mut self, node: NodeId) -> bool {
-        let at = match self.occasions.binary_search_by_key(&node, |&(process, _)| process) {
-            Ok(at) => at,
-            Err(at) => {
-                self.occasions.insert(at, (node, 0));
-                at
-            }
-        };
-        let number = self.occasions[at].1;
-        self.occasions[at].1 += 1;
-        self.draws.ppm(number, node.word(), self.ppm)
+        let occasions = self.occasions.entry(node).or_default();
+        *occasions += 1;
+        self.draws.ppm(*occasions - 1, node.word(), self.ppm)
     }
 }
 

@@ -90,8 +90,6 @@ pub(crate) struct Queue<T> {
     queued: usize,
     /// Number of queued and parked items.
     live: usize,
-    /// Key that scrambles the order of items with equal times; `None` keeps insertion order.
-    tie_key: Option<u64>,
     /// Number of the last open near slot. Invariant: near slots are in `(cursor, cursor +
     /// NEAR_SLOTS]`, and far slots of a wheel are in `(c, c + FAR_SLOTS]`, where slot `c` contains
     /// `cursor`.
@@ -153,7 +151,6 @@ impl<T> Queue<T> {
             sequence: 0,
             queued: 0,
             live: 0,
-            tie_key: None,
             cursor: 0,
             open: Vec::new(),
             near: (0..NEAR_SLOTS).map(|_| Vec::new()).collect(),
@@ -202,16 +199,6 @@ impl<T> Queue<T> {
         if let Some(causes) = &mut self.causes {
             causes.by_cell[handle.cell()] = cause;
         }
-    }
-
-    /// Makes new items with equal times pop in a pseudo-random order derived from `key`, except
-    /// those added by [`Queue::push_in_order`]. `None` restores insertion order.
-    pub(crate) fn scramble_ties(&mut self, key: Option<u64>) {
-        self.tie_key = key;
-    }
-
-    pub(crate) fn scrambles_ties(&self) -> bool {
-        self.tie_key.is_some()
     }
 
     /// Number of queued items, excluding parked ones.
@@ -266,18 +253,8 @@ impl<T> Queue<T> {
     /// Adds an item. An item that is earlier than the last popped one is popped next.
     #[inline(always)]
     pub(crate) fn push(&mut self, time: Instant, item: T) -> Handle {
-        let sequence = match self.tie_key {
-            None => self.sequence,
-            Some(key) => scramble(self.sequence, key),
-        };
-        self.push_at(time, sequence, item)
-    }
-
-    /// Adds an item that keeps its insertion order among items of equal time added this way, even
-    /// if ties are scrambled.
-    #[inline(always)]
-    pub(crate) fn push_in_order(&mut self, time: Instant, item: T) -> Handle {
-        self.push_at(time, self.sequence, item)
+        let handle = self.enqueue(time);
+        self.fill(handle, item)
     }
 
     /// Adds an item that is parked from the start.
@@ -287,19 +264,13 @@ impl<T> Queue<T> {
         self.fill(handle, item)
     }
 
-    #[inline(always)]
-    fn push_at(&mut self, time: Instant, sequence: u64, item: T) -> Handle {
-        let handle = self.enqueue(time, sequence);
-        self.fill(handle, item)
-    }
-
     /// Queues an empty cell. The caller stores the item afterwards, so that it is moved only once.
     #[inline(never)]
-    fn enqueue(&mut self, time: Instant, sequence: u64) -> Handle {
+    fn enqueue(&mut self, time: Instant) -> Handle {
         assert!(self.sequence < SEQ_MASK, "a run has at most 2^40 events");
-        self.sequence += 1;
         self.queued += 1;
-        let sort_key = (u128::from(time.0) << 64) | u128::from(sequence << CELL_BITS);
+        let sort_key = (u128::from(time.0) << 64) | u128::from(self.sequence << CELL_BITS);
+        self.sequence += 1;
         let handle = self.allocate(sort_key);
         self.place(sort_key | handle.cell() as u128);
         handle
@@ -576,7 +547,7 @@ impl<T> Queue<T> {
     /// Returns the item of a handle, whether queued or parked.
     #[inline]
     pub(crate) fn get(&self, handle: Handle) -> Option<&T> {
-        let cell = self.cells.get((handle.0 & CELL_MASK) as usize)?;
+        let cell = self.cells.get(handle.cell())?;
         if cell.generation != handle.0 >> CELL_BITS {
             return None;
         }
@@ -586,7 +557,7 @@ impl<T> Queue<T> {
     /// Removes a parked item. Returns `None` if it was cancelled or is still queued.
     #[inline(always)]
     pub(crate) fn take(&mut self, handle: Handle) -> Option<T> {
-        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell_id = handle.cell();
         let cell = self.cells.get_mut(cell_id)?;
         if cell.generation != handle.0 >> CELL_BITS || cell.wheel != PARKED {
             return None;
@@ -601,7 +572,7 @@ impl<T> Queue<T> {
     /// If the handle is stale.
     #[inline(always)]
     pub(crate) fn take_with<R>(&mut self, handle: Handle, extract: impl FnOnce(&mut T) -> R) -> R {
-        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell_id = handle.cell();
         let cell = &mut self.cells[cell_id];
         assert!(cell.generation == handle.0 >> CELL_BITS && cell.wheel == PARKED, "it is parked");
         cell.generation += 1;
@@ -659,7 +630,7 @@ impl<T> Queue<T> {
 
     /// Removes the key of a queued item from the calendar.
     fn remove_key(&mut self, handle: Handle) -> Option<u128> {
-        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell_id = handle.cell();
         let cell = self.cells.get(cell_id)?;
         if cell.generation != handle.0 >> CELL_BITS || cell.wheel == PARKED {
             return None;
@@ -725,15 +696,4 @@ fn first_set(map: &[u64], from: usize) -> u64 {
         distance += 64;
     }
     unreachable!("an empty map is not searched");
-}
-
-/// A keyed permutation of 40-bit numbers.
-fn scramble(sequence: u64, key: u64) -> u64 {
-    let mut x = (sequence ^ key) & SEQ_MASK;
-    for round in 0..3 {
-        x = x.wrapping_mul(0x9e37_79b9_7f4a_7c15) & SEQ_MASK;
-        x ^= x >> 21;
-        x = x.wrapping_add(key >> (8 * round)) & SEQ_MASK;
-    }
-    x
 }

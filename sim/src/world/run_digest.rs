@@ -1,59 +1,7 @@
-//! The running digest of a run, with periodic samples of it (marks).
+//! Hashing of events into the digest of a run.
 
-use alloc::vec::Vec;
-
-use crate::hash::{Digest, Mixer};
+use crate::hash::Mixer;
 use crate::node::{CloseReason, ConnId, DiskError, DiskReply, Event, Exit, Message, NodeId};
-
-/// Maximum number of marks. On reaching it, every second mark is dropped and the spacing doubles.
-const MAX_MARKS: usize = 4096;
-const INITIAL_SPACING: u64 = 4096;
-
-/// The digest of a run after a number of kernel events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TraceMark {
-    /// Number of kernel events handled so far.
-    pub events: u64,
-    pub digest: Digest,
-}
-
-/// Hash of all events and observations of a run.
-#[derive(Clone, Debug)]
-pub(crate) struct Trace {
-    pub(crate) mixer: Mixer,
-    marks: Vec<TraceMark>,
-    spacing: u64,
-    pub(crate) next_mark: u64,
-}
-
-impl Trace {
-    pub(crate) fn new(seed: u64) -> Self {
-        let mut mixer = Mixer::new();
-        mixer.word(seed);
-        Trace { mixer, marks: Vec::new(), spacing: INITIAL_SPACING, next_mark: INITIAL_SPACING }
-    }
-
-    pub(crate) fn digest(&self) -> Digest {
-        Digest(self.mixer.finish())
-    }
-
-    pub(crate) fn marks(&self) -> &[TraceMark] {
-        &self.marks
-    }
-
-    /// Records a mark after `events` kernel events.
-    #[cold]
-    pub(crate) fn mark(&mut self, events: u64) {
-        assert!(events == self.next_mark, "marks come at their numbers");
-        self.marks.push(TraceMark { events, digest: self.digest() });
-        if self.marks.len() == MAX_MARKS {
-            self.spacing *= 2;
-            let spacing = self.spacing;
-            self.marks.retain(|m| m.events.is_multiple_of(spacing));
-        }
-        self.next_mark = (events / self.spacing + 1) * self.spacing;
-    }
-}
 
 fn hash_conn(conn: ConnId, peer: NodeId, mixer: &mut Mixer) {
     mixer.fast_pair(conn.0, peer.word());

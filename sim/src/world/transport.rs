@@ -51,13 +51,7 @@ impl<P: Process> Kernel<P> {
         departs: Instant,
         to: NodeId,
     ) -> ConnId {
-        let end = |node, owner: ProcessId| Endpoint {
-            node,
-            slot: owner.slot,
-            incarnation: owner.incarnation,
-            phase: Phase::Opening,
-            granted: false,
-        };
+        let end = |node, owner| Endpoint { node, owner, phase: Phase::Opening, granted: false };
         let no_owner = ProcessId { slot: NO_SLOT, incarnation: 0 };
         let ends = [end(node, owner), end(to, no_owner)];
         let id = self.conns.insert(Conn::new(ends));
@@ -339,12 +333,10 @@ impl<P: Process> Kernel<P> {
             return None;
         }
         state.is_full = false;
-        let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
-        let open = matches!(end.phase, Phase::Opening | Phase::Open);
-        if !open {
+        if !end.is_open() {
             return None;
         }
-        self.conn_event(id, owner, Lane(0), |conn| Event::Writable { conn })
+        self.conn_event(id, end.owner, Lane(0), |conn| Event::Writable { conn })
     }
 
     /// Returns whether segments written to a pipe currently cannot be acknowledged.
@@ -415,11 +407,10 @@ impl<P: Process> Kernel<P> {
         let (end, peer) = (conn.ends[side], conn.ends[1 - side].node);
         conn.ends[side].phase = Phase::Gone;
         self.clear_pipe(id, side);
-        if !matches!(end.phase, Phase::Opening | Phase::Open) {
+        if !end.is_open() {
             return None;
         }
-        let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
-        self.conn_event(id, owner, Lane(0), |conn| Event::Closed { conn, peer, reason })
+        self.conn_event(id, end.owner, Lane(0), |conn| Event::Closed { conn, peer, reason })
     }
 
     /// Discards the held segments of a pipe and cancels its timers. Segments in flight still
@@ -472,10 +463,10 @@ impl<P: Process> Kernel<P> {
         message: &MessageOf<P>,
     ) -> Option<(u32, Lane, NodeId)> {
         let (ends, pipe) = (&self.conns.peek(id)?.ends, usize::from(pipe));
-        let Endpoint { slot, incarnation, phase, .. } = ends[1 - pipe];
+        let Endpoint { owner, phase, .. } = ends[1 - pipe];
         let lane = message.lane();
-        let is_open = phase == Phase::Open && self.is_alive(ProcessId { slot, incarnation });
-        (is_open && self.is_free(slot, lane)).then_some((slot, lane, ends[pipe].node))
+        let is_open = phase == Phase::Open && self.is_alive(owner);
+        (is_open && self.is_free(owner.slot, lane)).then_some((owner.slot, lane, ends[pipe].node))
     }
 
     /// Takes a queued message and returns it as the event for its [`Kernel::ready_receiver`].
@@ -500,7 +491,6 @@ impl<P: Process> Kernel<P> {
     ) -> Delivery<MessageOf<P>> {
         let conn = self.conns.get(id)?;
         let (end, peer) = (conn.ends[1 - pipe], conn.ends[pipe].node);
-        let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
         match body {
             SegmentBody::Open => return self.on_connect_request(id, end.node, peer),
             SegmentBody::Grant => {
@@ -510,14 +500,14 @@ impl<P: Process> Kernel<P> {
                 if end.phase == Phase::Opening {
                     self.conn(id).ends[0].phase = Phase::Open;
                     return self
-                        .conn_event(id, owner, Lane(0), |conn| Event::Opened { conn, peer });
+                        .conn_event(id, end.owner, Lane(0), |conn| Event::Opened { conn, peer });
                 }
             }
             SegmentBody::Data(message) => match end.phase {
                 Phase::Open => {
                     let lane = message.lane();
                     let make = |conn| Event::Received { conn, peer, message };
-                    return self.conn_event(id, owner, lane, make);
+                    return self.conn_event(id, end.owner, lane, make);
                 }
                 Phase::Gone => self.reset(id, 1 - pipe),
                 Phase::Opening | Phase::Finished => {}
@@ -552,11 +542,10 @@ impl<P: Process> Kernel<P> {
             self.remove_if_closed(id);
             return None;
         };
-        let incarnation = self.nodes[slot as usize].incarnation;
+        let owner = ProcessId { slot, incarnation: self.nodes[slot as usize].incarnation };
         let end = &mut self.conn(id).ends[1];
-        *end = Endpoint { node: address, slot, incarnation, phase: Phase::Open, granted: true };
+        *end = Endpoint { node: address, owner, phase: Phase::Open, granted: true };
         self.transmit(id, 1, SegmentBody::Grant, 0, now, Span::ZERO);
-        let owner = ProcessId { slot, incarnation };
         self.conn_event(id, owner, Lane(0), |conn| Event::Accepted { conn, peer })
     }
 }

@@ -1,6 +1,7 @@
 //! Plans: a cluster configuration and timed actions, which become faults of the runner.
 
-use stormglass_cluster::raft::{Membership, RaftPoint, ReplicaSettings};
+use stormglass_cluster::cluster::control::ConsensusSettings;
+use stormglass_cluster::raft::{Membership, RaftPoint};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 
@@ -182,7 +183,7 @@ pub(crate) struct Plan {
     pub(crate) replicas: u16,
     /// Initial membership.
     pub(crate) bootstrap: Membership,
-    pub(crate) settings: ReplicaSettings,
+    pub(crate) settings: ConsensusSettings,
     pub(crate) network: NetworkModel,
     /// Range of the time that a write takes to become durable.
     pub(crate) disk: (Span, Span),

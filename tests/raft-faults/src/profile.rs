@@ -4,8 +4,10 @@
 //! Independent random faults rarely coincide in the way that a subtle bug needs. A profile sets the
 //! weight of each scene.
 
-use stormglass_cluster::raft::{ClockBound, Membership, ReplicaSettings};
+use stormglass_cluster::cluster::control::ConsensusSettings;
+use stormglass_cluster::raft::Membership;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Share, Size};
 
 use super::chance::TestRng;
 use super::plan::{Action, FaultPoint, NetworkModel, Plan, ReplicaSet, ReplicaTarget};
@@ -113,7 +115,7 @@ impl Profile {
         }
     }
 
-    fn settings(self, rng: &mut TestRng) -> ReplicaSettings {
+    fn settings(self, rng: &mut TestRng) -> ConsensusSettings {
         let single = matches!(self, Profile::Points | Profile::Isolation) || rng.percent(30);
         let append_bytes = if single { 1 } else { rng.pick(&[64, 300, 4096]) };
         let lease = match self {
@@ -121,16 +123,17 @@ impl Profile {
             Profile::Swarm => rng.percent(25),
             _ => false,
         };
-        ReplicaSettings {
-            election_timeout: (Span::millis(150), Span::millis(300)),
+        ConsensusSettings {
             heartbeat: rng.pick(&[Span::millis(30), Span::millis(60)]),
-            append_bytes,
-            inflight_bytes: match self {
+            append: Size(append_bytes),
+            inflight: Size(match self {
                 Profile::Flow => rng.pick(&[64, 200]),
                 _ => rng.pick(&[64, 1000, 100_000]),
-            },
-            chunk_bytes: rng.pick(&[16, 100, 2000]),
-            lease: lease.then_some(ClockBound { drift_ppm: DRIFT_PPM }),
+            }),
+            chunk: Size(rng.pick(&[16, 100, 2000])),
+            lease,
+            drift_bound: Share(DRIFT_PPM),
+            ..ConsensusSettings::default()
         }
     }
 

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use stormglass_api::planted::BugSwitches;
+use stormglass_cluster::cluster::control::ConsensusSettings;
 use stormglass_cluster::raft::storage::recover;
 use stormglass_cluster::raft::{
     Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRole, RaftWrite,
-    ReplicaId, ReplicaSettings, Term, fingerprint,
+    ReplicaId, Term, fingerprint,
 };
 use stormglass_harness::prelude::*;
 
@@ -25,7 +26,7 @@ pub(crate) const ACTIVITIES: [&str; 6] =
 pub(crate) struct Cluster {
     pub(crate) checker: RaftChecker,
     pub(crate) bootstrap: Membership,
-    pub(crate) settings: ReplicaSettings,
+    pub(crate) settings: ConsensusSettings,
     pub(crate) switches: BugSwitches,
     /// Frames in flight. After a crash, the file shows whether one has survived.
     pub(crate) unfinished: BTreeMap<ReplicaId, Frame>,

@@ -157,7 +157,7 @@ impl QueueReplay {
                 while let Ok(id) = self.channel(step) {
                     self.channels[id.0 as usize].unacked.clear();
                     self.channels[id.0 as usize].name.clear();
-                    self.queue.leave(id, now);
+                    self.queue.leave(&[id], now);
                 }
             }
             // Prefetch applies only to later consumers.

@@ -242,7 +242,10 @@ fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
 }
 
 /// Removes and returns the leading entries, of `N` values each, for which `is_due` holds.
-fn drain_while<const N: usize>(cell: &mut Value, is_due: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+pub(super) fn drain_while<const N: usize>(
+    cell: &mut Value,
+    is_due: impl Fn(&[Value]) -> bool,
+) -> Vec<Value> {
     let count = cell.items().chunks(N).take_while(|entry| is_due(entry)).count();
     let Value::List(entries) = cell else { return Vec::new() };
     if count == 0 {

@@ -111,10 +111,7 @@ pub fn repartition(
         if state.kind == CellKind::Broadcast {
             return rows[usize::from(index) % rows.len()][slot].clone();
         }
-        let lists = rows.iter().filter_map(|row| match &row[slot] {
-            Value::List(items) => Some(items.iter()),
-            _ => None,
-        });
+        let lists = rows.iter().map(|row| row[slot].items());
         let assigned = lists.flatten().skip(usize::from(index)).step_by(usize::from(tasks.max(1)));
         match assigned.cloned().collect::<Vec<Value>>() {
             none if none.is_empty() => Value::Null,

@@ -6,8 +6,9 @@
 //! dropping or misreading state loses data. Flink also rejects incompatible serializers and, by
 //! default, savepoints with unclaimed state.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
 use smol_str::SmolStr;
 
@@ -26,65 +27,6 @@ pub struct StateSchema {
     pub version: u16,
     /// Whether the state has a time-to-live, so that its contents include write times.
     pub has_ttl: bool,
-}
-
-/// Reason why a state cannot be restored.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum RestoreError {
-    /// The checkpoint holds a state that the bolt does not declare.
-    Undeclared {
-        name: SmolStr,
-        version: u16,
-    },
-    /// The versions differ, and the bolt registers no migration from the stored one.
-    Version {
-        name: SmolStr,
-        stored: u16,
-        declared: u16,
-    },
-    Kind {
-        name: SmolStr,
-        stored: CellKind,
-        declared: CellKind,
-    },
-    /// Only one of the stored and the declared state has a time-to-live.
-    Expiry {
-        name: SmolStr,
-        /// Whether the state in the checkpoint has a time-to-live.
-        stored: bool,
-    },
-}
-
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RestoreError::Undeclared { name, version } => write!(
-                f,
-                "the checkpoint holds state `{name}` (version {version}), which the bolt does not \
-                 declare: declare it, or migrate it away before"
-            ),
-            RestoreError::Version { name, stored, declared } => write!(
-                f,
-                "state `{name}` has version {stored} in the checkpoint and version {declared} in \
-                 the bolt, which registers no migration from {stored}"
-            ),
-            RestoreError::Kind { name, stored, declared } => {
-                write!(
-                    f,
-                    "state `{name}` is {stored} state in the checkpoint and {declared} state"
-                )?;
-                f.write_str(" in the bolt: give the new one another name")
-            }
-            RestoreError::Expiry { name, stored } => {
-                let (checkpoint, bolt) = if *stored { ("a", "no") } else { ("no", "a") };
-                write!(
-                    f,
-                    "state `{name}` has {checkpoint} time-to-live in the checkpoint and {bolt} \
-                     time-to-live in the bolt: give the new one another name"
-                )
-            }
-        }
-    }
 }
 
 impl StateSchema {
@@ -108,7 +50,7 @@ impl Mapping {
     ///
     /// # Errors
     /// For the first stored state that is undeclared or incompatible.
-    pub fn new(declared: &[Cell], stored: &[StateSchema]) -> Result<Self, RestoreError> {
+    pub fn new(declared: &[Cell], stored: &[StateSchema]) -> Result<Self, String> {
         Mapping::matching(declared, stored, false)
     }
 
@@ -117,15 +59,18 @@ impl Mapping {
         declared: &[Cell],
         stored: &[StateSchema],
         drops_unclaimed: bool,
-    ) -> Result<Self, RestoreError> {
+    ) -> Result<Self, String> {
         let mut sources = alloc::vec![None; declared.len()];
         for (at, state) in stored.iter().enumerate() {
             let Some(slot) = declared.iter().position(|cell| cell.name == state.name) else {
                 if drops_unclaimed {
                     continue;
                 }
-                let (name, version) = (state.name.clone(), state.version);
-                return Err(RestoreError::Undeclared { name, version });
+                let (name, version) = (&state.name, state.version);
+                return Err(format!(
+                    "the checkpoint holds state `{name}` (version {version}), which the bolt does \
+                     not declare: declare it, or migrate it away before"
+                ));
             };
             sources[slot] = Some((at, check_compatible(&declared[slot], state)?));
         }
@@ -158,19 +103,31 @@ impl Mapping {
 }
 
 /// Checks that a stored state is compatible with `cell`, and returns the migration that it needs.
-fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, RestoreError> {
-    let name = state.name.clone();
-    if cell.kind != state.kind {
-        return Err(RestoreError::Kind { name, stored: state.kind, declared: cell.kind });
+fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, String> {
+    let StateSchema { name, kind, version, has_ttl } = state;
+    if cell.kind != *kind {
+        return Err(format!(
+            "state `{name}` is {kind} state in the checkpoint and {} state in the bolt: give the \
+             new one another name",
+            cell.kind
+        ));
     }
-    if cell.ttl.is_some() != state.has_ttl {
-        return Err(RestoreError::Expiry { name, stored: state.has_ttl });
+    if cell.ttl.is_some() != *has_ttl {
+        let (checkpoint, bolt) = if *has_ttl { ("a", "no") } else { ("no", "a") };
+        return Err(format!(
+            "state `{name}` has {checkpoint} time-to-live in the checkpoint and {bolt} \
+             time-to-live in the bolt: give the new one another name"
+        ));
     }
-    if cell.version == state.version {
+    if cell.version == *version {
         return Ok(None);
     }
-    let migration = cell.migrations.iter().find(|migration| migration.from == state.version);
-    let (stored, declared) = (state.version, cell.version);
-    let migration = migration.ok_or(RestoreError::Version { name, stored, declared })?;
-    Ok(Some(migration.change))
+    match cell.migrations.iter().find(|migration| migration.from == *version) {
+        Some(migration) => Ok(Some(migration.change)),
+        None => Err(format!(
+            "state `{name}` has version {version} in the checkpoint and version {} in the bolt, \
+             which registers no migration from {version}",
+            cell.version
+        )),
+    }
 }

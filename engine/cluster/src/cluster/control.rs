@@ -10,7 +10,6 @@ use stormglass_sim::units::{Between, Size};
 use stormglass_sim::units::{Names, Share};
 
 use super::MIN_PERIOD;
-use crate::raft::{ClockBound, ReplicaSettings};
 
 /// Strategy for placing executors on workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -66,19 +65,12 @@ pub enum Detector {
 impl Detector {
     /// Returns this detector, adjusted for processes that send heartbeats at the longer `interval`.
     pub fn for_interval(&self, interval: Span) -> Detector {
-        match *self {
-            Detector::Fixed { timeout } => Detector::Fixed { timeout: timeout + interval },
-            Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, .. } => {
-                let first_estimate = interval;
-                Detector::Phi {
-                    threshold_milli,
-                    window,
-                    min_deviation,
-                    acceptable_pause,
-                    first_estimate,
-                }
-            }
+        let mut detector = *self;
+        match &mut detector {
+            Detector::Fixed { timeout } => *timeout += interval,
+            Detector::Phi { first_estimate, .. } => *first_estimate = interval,
         }
+        detector
     }
 }
 
@@ -192,7 +184,7 @@ const RAFT_SIZES: RangeInclusive<Size> = Size(1)..=Size(u32::MAX as u64);
 /// Raft, by which the coordinators replicate the metadata. The defaults suit link latencies and
 /// disk syncs of a few milliseconds.
 #[settings]
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConsensusSettings {
     /// Time without a message from a leader after which a follower starts an election. Chosen at
     /// random from this range each time.
@@ -228,17 +220,4 @@ pub struct ConsensusSettings {
     /// this bound.
     #[setting(default = Share::percent(10), draw = "'50%'", when = "lease=true")]
     pub drift_bound: Share,
-}
-
-impl ConsensusSettings {
-    pub fn for_replica(&self) -> ReplicaSettings {
-        ReplicaSettings {
-            election_timeout: (self.election_timeout.min, self.election_timeout.max),
-            heartbeat: self.heartbeat,
-            append_bytes: self.append.0 as u32,
-            inflight_bytes: self.inflight.0 as u32,
-            chunk_bytes: self.chunk.0 as u32,
-            lease: self.lease.then_some(ClockBound { drift_ppm: self.drift_bound.0 }),
-        }
-    }
 }

@@ -99,7 +99,7 @@ impl MessageBody for TopicRead {
 }
 
 /// Data that a task reads from its topics: inbox batches, and the state that precedes them.
-#[derive(Debug, Encode)]
+#[derive(Debug, Default, Encode)]
 pub struct TopicRead {
     /// Number of the task's durable transactions.
     pub durable: u64,

@@ -6,7 +6,6 @@
 //! twice.
 
 use alloc::collections::BTreeMap;
-use core::fmt;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::Txid;
@@ -39,21 +38,7 @@ pub struct BatchRow<V> {
 
 /// Error for an update of an opaque table whose row was written by a later batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct BatchTooOld {
-    /// The batch that was to be stored.
-    pub batch: Txid,
-    /// The batch that wrote the row.
-    pub stored: Txid,
-}
-
-impl fmt::Display for BatchTooOld {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let BatchTooOld { batch, stored } = self;
-        write!(f, "{batch} cannot be stored behind {stored}: batches must commit in order")
-    }
-}
-
-impl core::error::Error for BatchTooOld {}
+pub struct BatchTooOld;
 
 /// A key-value table whose rows record the batch that wrote them.
 #[derive(Clone, Debug)]
@@ -122,9 +107,7 @@ impl<K: Ord, V: Clone> BatchTable<K, V> {
         match kind {
             TableKind::Transactional if is_replay => return Ok(false),
             TableKind::Transactional | TableKind::Plain => row.value = change(Some(&row.value)),
-            TableKind::Opaque if batch < row.txid => {
-                return Err(BatchTooOld { batch, stored: row.txid });
-            }
+            TableKind::Opaque if batch < row.txid => return Err(BatchTooOld),
             TableKind::Opaque if is_replay => row.value = change(row.previous.as_ref()),
             TableKind::Opaque => {
                 let value = change(Some(&row.value));

@@ -61,8 +61,7 @@ impl Changelog {
                 group.data = group.data.clone().with_logical_size(weight * u64::from(group.keys));
             }
         }
-        (self.base_bytes, self.increment_bytes) = (encoded_size(&state), 0);
-        self.snapshots.push(state);
+        *self = Changelog::new(state, self.key_weight);
     }
 }
 

@@ -87,12 +87,6 @@ pub struct Discard {
     pub generation: Generation,
 }
 
-/// Computes the checksum of a file from its actual contents, not from the fingerprint that its
-/// writer declared, so that any corrupt byte changes it.
-pub fn checksum(contents: &Payload) -> u64 {
-    contents.checksum()
-}
-
 impl FileId {
     /// Checkpoint that the file was written for; `None` for input.
     pub const fn checkpoint(self) -> Option<CheckpointId> {
@@ -128,13 +122,6 @@ impl FileId {
                 (checkpoint.0, generation.0, attempt.0, task.0, number)
             }
         }
-    }
-
-    /// Packs the id into two words for digests.
-    pub const fn words(self) -> (u64, u64) {
-        let (checkpoint, generation, attempt, task, number) = self.numbers();
-        let first = (checkpoint as u64) << 32 | generation as u64;
-        (first, (attempt as u64) << 32 | (task as u64) << 16 ^ number as u64)
     }
 }
 

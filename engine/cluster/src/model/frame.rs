@@ -64,7 +64,7 @@ pub fn read_frame(file: u64, bytes: &[u8], start: usize) -> Option<(u64, &[u8], 
 
 /// Returns the frame that was written at `start`, if one flipped bit has made it unreadable and it
 /// has a body. Tries each bit, so the time is quadratic in the size of the frame.
-pub(crate) fn repair_frame(file: u64, bytes: &[u8], start: usize) -> Option<Vec<u8>> {
+pub(crate) fn repair_frame(bytes: &[u8], start: usize) -> Option<Vec<u8>> {
     let mut frame = bytes.get(start..)?.to_vec();
     let ((magic, len), (offset, _)) = <((u32, u32), (u64, u64))>::take(&mut Reader(&frame))?;
     let size = HEADER_SIZE.saturating_add(len as usize);
@@ -72,7 +72,7 @@ pub(crate) fn repair_frame(file: u64, bytes: &[u8], start: usize) -> Option<Vec<
     let suspect_bytes = if header_fits { size } else { HEADER_SIZE };
     for bit in 0..8 * suspect_bytes {
         frame[bit / 8] ^= 1 << (bit % 8);
-        if let Some((offset, body, end)) = read_frame(file, &frame, 0) {
+        if let Some((offset, body, end)) = read_frame(0, &frame, 0) {
             return (offset == start as u64 && !body.is_empty()).then(|| frame[..end].to_vec());
         }
         frame[bit / 8] ^= 1 << (bit % 8);

@@ -12,7 +12,7 @@ use stormglass_api::ids::Partition;
 use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_sim::payload::Payload;
 
-use crate::model::files::{FileId, FileRef, Replicas, checksum};
+use crate::model::files::{FileId, FileRef, Replicas};
 
 /// Number of records in a file; the last one of a partition can have fewer.
 pub const RECORDS_PER_FILE: u64 = 1_000;
@@ -51,7 +51,7 @@ impl InputFiles {
                 let replicas =
                     holders.fold(Replicas::default(), |set, store| set.with(store as u16));
                 let id = FileId::Input { lease: 0, partition: Partition(partition), number };
-                (FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas }, data)
+                (FileRef { id, bytes: data.size(), checksum: data.checksum(), replicas }, data)
             };
             (0..).zip(chunks).map(file).collect()
         };

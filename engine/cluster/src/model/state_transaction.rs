@@ -70,9 +70,7 @@ impl TxState {
 
     /// Returns the committed transaction at which a recovery ends.
     pub const fn recovered(self) -> TxState {
-        let rolls_back = matches!(self.phase, TransactionPhase::Preparing);
-        let txid = if rolls_back { Txid(self.txid.0 - 1) } else { self.txid };
-        TxState { txid, phase: TransactionPhase::Committed }
+        TxState { txid: self.decided(), phase: TransactionPhase::Committed }
     }
 
     /// Whether the checkpoint spout can move from this state to `next` in one step.

@@ -10,9 +10,11 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 
 use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
+use crate::raft::follower_progress::Progress;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint};
 use crate::raft::replica::{LeaderState, Raft};
@@ -27,7 +29,7 @@ pub(super) enum ElectionCause {
 impl Raft {
     /// "Election timeouts are chosen randomly from a fixed interval" (3.4).
     pub(super) fn reset_election_timer(&mut self, now: Instant) {
-        let (min, max) = self.settings.election_timeout;
+        let Between { min, max } = self.settings.election_timeout;
         let mut mixer = Mixer::new();
         mixer.pair(self.timeout_seed, self.timeout_draws);
         self.timeout_draws += 1;
@@ -47,7 +49,7 @@ impl Raft {
     /// "If a server receives a RequestVote request within the minimum election timeout of hearing
     /// from a current leader, it does not update its term or grant its vote" (4.2.3).
     fn has_recent_leader(&self, now: Instant) -> bool {
-        let (min_timeout, _) = self.settings.election_timeout;
+        let min_timeout = self.settings.election_timeout.min;
         self.role == RaftRole::Leader
             || self.leader_seen_at.is_some_and(|heard| now.since(heard) < min_timeout)
     }
@@ -58,17 +60,17 @@ impl Raft {
     pub(super) fn adopt_term(&mut self, term: Term, now: Instant, out: &mut Vec<RaftOutput>) {
         assert!(term > self.term, "terms rise");
         self.step_down(now, out);
-        self.term = term;
-        self.disk.dirty = true;
-        self.drop_deferred();
-        self.discard_incoming();
+        self.enter_term(term);
         if !self.bug(bugs::RAFT_VOTE_KEPT, self.vote.is_some(), out) {
             self.vote = None;
         }
     }
 
-    /// Discards the partial snapshot and the buffered appends from the leader of the old term.
-    fn discard_incoming(&mut self) {
+    /// Sets the term, and drops the deferred actions and the partly received data of the old one.
+    fn enter_term(&mut self, term: Term) {
+        self.term = term;
+        self.disk.dirty = true;
+        self.disk.deferred.clear();
         self.incoming_snapshot = None;
         self.early_appends.clear();
     }
@@ -117,11 +119,8 @@ impl Raft {
     ) {
         let transfer = cause == ElectionCause::Transfer;
         assert!(self.leader_state.is_none(), "a leader does not campaign");
-        self.term.0 += 1;
+        self.enter_term(Term(self.term.0 + 1));
         self.vote = Some(self.id);
-        self.disk.dirty = true;
-        self.drop_deferred();
-        self.discard_incoming();
         self.role = RaftRole::Candidate;
         self.leader = None;
         self.votes.clear();
@@ -242,7 +241,12 @@ impl Raft {
         let blank = self.log.last().next();
         let members = self.membership.replicas();
         let others = members.into_iter().filter(|id| *id != self.id);
-        self.leader_state = Some(LeaderState::new(blank, others, heartbeat_at, now));
+        self.leader_state = Some(LeaderState {
+            term_start: blank,
+            progress: others.map(|id| (id, Progress::new(blank, now))).collect(),
+            heartbeat_at,
+            ..LeaderState::default()
+        });
         self.append_as_leader([EntryBody::Blank], now, out);
     }
 
@@ -256,14 +260,8 @@ impl Raft {
             return;
         }
         leading.heartbeat_at = now + self.settings.heartbeat;
-        let Some(leading) = &self.leader_state else { return };
-        let last_contact = |id| match leading.progress.get(&id) {
-            Some(progress) => progress.last_contact,
-            None if id == self.id => now,
-            None => Instant::ZERO,
-        };
-        let quorum_contact = self.quorum_value(&self.membership, last_contact, out);
-        let (_, max_timeout) = self.settings.election_timeout;
+        let quorum_contact = self.quorum_progress(now, |progress| progress.last_contact, out);
+        let max_timeout = self.settings.election_timeout.max;
         if quorum_contact.is_none_or(|heard| now.since(heard) >= max_timeout) {
             return self.step_down(now, out);
         }

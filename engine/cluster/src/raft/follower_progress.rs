@@ -105,8 +105,8 @@ impl Progress {
         }
     }
     /// Whether the in-flight window is full, so that sending must wait for an acknowledgement.
-    pub(super) fn is_full(&self, limit: u32) -> bool {
-        self.inflight.bytes >= limit.into()
+    pub(super) fn is_full(&self, limit: u64) -> bool {
+        self.inflight.bytes >= limit
     }
     pub(super) fn has_inflight(&self) -> bool {
         !self.inflight.messages.is_empty()
@@ -122,8 +122,9 @@ impl Progress {
         self.is_stalled = false;
         self.matched = self.matched.max(matched);
         self.next = self.next.max(matched.next());
-        while self.inflight.messages.front().is_some_and(|(last, _)| *last <= matched) {
-            let (_, bytes) = self.inflight.messages.pop_front().expect("it was just seen");
+        while let Some((_, bytes)) =
+            self.inflight.messages.pop_front_if(|(last, _)| *last <= matched)
+        {
             self.inflight.bytes -= bytes;
         }
     }

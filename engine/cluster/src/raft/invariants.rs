@@ -75,7 +75,7 @@ impl Raft {
     }
 
     fn assert_window_is_used(&self, progress: &Progress) {
-        let (last, window) = (self.log.last(), self.settings.inflight_bytes);
+        let (last, window) = (self.log.last(), self.settings.inflight.0);
         match &progress.state {
             ProgressState::Probe { waiting } => {
                 assert!(
@@ -99,7 +99,7 @@ impl Raft {
                 );
             }
             ProgressState::Snapshot(sending) => {
-                let chunk = self.settings.chunk_bytes.max(1) as usize;
+                let chunk = self.settings.chunk.0 as usize;
                 let is_sent = sending.has_sent && sending.sent == sending.snapshot.data.len();
                 assert!(
                     is_sent || !sending.fits(chunk, window as usize),

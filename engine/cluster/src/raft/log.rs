@@ -10,7 +10,7 @@ use crate::raft::types::{Index, Term};
 #[cfg(test)]
 mod tests;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Log {
     snapshot: Option<Arc<RaftSnapshot>>,
     /// Invariant: index and term of the snapshot; zero without one.
@@ -24,10 +24,10 @@ impl Log {
     /// # Panics
     /// If the entries have a gap, which recovery must have detected.
     pub(super) fn new(snapshot: Option<Arc<RaftSnapshot>>, entries: Vec<Entry>) -> Self {
-        let (base, base_term) = snapshot
-            .as_ref()
-            .map_or_else(Default::default, |snapshot| (snapshot.index, snapshot.term));
-        let mut log = Log { snapshot, base, base_term, entries: VecDeque::new() };
+        let mut log = Log::default();
+        if let Some(snapshot) = snapshot {
+            log.compact(snapshot);
+        }
         entries.into_iter().for_each(|entry| log.push(entry));
         log
     }
@@ -91,9 +91,7 @@ impl Log {
     /// the log matches the snapshot's index and term.
     pub(super) fn compact(&mut self, snapshot: Arc<RaftSnapshot>) {
         if self.term_at(snapshot.index) == Some(snapshot.term) {
-            while self.entries.front().is_some_and(|entry| entry.index <= snapshot.index) {
-                self.entries.pop_front();
-            }
+            self.entries.retain(|entry| entry.index > snapshot.index);
         } else {
             self.entries.clear();
         }

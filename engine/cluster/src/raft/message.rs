@@ -52,15 +52,7 @@ pub enum MessageKind {
     },
     /// Entries to append after `prev` (AppendEntries, 3.5). Without entries, only checks that the
     /// logs match at `prev`.
-    Append {
-        /// Index of the entry that precedes `entries`.
-        prev: Index,
-        /// Term of the entry at `prev`.
-        prev_term: Term,
-        entries: Vec<Entry>,
-        /// The leader's commit index.
-        commit: Index,
-    },
+    Append(AppendRequest),
     /// Confirms that the sender's log is durable and matches the leader's up to `matched`.
     AppendReply {
         matched: Index,
@@ -84,19 +76,7 @@ pub enum MessageKind {
         round: u64,
     },
     /// A chunk of a snapshot (InstallSnapshot).
-    Chunk {
-        /// The last index that the snapshot covers.
-        index: Index,
-        /// Term of the entry at `index`.
-        last_term: Term,
-        /// Membership that is active at `index`.
-        membership: Arc<Membership>,
-        /// Byte offset of this chunk in the snapshot.
-        offset: u64,
-        /// Size of the whole snapshot in bytes.
-        total: u64,
-        data: Arc<[u8]>,
-    },
+    Chunk(SnapshotChunk),
     /// Reports the progress of a snapshot transfer.
     ChunkReply {
         /// The last index that the snapshot covers.
@@ -114,6 +94,32 @@ pub enum MessageKind {
         /// Index of the sender's last entry.
         last: Index,
     },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Encode)]
+pub struct AppendRequest {
+    /// Index of the entry that precedes `entries`.
+    pub prev: Index,
+    /// Term of the entry at `prev`.
+    pub prev_term: Term,
+    pub entries: Vec<Entry>,
+    /// The leader's commit index.
+    pub commit: Index,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Encode)]
+pub struct SnapshotChunk {
+    /// The last index that the snapshot covers.
+    pub index: Index,
+    /// Term of the entry at `index`.
+    pub last_term: Term,
+    /// Membership that is active at `index`.
+    pub membership: Arc<Membership>,
+    /// Byte offset of this chunk in the snapshot.
+    pub offset: u64,
+    /// Size of the whole snapshot in bytes.
+    pub total: u64,
+    pub data: Arc<[u8]>,
 }
 
 impl RaftMessage {
@@ -134,10 +140,10 @@ impl RaftMessage {
                 | MessageKind::Heartbeat { .. }
                 | MessageKind::ChunkReply { .. } => 16,
                 MessageKind::AppendReject { .. } => 20,
-                MessageKind::Append { entries, .. } => {
+                MessageKind::Append(AppendRequest { entries, .. }) => {
                     24 + entries.iter().map(Entry::size).sum::<u64>()
                 }
-                MessageKind::Chunk { membership, data, .. } => {
+                MessageKind::Chunk(SnapshotChunk { membership, data, .. }) => {
                     32 + membership.size() + data.len() as u64
                 }
             }

@@ -87,11 +87,6 @@ impl Raft {
         self.disk.deferred.push((self.disk.hard_state_write, Deferred::OwnVote(self.term)));
     }
 
-    /// Drops the deferred actions, which are obsolete after a change of term.
-    pub(super) fn drop_deferred(&mut self) {
-        self.disk.deferred.clear();
-    }
-
     /// Records that all writes up to `through` are durable, and releases the actions deferred on
     /// them.
     pub fn on_persisted(&mut self, through: PersistId, now: Instant, out: &mut Vec<RaftOutput>) {
@@ -109,14 +104,11 @@ impl Raft {
         if log_persisted {
             out.push(RaftOutput::Point(RaftPoint::Persisted { last: self.disk.durable_index }));
         }
-        let actions = core::mem::take(&mut self.disk.deferred);
-        let (released, deferred): (Vec<_>, _) =
-            actions.into_iter().partition(|(id, _)| *id <= through);
+        let released = Vec::from_iter(self.disk.deferred.extract_if(.., |(id, _)| *id <= through));
         let is_current = |(_, action): &(PersistId, Deferred)| match action {
             Deferred::Send(_, message) => message.term == self.term,
             Deferred::OwnVote(term) => *term == self.term,
         };
-        self.disk.deferred = deferred;
         assert!(released.iter().all(is_current), "a new term drops what was deferred");
         for (_, action) in released {
             match action {

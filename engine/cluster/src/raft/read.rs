@@ -67,13 +67,13 @@ impl Raft {
     /// "Once the leader's heartbeats were acknowledged by a majority of the cluster, the leader
     /// would extend its lease to start + election timeout / clock drift bound" (6.4.1).
     fn holds_lease(&self, now: Instant, out: &mut Vec<RaftOutput>) -> bool {
-        let (Some(bound), Some(leading)) = (self.settings.lease, &self.leader_state) else {
+        let Some(leading) = self.leader_state.as_ref().filter(|_| self.settings.lease) else {
             return false;
         };
         let Some(start) = leading.lease_start else { return false };
         const MILLION: u64 = 1_000_000;
-        let min_timeout = self.settings.election_timeout.0;
-        let lease = min_timeout.scale(MILLION, MILLION + u64::from(bound.drift_ppm));
+        let min_timeout = self.settings.election_timeout.min;
+        let lease = min_timeout.scale(MILLION, MILLION + u64::from(self.settings.drift_bound.0));
         let holds = |lease: Span| now.since(start) < lease;
         // After a TimeoutNow, another replica may become leader at any time.
         if (leading.transfer.is_some() || leading.sent_timeout_now)
@@ -136,13 +136,8 @@ impl Raft {
     /// Serves the reads whose round a quorum has acknowledged.
     pub(super) fn confirm_rounds(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(leading) = &self.leader_state else { return };
-        let acked_round = |id| match leading.progress.get(&id) {
-            Some(progress) => progress.acked_round,
-            None if id == self.id => leading.round,
-            None => 0,
-        };
-        let Some(round) = self.quorum_value(&self.membership, acked_round, out) else { return };
-        let Some(leading) = &mut self.leader_state else { return };
+        let acked = self.quorum_progress(leading.round, |progress| progress.acked_round, out);
+        let (Some(round), Some(leading)) = (acked, &mut self.leader_state) else { return };
         if round <= leading.confirmed_round {
             return;
         }

@@ -31,6 +31,23 @@ impl Raft {
         correct
     }
 
+    /// Returns the highest value that a quorum of the leader, which has `own`, and its followers
+    /// has reached. `None` if this replica does not lead.
+    pub(super) fn quorum_progress<T: Ord + Copy + Default>(
+        &self,
+        own: T,
+        of_follower: impl Fn(&Progress) -> T,
+        out: &mut Vec<RaftOutput>,
+    ) -> Option<T> {
+        let leading = self.leader_state.as_ref()?;
+        let value_of = |id| match leading.progress.get(&id) {
+            Some(progress) => of_follower(progress),
+            None if id == self.id => own,
+            None => T::default(),
+        };
+        self.quorum_value(&self.membership, value_of, out)
+    }
+
     /// "A server that is not part of its own latest configuration should still start new elections,
     /// as it might still be needed until the Cnew entry is committed" (4.2.2).
     pub(super) fn may_campaign(&self) -> bool {

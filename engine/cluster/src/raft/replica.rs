@@ -8,13 +8,13 @@ use stormglass_api::planted::BugSwitches;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::raft::entry::Entry;
+use crate::cluster::control::ConsensusSettings;
 use crate::raft::follower_progress::Progress;
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
-use crate::raft::message::RaftMessage;
+use crate::raft::message::{AppendRequest, RaftMessage};
 use crate::raft::output::PersistId;
-use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
+use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
 /// A Raft replica.
 ///
@@ -23,7 +23,7 @@ use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
 #[derive(Clone, Debug)]
 pub struct Raft {
     pub(super) id: ReplicaId,
-    pub(super) settings: ReplicaSettings,
+    pub(super) settings: ConsensusSettings,
     pub(super) switches: BugSwitches,
     pub(super) timeout_seed: u64,
     pub(super) timeout_draws: u64,
@@ -57,7 +57,7 @@ pub struct Raft {
 }
 
 /// Volatile state of a leader, valid for one term.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LeaderState {
     /// Index of the blank entry that starts the leader's term.
     pub(super) term_start: Index,
@@ -79,26 +79,6 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    pub(super) fn new(
-        term_start: Index,
-        others: impl Iterator<Item = ReplicaId>,
-        heartbeat_at: Instant,
-        now: Instant,
-    ) -> Self {
-        LeaderState {
-            term_start,
-            progress: others.map(|id| (id, Progress::new(term_start, now))).collect(),
-            heartbeat_at,
-            round: 0,
-            confirmed_round: 0,
-            pending_rounds: VecDeque::new(),
-            lease_start: None,
-            reads: Vec::new(),
-            transfer: None,
-            sent_timeout_now: false,
-        }
-    }
-
     /// Asserts the invariants of the leader `id`, whose log ends at `last`.
     pub(super) fn assert_invariants(&self, id: ReplicaId, last: Index) {
         assert!(self.term_start <= last, "a leader's log has the first entry of its term");
@@ -137,14 +117,6 @@ pub(super) struct Transfer {
     pub(super) deadline: Instant,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct AppendRequest {
-    pub(super) prev: Index,
-    pub(super) prev_term: Term,
-    pub(super) entries: Vec<Entry>,
-    pub(super) commit: Index,
-}
-
 /// A partly received snapshot. Discarded when the term ends, because a new leader starts over.
 #[derive(Clone, Debug)]
 pub(super) struct IncomingSnapshot {
@@ -153,15 +125,6 @@ pub(super) struct IncomingSnapshot {
     /// Chunks that have overtaken earlier ones, by offset. Without them, a network that reorders
     /// would let through about one chunk per heartbeat.
     pub(super) ahead: SortedMap<u64, Arc<[u8]>>,
-}
-
-pub(super) struct SnapshotChunk {
-    pub(super) index: Index,
-    pub(super) term: Term,
-    pub(super) membership: Arc<Membership>,
-    pub(super) offset: u64,
-    pub(super) total: u64,
-    pub(super) data: Arc<[u8]>,
 }
 
 /// Progress of a replica's writes, and the actions that wait for them.
@@ -188,13 +151,6 @@ pub(super) enum Deferred {
 }
 
 impl DiskState {
-    pub(super) fn new(last: Index) -> Self {
-        DiskState { durable_index: last, ..DiskState::default() }
-    }
-    /// Returns the index up to which the log is durable.
-    pub(super) fn durable_index(&self) -> Index {
-        self.durable_index
-    }
     /// Records that the entries at or after `from` were removed, durable or not.
     pub(super) fn truncate(&mut self, from: Index) {
         let last = Index(from.0 - 1);

@@ -6,10 +6,10 @@ use stormglass_sim::time::Instant;
 
 use crate::raft::bugs;
 use crate::raft::entry::{Entry, EntryBody, fingerprint};
-use crate::raft::follower_progress::{ProgressState, reset_progress};
-use crate::raft::message::MessageKind;
+use crate::raft::follower_progress::{Progress, ProgressState, reset_progress};
+use crate::raft::message::{AppendRequest, MessageKind};
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
-use crate::raft::replica::{AppendRequest, Raft};
+use crate::raft::replica::Raft;
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
 impl Raft {
@@ -68,11 +68,11 @@ impl Raft {
             let can_send = match progress.state {
                 ProgressState::Probe { waiting } => is_behind && !waiting,
                 ProgressState::Replicate => {
-                    is_behind && !progress.is_full(self.settings.inflight_bytes)
+                    is_behind && !progress.is_full(self.settings.inflight.0)
                 }
                 ProgressState::Snapshot(_) => return self.send_chunks(to, out),
             };
-            if !can_send || !self.send_append(to, u64::from(self.settings.append_bytes), out) {
+            if !can_send || !self.send_append(to, self.settings.append.0, out) {
                 return;
             }
         }
@@ -98,7 +98,11 @@ impl Raft {
             }
         }
         progress.sent_commit = self.commit;
-        self.send(to, MessageKind::Append { prev, prev_term, entries, commit: self.commit }, out);
+        self.send(
+            to,
+            MessageKind::Append(AppendRequest { prev, prev_term, entries, commit: self.commit }),
+            out,
+        );
         true
     }
 
@@ -127,7 +131,7 @@ impl Raft {
         let size = |offer: &AppendRequest| offer.entries.iter().map(Entry::size).sum::<u64>();
         let buffered: u64 = self.early_appends.iter().map(size).sum();
         let is_duplicate = self.early_appends.iter().any(|early| early.prev == request.prev);
-        if !is_duplicate && buffered + size(&request) <= self.settings.inflight_bytes.into() {
+        if !is_duplicate && buffered + size(&request) <= self.settings.inflight.0 {
             self.early_appends.push(request);
         }
     }
@@ -230,9 +234,13 @@ impl Raft {
     /// stored on a majority of the servers"; "Raft never commits log entries from previous terms by
     /// counting replicas" (3.6.2).
     pub(super) fn advance_commit(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let Some(mut index) = self.quorum_index(self.disk.durable_index(), out) else { return };
+        let matched = |progress: &Progress| progress.matched;
+        let Some(mut index) = self.quorum_progress(self.disk.durable_index, matched, out) else {
+            return;
+        };
         if self.switches.reports(bugs::RAFT_SELF_ACK) {
-            let unsynced_index = self.quorum_index(self.log.last(), out).unwrap_or(index);
+            let unsynced_index =
+                self.quorum_progress(self.log.last(), matched, out).unwrap_or(index);
             if self.bug(bugs::RAFT_SELF_ACK, unsynced_index > index.max(self.commit), out) {
                 index = unsynced_index;
             }
@@ -249,17 +257,6 @@ impl Raft {
         self.broadcast_commit(out);
         self.unblock_reads(now, out);
         self.advance_membership(now, out);
-    }
-
-    /// Returns the highest index stored on a quorum, counting the leader's log up to `own_index`.
-    fn quorum_index(&self, own_index: Index, out: &mut Vec<RaftOutput>) -> Option<Index> {
-        let leading = self.leader_state.as_ref()?;
-        let matched = |id| match leading.progress.get(&id) {
-            Some(progress) => progress.matched,
-            None if id == self.id => own_index,
-            None => Index(0),
-        };
-        self.quorum_value(&self.membership, matched, out)
     }
 
     /// Sends the new commit index to followers with nothing in flight. The others receive it with
@@ -375,9 +372,7 @@ impl Raft {
                 // An empty append is rejected if any of the sent entries was lost.
                 ProgressState::Replicate if has_inflight => _ = self.send_append(to, 0, out),
                 ProgressState::Replicate => {}
-                ProgressState::Snapshot(sending) => {
-                    sending.rewind(self.settings.chunk_bytes.max(1) as usize)
-                }
+                ProgressState::Snapshot(sending) => sending.rewind(self.settings.chunk.0 as usize),
             }
         }
         self.replicate(to, out);

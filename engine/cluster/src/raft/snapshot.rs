@@ -10,9 +10,9 @@ use crate::raft::entry::RaftSnapshot;
 use crate::raft::follower_progress::{OutgoingSnapshot, ProgressState, reset_progress};
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
-use crate::raft::message::MessageKind;
+use crate::raft::message::{MessageKind, SnapshotChunk};
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
-use crate::raft::replica::{IncomingSnapshot, Raft, SnapshotChunk};
+use crate::raft::replica::{IncomingSnapshot, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId};
 
 impl Raft {
@@ -56,8 +56,8 @@ impl Raft {
         let ProgressState::Snapshot(sending) = &mut progress.state else { return };
         let snapshot = sending.snapshot.clone();
         let membership = Arc::new(snapshot.membership.clone());
-        let chunk_bytes = self.settings.chunk_bytes.max(1) as usize;
-        let window = self.settings.inflight_bytes as usize;
+        let chunk_bytes = self.settings.chunk.0 as usize;
+        let window = self.settings.inflight.0 as usize;
         let mut chunks = Vec::new();
         let total = snapshot.data.len();
         assert!(sending.acked <= sending.sent, "acknowledged bytes of a snapshot count as sent");
@@ -76,14 +76,14 @@ impl Raft {
             progress.sent_round = leading.round;
         }
         for (offset, data) in chunks {
-            let message = MessageKind::Chunk {
+            let message = MessageKind::Chunk(SnapshotChunk {
                 index: snapshot.index,
                 last_term: snapshot.term,
                 membership: membership.clone(),
                 offset: offset as u64,
                 total: total as u64,
                 data,
-            };
+            });
             self.send(to, message, out);
         }
     }
@@ -96,7 +96,8 @@ impl Raft {
         out: &mut Vec<RaftOutput>,
     ) {
         let SnapshotChunk { index, offset, total, .. } = chunk;
-        let is_covered = self.log.term_at(index) == Some(chunk.term) || index <= self.log.base();
+        let is_covered =
+            self.log.term_at(index) == Some(chunk.last_term) || index <= self.log.base();
         let would_drop_tail = is_covered && index > self.commit && index < self.log.last();
         if is_covered && !self.bug(bugs::RAFT_SNAPSHOT_DROPS_TAIL, would_drop_tail, out) {
             // The log already covers the snapshot and may extend past it. The follower must "retain
@@ -131,7 +132,7 @@ impl Raft {
     /// "The follower discards its entire log; it is all superseded by the snapshot" (5).
     fn install_snapshot(&mut self, chunk: SnapshotChunk, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(receiving) = self.incoming_snapshot.take() else { return };
-        let SnapshotChunk { index, term, membership, .. } = chunk;
+        let SnapshotChunk { index, last_term: term, membership, .. } = chunk;
         assert_eq!(self.role, RaftRole::Follower, "only a follower installs a snapshot");
         assert_eq!(receiving.index, index, "the chunks belong to one snapshot");
         assert!(index > self.log.base(), "an installed snapshot is newer than the own one");

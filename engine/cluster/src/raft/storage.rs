@@ -47,8 +47,8 @@ impl FrameEncoder {
     /// Encodes the writes as one frame, which is a seal if there are none. The previous frame must
     /// be durable before this one is appended.
     pub fn encode(&mut self, writes: &[RaftWrite]) -> Vec<u8> {
-        let capacity = writes.iter().map(size_hint).sum();
-        self.next_frame(capacity, |out| writes.iter().for_each(|write| write.put(out)))
+        const TYPICAL_FRAME_BYTES: usize = 1_024;
+        self.next_frame(TYPICAL_FRAME_BYTES, |out| writes.iter().for_each(|write| write.put(out)))
     }
 }
 
@@ -109,7 +109,7 @@ pub fn recover(bytes: &[u8]) -> Result<(RaftDurableState, usize), CorruptRaftLog
 #[must_use]
 pub fn salvage(bytes: &[u8], valid_len: usize) -> Vec<u8> {
     let mut kept = bytes[..valid_len].to_vec();
-    kept.extend(repair_frame(0, bytes, valid_len).unwrap_or_default());
+    kept.extend(repair_frame(bytes, valid_len).unwrap_or_default());
     kept
 }
 
@@ -140,13 +140,4 @@ fn replay_write(durable: &mut RaftDurableState, write: RaftWrite) -> Option<()> 
         }
     }
     Some(())
-}
-
-/// Returns the approximate encoded size of a write in bytes.
-fn size_hint(write: &RaftWrite) -> usize {
-    match write {
-        RaftWrite::HardState { .. } => 8,
-        RaftWrite::Entries(entries) => entries.iter().map(|entry| entry.size() as usize + 16).sum(),
-        RaftWrite::Snapshot(snapshot) => snapshot.data.len() + 64,
-    }
 }

@@ -34,8 +34,7 @@ impl Raft {
         if self.has_pending_change(out) {
             return Err(RaftRefusal::ChangePending);
         }
-        let (_, max_timeout) = self.settings.election_timeout;
-        let deadline = now + max_timeout;
+        let deadline = now + self.settings.election_timeout.max;
         let Some(leading) = &mut self.leader_state else { return Ok(()) };
         leading.transfer = Some(Transfer { to, deadline });
         out.push(RaftOutput::Point(RaftPoint::TransferBegan { to }));

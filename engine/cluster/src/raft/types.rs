@@ -1,9 +1,8 @@
-//! Identifiers, settings and roles of Raft.
+//! Identifiers and roles of Raft.
 
 use core::fmt;
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_sim::time::Span;
 
 /// Zero-based position of a replica in the cluster's list of coordinators.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
@@ -27,30 +26,6 @@ impl Index {
     pub(crate) fn next(self) -> Index {
         Index(self.0 + 1)
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReplicaSettings {
-    /// Inclusive range from which each election timeout is drawn (3.4).
-    pub election_timeout: (Span, Span),
-    /// Interval between a leader's heartbeats.
-    pub heartbeat: Span,
-    /// Maximum bytes of entries per message; a message with one entry may be larger.
-    pub append_bytes: u32,
-    /// Maximum bytes in flight to one follower.
-    pub inflight_bytes: u32,
-    /// Maximum bytes of a snapshot per message.
-    pub chunk_bytes: u32,
-    /// Clock bound that enables lease reads (6.4.1). Without a valid lease, a read needs a
-    /// heartbeat round to a quorum.
-    pub lease: Option<ClockBound>,
-}
-
-/// Bound on the difference in rate between two machines' clocks, on which leases depend.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ClockBound {
-    /// Maximum by which one clock runs faster than another, in parts per million.
-    pub drift_ppm: u32,
 }
 
 /// Reason why a replica refuses a request.

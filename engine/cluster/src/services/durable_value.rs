@@ -12,18 +12,22 @@ use crate::model::frame::{FrameEncoder, read_frame};
 const MAIN: Lane = Lane(0);
 
 /// A value stored in a file.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct DurableValue<T> {
     file: FileName,
     temp_file: FileName,
     value: T,
-    /// Pending read of the file at startup.
-    reading: Option<DiskTicket>,
-    /// Value read at startup, while the temporary file is being removed.
-    unconfirmed: Option<(DiskTicket, T)>,
-    /// Value read at startup, while the directory is being synced.
-    loaded: Option<(DiskTicket, T)>,
+    /// Pending disk operation at startup.
+    loading: Option<(DiskTicket, LoadStep<T>)>,
     writing: Option<(FileReplacement, T)>,
+}
+
+/// Step of loading a file. The later ones hold the value that was read.
+#[derive(Clone, Debug)]
+enum LoadStep<T> {
+    Read,
+    RemoveTempFile(T),
+    SyncDir(T),
 }
 
 /// Error after which the durable value is unknown until the file is read again.
@@ -36,23 +40,20 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         DurableValue {
             file: FileName::from(file),
             temp_file: FileName::from(temp_file),
-            value: T::default(),
-            reading: None,
-            unconfirmed: None,
-            loaded: None,
-            writing: None,
+            ..DurableValue::default()
         }
     }
 
     /// Starts loading the file.
     pub fn start(&mut self, cx: &mut Cx) {
         assert!(self.is_ready() && !self.is_writing(), "a value is loaded once, before any write");
-        self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
+        self.loading =
+            Some((cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }), LoadStep::Read));
     }
 
     /// Whether the file is loaded and durable.
     pub const fn is_ready(&self) -> bool {
-        self.reading.is_none() && self.unconfirmed.is_none() && self.loaded.is_none()
+        self.loading.is_none()
     }
 
     pub const fn is_writing(&self) -> bool {
@@ -90,25 +91,22 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         result: Result<&DiskReply, &DiskError>,
         cx: &mut Cx,
     ) -> Result<Option<T>, UnknownDiskState> {
-        if self.reading.take_if(|awaited| *awaited == ticket).is_some() {
-            match result {
-                Ok(DiskReply::Data(data)) => {
+        if let Some((_, step)) = self.loading.take_if(|(awaited, _)| *awaited == ticket) {
+            match (step, result) {
+                (LoadStep::Read, Ok(DiskReply::Data(data))) => {
                     let found = decode(data.bytes()).ok_or(UnknownDiskState)?;
                     let remove = DiskOp::Remove { file: self.temp_file.clone() };
-                    self.unconfirmed = Some((cx.disk(MAIN, remove), found));
+                    self.loading = Some((cx.disk(MAIN, remove), LoadStep::RemoveTempFile(found)));
                 }
-                Err(DiskError::NotFound) => {}
-                _ => return Err(UnknownDiskState),
-            }
-            return Ok(None);
-        }
-        if let Some((_, found)) = self.unconfirmed.take_if(|(awaited, _)| *awaited == ticket) {
-            match result {
+                (LoadStep::Read, Err(DiskError::NotFound)) => {}
                 // A misdirected read may have returned that file: intact, but never committed.
-                Ok(_) => self.start(cx),
-                Err(DiskError::NotFound) => {
+                (LoadStep::RemoveTempFile(_), Ok(_)) => self.start(cx),
+                (LoadStep::RemoveTempFile(found), Err(DiskError::NotFound)) => {
                     // An earlier incarnation may have crashed before the file's name was durable.
-                    self.loaded = Some((cx.disk(MAIN, DiskOp::SyncDir), found));
+                    self.loading = Some((cx.disk(MAIN, DiskOp::SyncDir), LoadStep::SyncDir(found)));
+                }
+                (LoadStep::SyncDir(found), Ok(_)) => {
+                    return Ok(Some(core::mem::replace(&mut self.value, found)));
                 }
                 _ => return Err(UnknownDiskState),
             }
@@ -116,9 +114,6 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         }
         if result.is_err() {
             return Err(UnknownDiskState);
-        }
-        if let Some((_, found)) = self.loaded.take_if(|(awaited, _)| *awaited == ticket) {
-            return Ok(Some(core::mem::replace(&mut self.value, found)));
         }
         let Some((mut replacement, value)) = self.writing.take() else { return Ok(None) };
         match replacement.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {

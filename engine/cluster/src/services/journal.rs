@@ -22,7 +22,7 @@ use crate::probes::Probe;
 const MAIN: Lane = Lane(0);
 const TYPICAL_FRAME_BYTES: usize = 168;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Journal {
     file: FileName,
     /// Number of frames in the file; `None` until it is loaded.
@@ -46,14 +46,7 @@ pub enum JournalEvent<E> {
 
 impl Journal {
     pub fn new(file: &str) -> Self {
-        Journal {
-            file: file.into(),
-            frames: None,
-            suspect: None,
-            syncing: None,
-            replacement: None,
-            rewritten_size: 0,
-        }
+        Journal { file: file.into(), ..Journal::default() }
     }
 
     /// Starts loading the file, and creates it if there is none.

@@ -10,11 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
+use stormglass_sim::hash::split_mix;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ColdSort;
 
 use crate::message::store::PutPacket;
-use crate::model::files::{FileId, FileRef, Replicas, checksum};
+use crate::model::files::{FileId, FileRef, Replicas};
 
 /// Maximum number of unacknowledged packets in a pipeline.
 const WINDOW: u32 = 16;
@@ -46,7 +47,7 @@ impl Upload {
         let file = FileRef {
             id,
             bytes: data.size(),
-            checksum: checksum(&data),
+            checksum: data.checksum(),
             replicas: Replicas::default(),
         };
         Upload {
@@ -187,19 +188,14 @@ pub fn slice_packet(data: &Payload, packet_bytes: u64, number: u32) -> Payload {
 /// because it is a hash of the file and the store (rendezvous hashing, Thaler and Ravishankar
 /// 1998).
 pub fn preferred_stores(id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
-    let (first, second) = id.words();
+    let (checkpoint, generation, attempt, task, number) = id.numbers();
+    let first = (checkpoint as u64) << 32 | generation as u64;
+    let second = (attempt as u64) << 32 | (task as u64) << 16 ^ number as u64;
+    let mix = |mut word: u64| split_mix(&mut word);
     let weight = |store: &u16| mix(mix(first ^ mix(second)) ^ u64::from(*store));
     let mut stores: Vec<u16> = stores.collect();
     stores.cold_sort_by_key(weight);
     stores
-}
-
-/// Finalizer of SplitMix64.
-const fn mix(word: u64) -> u64 {
-    let z = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]

@@ -67,7 +67,8 @@ pub struct TableNode {
     table: Arc<TableCluster>,
     rows: DurableValue<LatestRows>,
     /// Rows received since the last disk write began, and the requesters that wait for them.
-    queued: (LatestRows, Vec<WriteWaiter>),
+    queued_rows: LatestRows,
+    queued_waiters: Vec<WriteWaiter>,
     /// Requesters that wait for the disk write in progress.
     writing: Vec<WriteWaiter>,
     /// Number of the last request sent by this incarnation.
@@ -96,7 +97,8 @@ impl TableNode {
         TableNode {
             table: Arc::new(TableCluster { nodes, settings }),
             rows: DurableValue::new("table/rows", "table/rows.new"),
-            queued: Default::default(),
+            queued_rows: LatestRows::default(),
+            queued_waiters: Vec::new(),
             writing: Vec::new(),
             last_request: 0,
             requests: SortedMap::new(),
@@ -187,9 +189,8 @@ impl TableNode {
                 self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, cx);
             }
             TableRequest::Replicate(rows) => {
-                let (queued_rows, waiters) = &mut self.queued;
-                queued_rows.merge(rows);
-                waiters.push((reply_to, None));
+                self.queued_rows.merge(rows);
+                self.queued_waiters.push((reply_to, None));
                 self.flush(cx);
             }
             TableRequest::Fetch(key) if self.is_bootstrapped => {
@@ -270,8 +271,7 @@ impl TableNode {
             return;
         }
         if number == BOOTSTRAP {
-            let (queued_rows, _) = &mut self.queued;
-            queued_rows.merge(&reply.rows);
+            self.queued_rows.merge(&reply.rows);
             self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(replica));
             return self.flush(cx);
         }
@@ -372,13 +372,15 @@ impl TableNode {
 
     /// Writes the queued rows to disk, unless a write or the bootstrap is in progress.
     fn flush(&mut self, cx: &mut Cx) {
-        let (_, waiters) = &self.queued;
         let has_all = self.bootstrap_from == Some(Replicas::default());
-        if self.rows.is_writing() || !has_all || self.is_bootstrapped && waiters.is_empty() {
+        if self.rows.is_writing()
+            || !has_all
+            || self.is_bootstrapped && self.queued_waiters.is_empty()
+        {
             return;
         }
-        let (updates, waiters) = core::mem::take(&mut self.queued);
-        self.writing = waiters;
+        let updates = core::mem::take(&mut self.queued_rows);
+        self.writing = core::mem::take(&mut self.queued_waiters);
         let mut rows = self.durable_rows().clone();
         rows.plant_bugs(|bug| cx.bug(bug));
         match rows.merge(&updates) {

@@ -23,7 +23,7 @@ use super::model::settings::{TableSettings, TimestampSource};
 const TIMEOUT_CHECK_INTERVAL: Span = Span::millis(100);
 
 /// The writes of one sink task in one generation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RowWriter {
     settings: TableSettings,
     table: ComponentId,
@@ -48,8 +48,7 @@ struct PendingWrite {
 
 impl RowWriter {
     pub(super) fn new(settings: TableSettings, table: ComponentId) -> Self {
-        let (timestamps, pending) = Default::default();
-        RowWriter { settings, table, timestamps, pending, is_timer_set: false }
+        RowWriter { settings, table, ..RowWriter::default() }
     }
 
     /// Sends the writes from index `first` on that are new or have timed out.

@@ -104,7 +104,22 @@ impl Connector for GrowingFileSettings {
     }
 
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        Box::new(NameNode::new(Arc::clone(setup.cluster), setup.input.clone(), *self))
+        Box::new(NameNode {
+            cluster: Arc::clone(setup.cluster),
+            log: setup.input.clone(),
+            settings: *self,
+            fence: Fence::new(Resource::Broker),
+            replies: Replies::default(),
+            namespace: Namespace::default(),
+            durable: DurableValue::new("broker/names", "broker/names.new"),
+            writing_replies: Vec::new(),
+            queued_replies: Vec::new(),
+            last_contact: SortedMap::new(),
+            started_at: Instant::ZERO,
+            skipped: Span::ZERO,
+            waiting: Vec::new(),
+            freeing: None,
+        })
     }
 
     fn is_fenced(&self) -> bool {
@@ -120,13 +135,6 @@ impl Connector for GrowingFileSettings {
     }
 }
 
-/// A reply that waits until a change is durable.
-#[derive(Clone, Debug)]
-enum DurableReply {
-    Writer(FileAnswer),
-    Reader(ClientId, Offsets),
-}
-
 #[derive(Clone, Debug)]
 struct NameNode {
     cluster: Arc<Cluster>,
@@ -138,9 +146,9 @@ struct NameNode {
     namespace: Namespace,
     durable: DurableValue<Namespace>,
     /// Replies that wait for the write in progress.
-    writing_replies: Vec<(ConnId, DurableReply)>,
+    writing_replies: Vec<(ConnId, Message)>,
     /// Replies that wait for the next write.
-    queued_replies: Vec<(ConnId, DurableReply)>,
+    queued_replies: Vec<(ConnId, Message)>,
     /// Time of the last request from each writer.
     last_contact: SortedMap<u16, Instant>,
     /// Start time of the process, which counts as a contact with every writer.
@@ -158,25 +166,6 @@ fn folder_path(folder: Partition) -> String {
 }
 
 impl NameNode {
-    fn new(cluster: Arc<Cluster>, log: InputLog, settings: GrowingFileSettings) -> Self {
-        NameNode {
-            cluster,
-            log,
-            settings,
-            fence: Fence::new(Resource::Broker),
-            replies: Replies::default(),
-            namespace: Namespace::default(),
-            durable: DurableValue::new("broker/names", "broker/names.new"),
-            writing_replies: Vec::new(),
-            queued_replies: Vec::new(),
-            last_contact: SortedMap::new(),
-            started_at: Instant::ZERO,
-            skipped: Span::ZERO,
-            waiting: Vec::new(),
-            freeing: None,
-        }
-    }
-
     fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation, spared } => {
@@ -218,7 +207,7 @@ impl NameNode {
                     self.namespace.offsets.entry((query.component, folder)).or_default();
                 *committed = next.max(*committed);
             }
-            return self.queued_replies.push((conn, DurableReply::Reader(client, query)));
+            return self.queued_replies.push((conn, Message::service(client, query)));
         }
         // Commits of an older generation count, even if they are still being written.
         let committed =
@@ -231,12 +220,19 @@ impl NameNode {
         });
         let answer = Offsets { positions: positions.collect(), ..query };
         match self.durable.is_writing() {
-            true => self.queued_replies.push((conn, DurableReply::Reader(client, answer))),
+            true => self.queued_replies.push((conn, Message::service(client, answer))),
             false => self.replies.write(conn, Message::service(client, answer), cx),
         }
     }
 
     fn on_file_request(&mut self, conn: ConnId, writer: u16, request: FileRequest, cx: &mut Cx) {
+        let (FileRequest::Open { folder }
+        | FileRequest::Append { folder, .. }
+        | FileRequest::Complete { folder, .. }) = request
+        else {
+            return;
+        };
+        let path = folder_path(folder);
         let answer = match request {
             FileRequest::Renew => return,
             FileRequest::Open { folder } => {
@@ -246,13 +242,11 @@ impl NameNode {
                 let is_alive = |writer: u16| {
                     now.since(*last_contact.get(&writer).unwrap_or(&started_at)) < lease
                 };
-                let path = folder_path(folder);
                 let lease = self.namespace.open(&path, writer, self.settings.rename, is_alive);
                 let next = self.namespace.end(&path);
                 lease.map(|lease| FileAnswer::Opened { folder, lease, next })
             }
             FileRequest::Append { folder, lease, block, closes } => {
-                let path = folder_path(folder);
                 let current = self.namespace.lease(&path).unwrap_or_default();
                 let checked_lease = if cx.bug(bugs::LEASE_UNCHECKED) { current } else { lease };
                 let (from, to) = (block.from, block.to);
@@ -260,7 +254,6 @@ impl NameNode {
                 appended.then_some(FileAnswer::Appended { folder, lease, from, to })
             }
             FileRequest::Complete { folder, lease } => {
-                let path = folder_path(folder);
                 let to = self.namespace.end(&path);
                 let renamed = self.namespace.complete(&path, lease);
                 renamed.then_some(FileAnswer::Completed { folder, lease, to })
@@ -271,20 +264,12 @@ impl NameNode {
             None => LeaseReport::Refused { writer, request },
         };
         cx.detail(&report);
-        match (answer, request) {
-            (Some(answer @ FileAnswer::Completed { .. }), _) if cx.bug(bugs::RENAME_NOT_SYNCED) => {
+        match answer {
+            Some(answer @ FileAnswer::Completed { .. }) if cx.bug(bugs::RENAME_NOT_SYNCED) => {
                 self.reply(conn, answer, cx);
             }
-            (Some(answer), _) => self.queued_replies.push((conn, DurableReply::Writer(answer))),
-            (
-                None,
-                FileRequest::Open { folder }
-                | FileRequest::Append { folder, .. }
-                | FileRequest::Complete { folder, .. },
-            ) => {
-                self.replies.write(conn, Message::FileDone(FileAnswer::LeaseHeld { folder }), cx);
-            }
-            (None, FileRequest::Renew) => {}
+            Some(answer) => self.queued_replies.push((conn, Message::FileDone(answer))),
+            None => self.reply(conn, FileAnswer::LeaseHeld { folder }, cx),
         }
     }
 
@@ -334,10 +319,8 @@ impl NameNode {
         }
         for (conn, answer) in answers {
             match answer {
-                DurableReply::Writer(answer) => self.reply(conn, answer, cx),
-                DurableReply::Reader(client, offsets) => {
-                    self.replies.write(conn, Message::service(client, offsets), cx);
-                }
+                Message::FileDone(answer) => self.reply(conn, answer, cx),
+                offsets => self.replies.write(conn, offsets, cx),
             }
         }
         self.serve_fetches(cx);
@@ -373,8 +356,7 @@ impl NameNode {
             true => &self.namespace,
             false => self.durable.get(),
         };
-        let mut waiting = core::mem::take(&mut self.waiting);
-        waiting.retain(|(conn, client, fetch, until)| {
+        self.waiting.retain(|(conn, client, fetch, until)| {
             let (mut blocks, mut ranges) = (Vec::new(), Vec::new());
             for &(folder, from) in &fetch.from {
                 let Some(block) = namespace.block(&folder_path(folder), from) else { continue };
@@ -397,7 +379,6 @@ impl NameNode {
             self.replies.write(*conn, Message::service(*client, found), cx);
             false
         });
-        self.waiting = waiting;
     }
 }
 

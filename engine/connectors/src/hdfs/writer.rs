@@ -15,7 +15,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, Partition};
-use stormglass_api::log::InputLog;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::ServiceProcess;
 use stormglass_cluster::context::Cx;
@@ -41,7 +40,6 @@ const NAME_NODE_TIMER: u64 = 1;
 #[derive(Clone, Debug)]
 pub struct FileWriter {
     cluster: Arc<Cluster>,
-    log: InputLog,
     /// Partitions of the log that lie in growing files.
     partitions: Vec<Partition>,
     settings: GrowingFileSettings,
@@ -74,9 +72,8 @@ impl FileWriter {
         settings: GrowingFileSettings,
         index_and_count: (u16, u16),
     ) -> Self {
-        let log = cluster.input.clone();
-        let folders = log.partitions.iter().map(|_| Folder::default()).collect();
-        FileWriter { cluster, log, partitions, settings, index_and_count, links: None, folders }
+        let folders = cluster.input.partitions.iter().map(|_| Folder::default()).collect();
+        FileWriter { cluster, partitions, settings, index_and_count, links: None, folders }
     }
 }
 
@@ -85,7 +82,7 @@ impl ServiceProcess for FileWriter {
         let has_work = |partition: &Partition| {
             let at = usize::from(partition.0);
             let (folder, arrived) =
-                (&self.folders[at], self.log.partitions[at].end_at(timer.elapsed));
+                (&self.folders[at], self.cluster.input.partitions[at].end_at(timer.elapsed));
             let must_rename = folder.has_records && self.settings.rename;
             folder.lease.is_some() && (folder.next_offset < arrived || must_rename)
         };
@@ -187,7 +184,7 @@ impl FileWriter {
 
     /// Puts the next block of a file into the stores.
     fn write_block(&mut self, partition: Partition, lease: u32, cx: &mut Cx) {
-        let (log, now) = (&self.log.partitions[usize::from(partition.0)], cx.elapsed());
+        let (log, now) = (&self.cluster.input.partitions[usize::from(partition.0)], cx.elapsed());
         let folder = &mut self.folders[usize::from(partition.0)];
         let records_per_file = u64::from(self.settings.records);
         let from = folder.next_offset;

@@ -13,8 +13,10 @@ use stormglass_cluster::connector::ServiceChecker;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_sim::units::Size;
+
+use super::PartFileSettings;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WriterReport {
@@ -32,12 +34,6 @@ pub(super) enum WriterStep {
     Stopped,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RollingPolicy {
-    pub(super) size: Size,
-    pub(super) interval: Span,
-}
-
 /// The last file of a writer, as the policy has it.
 #[derive(Clone, Copy, Debug, Default)]
 struct ExpectedPart {
@@ -52,18 +48,18 @@ impl ExpectedPart {
         &mut self,
         step: WriterStep,
         now: Instant,
-        policy: RollingPolicy,
+        policy: PartFileSettings,
     ) -> Result<(), String> {
         match step {
             WriterStep::Started => *self = ExpectedPart::default(),
-            WriterStep::Flushed => self.is_open &= now < self.began_at + policy.interval,
+            WriterStep::Flushed => self.is_open &= now < self.began_at + policy.roll_interval,
             WriterStep::Stopped => self.is_open = false,
             WriterStep::Appended { file, bytes } => {
                 if !self.is_open {
                     (self.number, self.bytes, self.began_at) = (self.number + 1, 0, now);
                 }
                 self.bytes += bytes;
-                self.is_open = Size(self.bytes) < policy.size;
+                self.is_open = Size(self.bytes) < policy.roll_size;
                 if file != self.number {
                     return Err(format!(
                         "in file {file}; by `roll-size` and `roll-interval` they belong in file {}",
@@ -80,12 +76,16 @@ impl ExpectedPart {
 pub(super) struct RollingChecker {
     topology: Arc<Topology>,
     service: ServiceId,
-    policy: RollingPolicy,
+    policy: PartFileSettings,
     parts: SortedMap<(NodeId, ClientId), ExpectedPart>,
 }
 
 impl RollingChecker {
-    pub(super) fn new(topology: &Arc<Topology>, service: ServiceId, policy: RollingPolicy) -> Self {
+    pub(super) fn new(
+        topology: &Arc<Topology>,
+        service: ServiceId,
+        policy: PartFileSettings,
+    ) -> Self {
         RollingChecker { topology: Arc::clone(topology), service, policy, parts: SortedMap::new() }
     }
 }
@@ -111,11 +111,13 @@ impl ServiceChecker for RollingChecker {
 
 #[cfg(test)]
 mod tests {
+    use stormglass_sim::time::Span;
+
     use super::*;
 
     #[test]
     fn a_file_rolls_when_it_is_due() {
-        let policy = RollingPolicy { size: Size(10), interval: Span::secs(2) };
+        let policy = PartFileSettings { roll_size: Size(10), roll_interval: Span::secs(2) };
         for (bytes, seconds, next) in [(9, 1, 1), (10, 1, 2), (9, 2, 2)] {
             for file in [1, 2] {
                 let (mut part, now) =

@@ -6,8 +6,9 @@ use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkWriter,
 };
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 
+use super::PartFileSettings;
 use super::bugs;
 use super::checker::{WriterReport, WriterStep};
 use super::file_system::{FileOperation, Part};
@@ -24,9 +25,7 @@ struct OpenPart {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PartWriter {
-    /// Size in bytes at which a file is closed.
-    roll_size: u64,
-    roll_interval: Span,
+    settings: PartFileSettings,
     open: Option<OpenPart>,
     /// Files that were closed since the last checkpoint.
     closed: Vec<Part>,
@@ -41,8 +40,8 @@ fn report(step: WriterStep, cx: &mut SinkContext) {
 }
 
 impl PartWriter {
-    pub(super) fn new(roll_size: u64, roll_interval: Span) -> Self {
-        PartWriter { roll_size, roll_interval, ..PartWriter::default() }
+    pub(super) fn new(settings: PartFileSettings) -> Self {
+        PartWriter { settings, ..PartWriter::default() }
     }
 
     fn roll_if(&mut self, is_due: impl FnOnce(&mut OpenPart) -> bool) {
@@ -57,7 +56,7 @@ impl PartWriter {
         checkpoint: CheckpointId,
         cx: &mut SinkContext,
     ) -> (Vec<Part>, bool) {
-        let (now, interval) = (cx.host().now(), self.roll_interval);
+        let (now, interval) = (cx.host().now(), self.settings.roll_interval);
         let stops = cx.barrier().is_some_and(|barrier| barrier.kind.stops_job());
         report(if stops { WriterStep::Stopped } else { WriterStep::Flushed }, cx);
         self.roll_if(|file| stops || now.since(file.opened_at) >= interval);
@@ -93,7 +92,7 @@ impl SinkWriter for PartWriter {
         cx.await_acceptance(batch.len() as u32);
         cx.send(FileOperation::Append { name: file.part.name, batch: batch.clone() });
         self.has_unsynced = true;
-        let roll_size = self.roll_size;
+        let roll_size = self.settings.roll_size.0;
         self.roll_if(|file| file.bytes >= roll_size);
     }
 

@@ -120,7 +120,7 @@ impl Debezium {
     ) -> Result<Debezium, OffsetUnavailable> {
         let saved = saved.filter(|offset| !offset.is_in_snapshot);
         let is_available = saved.is_none_or(|offset| {
-            database.slot.as_ref().is_some_and(|slot| slot.restart() <= offset.transaction)
+            database.slot.as_ref().is_some_and(|slot| slot.restart <= offset.transaction)
         });
         let takes_snapshot = match config.snapshot {
             DebeziumSnapshot::Always => true,
@@ -137,7 +137,7 @@ impl Debezium {
             assert_eq!(created, Ok(()), "only a transaction can refuse a change of the schema");
         }
         let end = database.log().entries.len();
-        let confirmed = database.slot.get_or_insert(ReplicationSlot::new(end)).confirmed();
+        let confirmed = database.slot.get_or_insert(ReplicationSlot::new(end)).confirmed;
         let (position, messages_read) = match saved {
             _ if takes_snapshot => (end, 0),
             Some(offset) if offset.transaction >= confirmed => {

@@ -86,11 +86,6 @@ impl QueueChecker {
         storage_owner(self.topologies.iter().map(Arc::as_ref), spout)
     }
 
-    fn rules_of(&mut self, spout: ComponentId, partition: u16) -> Option<&mut QueueRules> {
-        let mut own = self.queues.iter_mut().filter(|queue| queue.owner == Some(spout));
-        own.find(|queue| queue.partitions.contains(&partition)).map(|queue| &mut queue.rules)
-    }
-
     /// Applies a check to the queue of a record.
     fn check(
         &mut self,
@@ -98,7 +93,9 @@ impl QueueChecker {
         root: Root,
         check: impl FnOnce(&mut QueueRules) -> Result<(), BrokenRule>,
     ) -> Result<(), BrokenRule> {
-        self.rules_of(spout, root.partition().0).map_or(Ok(()), check)
+        let mut own = self.queues.iter_mut().filter(|queue| queue.owner == Some(spout));
+        let queue = own.find(|queue| queue.partitions.contains(&root.partition().0));
+        queue.map_or(Ok(()), |queue| check(&mut queue.rules))
     }
 
     fn on_broker_report(&mut self, report: BrokerReport) -> Result<(), BrokenRule> {

@@ -87,7 +87,7 @@ impl SourceReader for SharedQueueReader {
 /// The correlation id of a message is its producer's sequence number, the offset. A sole consumer
 /// without a prefetch limit first receives each message in order. So the ids that were seen are
 /// those before a position, and a missing id was acknowledged or dead-lettered.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct OrderedQueueReader {
     is_auto_ack: bool,
     queues: SortedMap<Partition, ReceivedMessages>,
@@ -114,14 +114,7 @@ struct ReceivedMessages {
 
 impl OrderedQueueReader {
     pub(super) fn new(is_auto_ack: bool) -> Self {
-        let queues = SortedMap::new();
-        OrderedQueueReader {
-            is_auto_ack,
-            queues,
-            is_consuming: false,
-            is_starting: false,
-            waiting: None,
-        }
+        OrderedQueueReader { is_auto_ack, ..OrderedQueueReader::default() }
     }
 
     /// Buffers new messages, and drops those that are delivered again.

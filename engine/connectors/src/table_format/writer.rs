@@ -24,7 +24,7 @@ struct CommitAttempt {
     was_sent: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TableWriter {
     file_rows: usize,
     /// Rows of the current data file.
@@ -56,8 +56,7 @@ fn next_writer(files: &[Committable], cx: &SinkContext) -> TaskId {
 
 impl TableWriter {
     pub(super) fn new(file_rows: usize) -> Self {
-        let (rows, written) = (Vec::new(), Vec::new());
-        TableWriter { file_rows, rows, written, files: 0, attempt: None }
+        TableWriter { file_rows, ..TableWriter::default() }
     }
 
     fn write_file(&mut self, cx: &mut SinkContext) {

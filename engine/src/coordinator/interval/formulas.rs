@@ -19,12 +19,7 @@ pub fn young(cost: f64, mtbf: f64) -> f64 {
 }
 
 /// J. T. Daly, "A higher order estimate of the optimum checkpoint interval for restart dumps"
-/// (2006): his first-order estimate.
-pub fn daly_first_order(cost: f64, mtbf: f64, restart: f64) -> f64 {
-    libm::sqrt(2.0 * cost * (mtbf + restart)) - cost
-}
-
-/// Daly's higher-order estimate, from the same paper.
+/// (2006): his higher-order estimate.
 pub fn daly(cost: f64, mtbf: f64) -> f64 {
     if cost >= 2.0 * mtbf {
         return mtbf;

@@ -41,7 +41,7 @@ fn decision(experience: &FailureHistory, interval: Span) -> IntervalDecision {
 /// Returns the chosen interval divided by the optimal one.
 fn ratio(experience: &FailureHistory, mtbf: f64) -> f64 {
     let best = formulas::optimum(1.0, mtbf) + 1.0;
-    seconds(target(INITIAL, experience)) / best
+    target(INITIAL, experience).as_secs_f64() / best
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn the_interval_that_is_set_holds_until_something_is_known() {
     let mut experience = FailureHistory::default();
     experience.record_checkpoint(Span::secs(1));
     assert_eq!(decision(&experience, INITIAL), IntervalDecision::Keep);
-    let prior = seconds(target(INITIAL, &experience));
+    let prior = target(INITIAL, &experience).as_secs_f64();
     assert!((29.0..32.0).contains(&prior), "{prior}");
 }
 
@@ -96,7 +96,7 @@ fn the_cost_is_an_average_of_the_last() {
     }
     assert_eq!(experience.cost, Span::secs(2));
     (0..20).for_each(|_| experience.record_checkpoint(Span::secs(5)));
-    let cost = seconds(experience.cost);
+    let cost = experience.cost.as_secs_f64();
     assert!((4.98..=5.0).contains(&cost), "{cost}");
 }
 
@@ -122,7 +122,7 @@ fn thirty_failures_are_enough() {
         let best = formulas::optimum(1.0, mtbf) + 1.0;
         let within = |seed: &u64| {
             let experience = history_of(poisson(*seed, mtbf).take(30));
-            (seconds(target(initial, &experience)) / best - 1.0).abs() <= 0.25
+            (target(initial, &experience).as_secs_f64() / best - 1.0).abs() <= 0.25
         };
         let good = (0..1_000).filter(within).count();
         assert!(good >= 950, "{good} of 1,000 from an interval of {initial}");
@@ -168,7 +168,7 @@ fn a_rate_is_found_wherever_it_is() {
         for initial in [1e-3, 1.0, 1e6] {
             let found = rate(&window, initial, 1.0);
             let log_ratio = libm::log(found * initial * initial / 2.0);
-            let residual = failures - found * seconds(window.running) - log_ratio / 4.0;
+            let residual = failures - found * window.running.as_secs_f64() - log_ratio / 4.0;
             assert!(residual.abs() < 1e-9 * (1.0 + failures), "{window:?} {initial}: {found}");
         }
     }

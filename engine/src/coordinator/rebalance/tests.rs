@@ -8,9 +8,7 @@ use stormglass_cluster::model::assignment::{LoadReport, TaskLoad};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::coordinator::rebalance::{
-    LoadCounter, LoadMeter, RebalanceDecision, RebalanceFacts, TaskRate, decide,
-};
+use crate::coordinator::rebalance::{LoadCounter, LoadMeter, RebalanceFacts, is_due};
 use crate::coordinator::schedule::executors;
 
 const A: NodeId = NodeId::new(1, 1);
@@ -26,33 +24,29 @@ const fn at(seconds: u64) -> Instant {
 
 #[test]
 fn load_is_acted_on_when_it_is_uneven_known_and_not_new() {
-    use RebalanceDecision::{Balanced, CoolingDown, Reassign, Unknown};
     let running = Some(at(100));
-    let reassign = |worker, permille| Reassign { worker, permille };
-    type Row<'a> = (&'a str, u64, Option<Instant>, &'a [Option<u32>], RebalanceDecision);
+    type Row<'a> = (&'a str, u64, Option<Instant>, &'a [Option<u32>], bool);
     let table: [Row<'_>; 16] = [
-        ("nothing runs", 999, None, &[Some(900), Some(100)], Unknown),
-        ("no workers", 999, running, &[], Unknown),
-        ("one is not measured yet", 999, running, &[Some(900), None], Unknown),
-        ("as even as can be", 999, running, &[Some(500), Some(500)], Balanced),
-        ("one worker is always even", 999, running, &[Some(900)], Balanced),
-        ("1.2 of the mean is allowed", 999, running, &[Some(600), Some(400)], Balanced),
-        ("more is not", 999, running, &[Some(601), Some(399)], reassign(0, 1_202)),
-        ("the last of them", 999, running, &[Some(1), Some(1), Some(970)], reassign(2, 2_993)),
-        ("the first of two alike", 999, running, &[Some(0), Some(9_000), Some(9_000)], {
-            reassign(1, 1_500)
-        }),
-        ("a worker that has just joined", 999, running, &[Some(300), Some(0)], reassign(0, 2_000)),
-        ("uneven idling", 999, running, &[Some(99), Some(0)], Balanced),
-        ("busy enough", 999, running, &[Some(100), Some(0)], reassign(0, 2_000)),
-        ("nobody does anything", 999, running, &[Some(0), Some(0)], Balanced),
-        ("too soon", 159, running, &[Some(900), Some(100)], CoolingDown(at(160))),
-        ("soon enough", 160, running, &[Some(900), Some(100)], reassign(0, 1_800)),
-        ("too soon does not matter to the balanced", 101, running, &[Some(5), Some(5)], Balanced),
+        ("nothing runs", 999, None, &[Some(900), Some(100)], false),
+        ("no workers", 999, running, &[], false),
+        ("one is not measured yet", 999, running, &[Some(900), None], false),
+        ("as even as can be", 999, running, &[Some(500), Some(500)], false),
+        ("one worker is always even", 999, running, &[Some(900)], false),
+        ("1.2 of the mean is allowed", 999, running, &[Some(600), Some(400)], false),
+        ("more is not", 999, running, &[Some(601), Some(399)], true),
+        ("the last of them", 999, running, &[Some(1), Some(1), Some(970)], true),
+        ("two alike", 999, running, &[Some(0), Some(9_000), Some(9_000)], true),
+        ("a worker that has just joined", 999, running, &[Some(300), Some(0)], true),
+        ("uneven idling", 999, running, &[Some(99), Some(0)], false),
+        ("busy enough", 999, running, &[Some(100), Some(0)], true),
+        ("nobody does anything", 999, running, &[Some(0), Some(0)], false),
+        ("too soon", 159, running, &[Some(900), Some(100)], false),
+        ("soon enough", 160, running, &[Some(900), Some(100)], true),
+        ("too soon does not matter to the balanced", 101, running, &[Some(5), Some(5)], false),
     ];
     for (situation, now, running_since, loads, decision) in table {
         let facts = RebalanceFacts { now: at(now), running_since, loads, settings: &SETTINGS };
-        assert_eq!(decide(&facts), decision, "{situation}");
+        assert_eq!(is_due(&facts), decision, "{situation}");
     }
 }
 
@@ -83,8 +77,8 @@ fn counts_become_rates_once_they_cover_the_window() {
     assert!(meter.on_report(A, report(2, 6_000, &[(1, 0, 600), (2, 60, 30)])));
     assert!(meter.has_full_window(A));
     let rates: Vec<_> = meter.rates(A).unwrap().into_iter().collect();
-    let first = TaskRate { executed: 50, cpu_permille: 300 };
-    let second = TaskRate { executed: 10, cpu_permille: 5 };
+    let first = 300;
+    let second = 5;
     assert_eq!(rates, [(TaskId(1), first), (TaskId(2), second)]);
     assert_eq!(meter.worker_load(A), Some(305));
     assert_eq!(meter.worker_load(B), None, "another was not heard");
@@ -188,7 +182,7 @@ proptest! {
         if cuts.iter().sum::<u64>() < 10_000 {
             prop_assert!(!meter.has_full_window(A));
         } else {
-            let rate = TaskRate { executed: 7_000, cpu_permille: permille as u32 };
+            let rate = permille as u32;
             prop_assert_eq!(meter.rates(A).unwrap()[&TaskId(1)], rate);
             // No more reports are kept than the window needs.
             let kept = &meter.workers[&A].loads;
@@ -197,9 +191,9 @@ proptest! {
         }
     }
 
-    /// A reassignment names the most loaded worker, and only if that worker exceeds the threshold.
+    /// A reassignment is due only if the most loaded worker exceeds the threshold.
     #[test]
-    fn the_most_loaded_is_named(loads in prop::collection::vec(0u32..5_000, 1..9)) {
+    fn the_most_loaded_worker_decides(loads in prop::collection::vec(0u32..5_000, 1..9)) {
         let measured: Vec<_> = loads.iter().copied().map(Some).collect();
         let facts = RebalanceFacts {
             now: at(999),
@@ -210,15 +204,6 @@ proptest! {
         let peak = *loads.iter().max().unwrap();
         let total: u32 = loads.iter().sum();
         let uneven = peak * loads.len() as u32 * 10 > total * 12;
-        match decide(&facts) {
-            RebalanceDecision::Reassign { worker, permille } => {
-                prop_assert_eq!(loads[worker], peak);
-                prop_assert!(uneven && permille >= 1_200 && peak >= 100);
-            }
-            RebalanceDecision::Balanced => {
-                prop_assert!(!uneven || peak < 100);
-            }
-            other => prop_assert!(false, "{:?}", other),
-        }
+        prop_assert_eq!(is_due(&facts), uneven && peak >= 100);
     }
 }

@@ -18,10 +18,11 @@ use stormglass_cluster::model::checkpoint::{
 };
 use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_cluster::model::snapshot::Snapshot;
-use stormglass_cluster::model::snapshot::in_flight::{InFlight, TupleIdHasher};
+use stormglass_cluster::model::snapshot::in_flight::InFlight;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{AbortReason, CheckpointStep, Observation};
 use stormglass_cluster::probes::{Probe, Site};
+use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::TimerId;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
@@ -541,12 +542,13 @@ fn observe_in_flight(task: TaskId, checkpoint: CheckpointId, pieces: &[InFlight]
         if pieces[..at].iter().rev().any(is_on_channel) {
             continue;
         }
-        let (mut ids, mut bytes) = (TupleIdHasher::default(), 0);
+        let (mut ids, mut tuples, mut bytes) = (Mixer::new(), 0, 0);
         for piece in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
-            piece.batch.iter().for_each(|(head, _)| ids.add(head.root, head.child));
+            piece.batch.iter().for_each(|(head, _)| ids.pair(head.root.0, head.child.0.into()));
+            tuples += piece.batch.len() as u32;
             bytes += env.in_flight_bytes(piece);
         }
-        let (tuples, print) = (ids.tuples(), ids.fingerprint());
+        let print = ids.finish64();
         env.cx.probe(Probe::InFlightPersisted);
         env.cx.observe(Observation::InFlight {
             task,

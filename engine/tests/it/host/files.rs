@@ -6,7 +6,7 @@ use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::{CopyRequest, PacketNumber, PutPacket};
 use stormglass_cluster::message::store::{Get, GetDone};
-use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
+use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::store_client::pipeline::{packet_count, slice_packet};
 use stormglass_sim::payload::Payload;
@@ -137,7 +137,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
         }
         "get" => {
             let generation = words.generation();
-            let print = checksum(&file(words.0.next().map_or(0, super::message_text::number)));
+            let print = file(words.0.next().map_or(0, super::message_text::number)).checksum();
             Message::Get(Arc::new(Get { id, checksum: print, task: writer(id).0, generation }))
         }
         "flawed" => Message::ReplicaDamaged { id, store: words.number() as u16 },
@@ -147,7 +147,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
             let to = words.number() as u16;
             let data = file(words.number());
             let (generation, pipeline) = (writer(id).1, 1 << 31 | 1 << 16 | 1);
-            let file = FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas };
+            let file = FileRef { id, bytes: data.size(), checksum: data.checksum(), replicas };
             Message::Copy(Arc::new(CopyRequest { file, to, generation, pipeline }))
         }
         "copied" => {
@@ -207,7 +207,7 @@ fn parse_put(id: FileId, words: &mut LineTokens<'_>) -> Message {
         downstream: onward,
         packet: at,
         packets: packet_count(whole.size(), size),
-        checksum: checksum(&whole),
+        checksum: whole.checksum(),
         data: slice_packet(&whole, size, at),
     }))
 }

@@ -21,7 +21,9 @@ use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::model::command::Command;
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_cluster::raft;
-use stormglass_cluster::raft::{Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term};
+use stormglass_cluster::raft::{
+    AppendRequest, Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term,
+};
 
 use super::cluster::address;
 use super::message_text::{LineTokens, node, number};
@@ -68,7 +70,7 @@ fn kind(kind: &MessageKind) -> String {
             format!("vote? last {}/t{}{why}", last.0, last_term.0)
         }
         MessageKind::VoteReply { granted } => (if *granted { "vote" } else { "no vote" }).into(),
-        MessageKind::Append { prev, prev_term, entries, commit } => {
+        MessageKind::Append(AppendRequest { prev, prev_term, entries, commit }) => {
             let entries: Vec<String> = entries.iter().map(entry).collect();
             let entries = entries.join("; ");
             format!("after {}/t{} [{entries}], commit {}", prev.0, prev_term.0, commit.0)
@@ -147,7 +149,7 @@ pub(crate) fn parse_raft(words: &mut LineTokens<'_>) -> Message {
                 let index = Index(prev.0 + 1 + entries.len() as u64);
                 entries.push(Entry { index, term, body: EntryBody::Blank });
             }
-            MessageKind::Append { prev, prev_term, entries, commit }
+            MessageKind::Append(AppendRequest { prev, prev_term, entries, commit })
         }
         "matched" => MessageKind::AppendReply { matched: words.index() },
         "heartbeat" => MessageKind::Heartbeat { round: words.index().0, commit: words.index() },

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::planted::{BugSwitches, PlantedBug};
+use stormglass_cluster::cluster::control::ConsensusSettings;
 use stormglass_cluster::model::frame::FrameEncoder;
 use stormglass_cluster::raft::storage::{recover, rewrite};
 use stormglass_cluster::raft::{
     Entry, EntryBody, Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage,
-    RaftOutput, RaftPoint, RaftWrite, ReplicaId, ReplicaSettings,
+    RaftOutput, RaftPoint, RaftWrite, ReplicaId,
 };
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::{Between, Share, Size};
 
 /// One replica with its disk and its state machine.
 #[derive(Clone)]
@@ -41,19 +43,21 @@ pub(crate) struct Lab {
     /// Links that drop all messages.
     pub(crate) cut: Vec<(u16, u16)>,
     pub(crate) now: Instant,
-    pub(crate) settings: ReplicaSettings,
+    pub(crate) settings: ConsensusSettings,
     pub(crate) switches: BugSwitches,
     pub(crate) bootstrap: Membership,
     pub(crate) trace: Vec<LabEvent>,
 }
 
-pub(crate) const SETTINGS: ReplicaSettings = ReplicaSettings {
-    election_timeout: (Span::millis(100), Span::millis(200)),
+pub(crate) const SETTINGS: ConsensusSettings = ConsensusSettings {
+    election_timeout: Between { min: Span::millis(100), max: Span::millis(200) },
     heartbeat: Span::millis(20),
-    append_bytes: 1_000,
-    inflight_bytes: 4_000,
-    chunk_bytes: 4,
-    lease: None,
+    append: Size(1_000),
+    inflight: Size(4_000),
+    chunk: Size(4),
+    snapshot_after: 1_000,
+    lease: false,
+    drift_bound: Share(0),
 };
 
 impl Lab {
@@ -211,7 +215,7 @@ impl Lab {
     /// Makes a replica campaign, and delivers messages until it has won.
     pub(crate) fn elect(&mut self, id: u16) {
         // Wait until the followers no longer reject votes in favour of the old leader.
-        self.now += self.settings.election_timeout.1;
+        self.now += self.settings.election_timeout.max;
         self.time_out(id);
         self.settle();
     }

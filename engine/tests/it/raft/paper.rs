@@ -2,8 +2,9 @@
 //! cover longer sequences.
 
 use stormglass_cluster::raft::{
-    Entry, EntryBody, Index, Membership, MessageKind, PersistId, Raft, RaftDurableState,
-    RaftMessage, RaftOutput, RaftPoint, RaftRefusal, RaftRole, RaftWrite, ReplicaId, Term,
+    AppendRequest, Entry, EntryBody, Index, Membership, MessageKind, PersistId, Raft,
+    RaftDurableState, RaftMessage, RaftOutput, RaftPoint, RaftRefusal, RaftRole, RaftWrite,
+    ReplicaId, Term,
 };
 use stormglass_sim::time::Span;
 
@@ -20,7 +21,10 @@ fn append(term: u32, prev: u64, prev_term: u32, terms: &[u32], commit: u64) -> R
         Entry { index, term, body: EntryBody::Blank }
     };
     let entries = (prev.0 + 1..).zip(terms).map(entry).collect();
-    message(term, MessageKind::Append { prev, prev_term, entries, commit: Index(commit) })
+    message(
+        term,
+        MessageKind::Append(AppendRequest { prev, prev_term, entries, commit: Index(commit) }),
+    )
 }
 
 fn vote(term: u32, last: u64, last_term: u32) -> RaftMessage {
@@ -127,7 +131,7 @@ fn election_timeouts_are_drawn_anew_within_their_bounds() {
         lab.time_out(0);
         lab.net.clear();
     }
-    let (least, most) = SETTINGS.election_timeout;
+    let (least, most) = (SETTINGS.election_timeout.min, SETTINGS.election_timeout.max);
     assert!(drawn.iter().all(|span| (least..=most).contains(span)));
     drawn.sort_unstable();
     drawn.dedup();
@@ -323,7 +327,7 @@ fn stale_answers_do_no_harm() {
     let sent = lab.in_flight(0, 1);
     assert!(matches!(
         &sent[..],
-        [RaftMessage { kind: MessageKind::Append { prev: Index(4), .. }, .. }]
+        [RaftMessage { kind: MessageKind::Append(AppendRequest { prev: Index(4), .. }), .. }]
     ));
 }
 
@@ -480,6 +484,6 @@ fn reordered_messages_are_put_in_order() {
     }
     replies(&mut lab, 1, append(2, 1, 2, &[2], 0));
     assert!(lab.raft(0).last_index() > Index(100));
-    let most = u64::from(SETTINGS.inflight_bytes) / 17 + 3;
+    let most = SETTINGS.inflight.0 / 17 + 3;
     assert!(lab.raft(0).last_index().0 <= most);
 }

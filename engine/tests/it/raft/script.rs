@@ -33,8 +33,8 @@ use std::sync::Arc;
 
 use stormglass_cluster::raft::bugs;
 use stormglass_cluster::raft::{
-    ClockBound, Entry, EntryBody, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint,
-    RaftRefusal, RaftWrite, ReplicaId,
+    AppendRequest, Entry, EntryBody, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint,
+    RaftRefusal, RaftWrite, ReplicaId, SnapshotChunk,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -134,15 +134,15 @@ fn prepare(lab: &mut Lab, verb: &str, rest: &[&str]) {
     match verb {
         "voters" => lab.bootstrap.voters = replica_ids(rest),
         "lease" => {
-            let drift_ppm = rest[0].parse().expect("millionths");
-            lab.settings.lease = Some(ClockBound { drift_ppm });
+            lab.settings.drift_bound.0 = rest[0].parse().expect("millionths");
+            lab.settings.lease = true;
         }
         "limit" => {
             let bytes = rest[1].parse().expect("bytes");
             match rest[0] {
-                "append" => lab.settings.append_bytes = bytes,
-                "inflight" => lab.settings.inflight_bytes = bytes,
-                "chunk" => lab.settings.chunk_bytes = bytes,
+                "append" => lab.settings.append.0 = bytes,
+                "inflight" => lab.settings.inflight.0 = bytes,
+                "chunk" => lab.settings.chunk.0 = bytes,
                 other => panic!("{other} has no limit"),
             }
         }
@@ -369,7 +369,7 @@ fn format_message(RaftMessage { term, kind }: &RaftMessage) -> String {
             format!("vote? last {}/t{}{why}", last.0, last_term.0)
         }
         MessageKind::VoteReply { granted } => (if *granted { "vote" } else { "no vote" }).into(),
-        MessageKind::Append { prev, prev_term, entries, commit } => {
+        MessageKind::Append(AppendRequest { prev, prev_term, entries, commit }) => {
             let entries = format_entries(entries);
             format!("after {}/t{} {entries}, commit {}", prev.0, prev_term.0, commit.0)
         }
@@ -381,7 +381,7 @@ fn format_message(RaftMessage { term, kind }: &RaftMessage) -> String {
             format!("heartbeat {round}, commit {}", commit.0)
         }
         MessageKind::HeartbeatReply { round } => format!("heard {round}"),
-        MessageKind::Chunk { index, offset, total, data, .. } => {
+        MessageKind::Chunk(SnapshotChunk { index, offset, total, data, .. }) => {
             let end = offset + data.len() as u64;
             format!("snapshot at {}: bytes {offset}..{end} of {total}", index.0)
         }

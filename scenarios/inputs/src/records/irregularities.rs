@@ -84,7 +84,7 @@ impl WeightedRoundRobin {
     }
 }
 
-/// Generator of arrival times. Without bursts it matches [`arrival`](super::arrival), but carries a
+/// Generator of arrival times. Without bursts it matches [`Rate::time_for`], but carries a
 /// remainder instead of dividing for each record.
 ///
 /// The gap between two records follows the rate at the arrival of the earlier one.

@@ -1,7 +1,7 @@
 use stormglass_format::scenario::{Burst, Scenario};
 use stormglass_scenarios::catalog;
 use stormglass_sim::draw::{RandomStream, Rng};
-use stormglass_sim::units::{Between, Share};
+use stormglass_sim::units::{Between, Rate, Share};
 
 use super::*;
 
@@ -64,9 +64,13 @@ fn records_arrive_evenly() {
         for i in 0..1_000u64 {
             let partition = &log.partitions[(i % 4) as usize];
             let record = &partition.record(i / 4).unwrap();
-            assert_eq!(record.arrival, arrival(rate, i), "record {i} at {rate:?}");
+            assert_eq!(
+                record.arrival,
+                Instant::ZERO + rate.time_for(i + 1),
+                "record {i} at {rate:?}"
+            );
         }
-        assert_eq!(Instant::ZERO + duration(&log), arrival(rate, 999));
+        assert_eq!(duration(&log), rate.time_for(1_000));
     }
 }
 

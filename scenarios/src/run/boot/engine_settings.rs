@@ -67,7 +67,7 @@ pub(super) fn cluster(
         services: layout.services_of(topology),
         supervisors: initial.map(|(_, node)| node).collect(),
         slots: scenario.cluster.slots,
-        raft: scenario.raft.clone(),
+        raft: scenario.raft,
         control: control(&scenario.cluster),
         origin: None,
         checkpoint: CheckpointSettings {

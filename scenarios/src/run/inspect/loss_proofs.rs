@@ -3,7 +3,7 @@
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::model::file_names::path_of;
-use stormglass_cluster::model::files::{FileRef, checksum};
+use stormglass_cluster::model::files::FileRef;
 use stormglass_cluster::raft::storage;
 use stormglass_connectors::kafka::broker::Broker;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log};
@@ -86,7 +86,7 @@ pub(crate) fn file_loss_proof(
     let is_sound = |node: &NodeId| {
         let cached = cluster.world.cached_file(node.machine, &path);
         let durable = cluster.world.durable_file(node.machine, &path);
-        [cached, durable].iter().flatten().any(|copy| checksum(copy) == file.checksum)
+        [cached, durable].iter().flatten().any(|copy| copy.checksum() == file.checksum)
     };
     if stores.iter().any(is_sound) {
         return None;

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use stormglass_api::log::PartitionEnd;
-use stormglass_cluster::cluster::LoadSettings;
+use stormglass_cluster::cluster::LOAD_WINDOW;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::quiet::{IdleTimer, QuietSkip, TimerRole};
 use stormglass_engine::node::Node;
@@ -173,8 +173,7 @@ impl QuietTime {
             scenario.store.lost_after * 3,
         ];
         let poll = scenario.simulated_flow().poll;
-        let balancing =
-            LoadSettings::DEFAULT.window + cluster.heartbeat_interval + cluster.monitor_interval;
+        let balancing = LOAD_WINDOW + cluster.heartbeat_interval + cluster.monitor_interval;
         QuietTime {
             is_on: scenario.phases.skip_quiet
                 && (!is_unreliable || scenario.pace.is_long())

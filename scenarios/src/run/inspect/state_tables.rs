@@ -1,11 +1,12 @@
 //! The state of a running topology as tables, for inspection.
 
-use stormglass_api::topology::{Component, Grouping, Topology};
+use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 
 use crate::checkers::delivery_guarantee::Recovery;
 use crate::outcome::rows::SinkRows;
 use crate::run::cluster::SimulatedCluster;
+use crate::run::savepoint::state_match::key_fields;
 
 /// The state of a component: a row for each key.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,17 +16,6 @@ pub struct ComponentTable {
     pub columns: Vec<String>,
     /// The rows, in the order of their keys.
     pub rows: Vec<Vec<Value>>,
-}
-
-/// Returns the names of the fields by which a component's inputs are grouped.
-fn key_columns(topology: &Topology, component: &Component) -> Vec<String> {
-    let keyed_input = component.inputs.iter().find_map(|input| match &input.grouping {
-        Grouping::Fields(fields) => Some((input, fields)),
-        _ => None,
-    });
-    let Some((input, fields)) = keyed_input else { return Vec::new() };
-    let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-    fields.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect()
 }
 
 /// The state of all components, if there are checkpoints, and the changes that sinks made visible.
@@ -44,7 +34,8 @@ pub(crate) fn tables(cluster: &SimulatedCluster) -> Option<Vec<ComponentTable>> 
         let Some(table) = &checker.oracle.states[usize::from(component.id.0)].table else {
             continue;
         };
-        let mut columns = key_columns(topology, component);
+        let mut columns =
+            Vec::from_iter(key_fields(topology, component).into_iter().map(String::from));
         let states = without_timers(component, component.cells.iter());
         columns.extend(states.map(|state| state.name.to_string()));
         let row = |(key, cells): (&[Value], &[Value])| -> Vec<Value> {

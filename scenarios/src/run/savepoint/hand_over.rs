@@ -22,9 +22,7 @@ use super::state_match::{self, hosted_state};
 use super::{Savepoint, flink_warnings, store_export};
 use crate::checkers::succession::Succession;
 use crate::outcome::recording::FaultInterval;
-use crate::outcome::{
-    Cause, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, UpgradedState, Verdict, Why,
-};
+use crate::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradeFacts, UpgradedState, Verdict, Why};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::setup::Setup;
 
@@ -82,9 +80,9 @@ pub(crate) fn judge(
             Verdict::CouldNotJudge(unjudged)
         }
         (Verdict::Holds, Err(why @ Why::UpgradeRefused { .. })) => {
-            Verdict::CouldNotJudge(Unjudged::job_failed(why))
+            Verdict::not_judged(Cause::JobFailed, why)
         }
-        (Verdict::Holds, Err(why)) => Verdict::CouldNotJudge(Unjudged::undecided(why)),
+        (Verdict::Holds, Err(why)) => Verdict::not_judged(Cause::Undecided, why),
         (Verdict::Holds, Ok(origin)) => {
             (next.savepoint, facts.has_started) = (origin, true);
             Verdict::Holds
@@ -461,7 +459,6 @@ pub(crate) fn report_damage(cluster: &SimulatedCluster, outcome: &mut RunOutcome
              allow its loss",
             unknown.state, unknown.component
         ));
-        outcome.verdict =
-            Verdict::CouldNotJudge(Unjudged::undecided(Why::RowsNotComparable { why }));
+        outcome.verdict = Verdict::not_judged(Cause::Undecided, Why::RowsNotComparable { why });
     }
 }

@@ -45,12 +45,7 @@ pub(crate) fn compare(
     let mut states = Vec::new();
     let mut add =
         |component: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
-            states.push(UpgradedState {
-                component: component.name.to_string(),
-                state: state.to_string(),
-                effect,
-                reason,
-            });
+            states.push(UpgradedState::new(&component.name, state, effect, reason));
         };
     for saved in old.in_order() {
         let claimed = counterpart(new, saved).map_or(Vec::new(), state_names);
@@ -94,7 +89,7 @@ pub(crate) fn compare(
                 continue;
             };
             let refusal = match Mapping::new(&[*cell], &[StateSchema::of(stored)]) {
-                Err(error) => Some((UpgradeEffect::RefusedAtTaskStart, error.to_string())),
+                Err(error) => Some((UpgradeEffect::RefusedAtTaskStart, error)),
                 Ok(_) if cell.kind.is_keyed() => keyed_refusal(old, saved, new, component),
                 Ok(_) => None,
             };
@@ -151,10 +146,10 @@ fn keyed_refusal(
 }
 
 /// Returns the names of the fields by which the first keyed input is grouped.
-fn key_fields<'a>(topology: &'a Topology, component: &Component) -> Vec<&'a str> {
+pub(crate) fn key_fields<'a>(topology: &'a Topology, component: &Component) -> Vec<&'a str> {
     let names = component.inputs.iter().find_map(|input| {
         let Grouping::Fields(key) = &input.grouping else { return None };
-        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        let stream = topology.stream_of(input);
         Some(key.iter().map(|at| stream.fields.0[usize::from(*at)].as_str()).collect())
     });
     names.unwrap_or_default()

@@ -27,7 +27,15 @@ pub(crate) fn kept(
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let mut all = cluster.metadata().flat_map(|it| it.savepoints().iter().chain(it.retained()));
     let completed = all.find(|completed| completed.checkpoint == checkpoint);
-    export(cluster, completed.ok_or_else(|| not_restorable(checkpoint, "it is gone"))?, snapshot)
+    let completed = completed.ok_or_else(|| not_restorable(checkpoint, "it is gone"))?;
+    let read = |file: &FileRef| cluster.intact_copy(file);
+    let Setup { topology, log, .. } = &*cluster.setup;
+    let auditor = cluster.world.watcher().checkers.audit.auditor.clone();
+    let mut savepoint = Savepoint::new(completed, topology, log, snapshot, auditor, read)?;
+    if let Some(host) = &cluster.world.watcher().host {
+        savepoint.session = host.session.with_savepoint(completed.checkpoint.0.into());
+    }
+    Ok(Arc::new(savepoint))
 }
 
 /// Returns the start of a job at the offsets that a checkpoint has committed, without any state.
@@ -71,19 +79,4 @@ pub(crate) fn at_offsets(
     let auditor = Auditor::new(Arc::clone(topology), KeySample::All, |_| None);
     let start = Savepoint::new(&completed, topology, log, checkers, auditor, |_| None)?;
     Ok(Arc::new(Savepoint { has_only_offsets: true, ..start }))
-}
-
-fn export(
-    cluster: &SimulatedCluster,
-    completed: &CompletedCheckpoint,
-    snapshot: CheckerSnapshot,
-) -> Result<Arc<Savepoint>, Diagnostic> {
-    let read = |file: &FileRef| cluster.intact_copy(file);
-    let Setup { topology, log, .. } = &*cluster.setup;
-    let auditor = cluster.world.watcher().checkers.audit.auditor.clone();
-    let mut savepoint = Savepoint::new(completed, topology, log, snapshot, auditor, read)?;
-    if let Some(host) = &cluster.world.watcher().host {
-        savepoint.session = host.session.with_savepoint(completed.checkpoint.0.into());
-    }
-    Ok(Arc::new(savepoint))
 }

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use stormglass_api::topology::ComponentKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
@@ -137,8 +136,8 @@ impl FailoverStudy<'_> {
         }
         let lead = (LEAD_SHARE * period).max(MIN_LEAD.min(duration(&completed[next]) / 2.0));
 
-        let is_transactional = (self.topology(&scenario)?.sinks())
-            .any(|sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()));
+        let is_transactional =
+            (self.topology(&scenario)?.sinks()).any(|sink| sink.has_transactions());
         let (latency, commit_wait) = if is_transactional {
             let wait = later.windows(2).map(|pair| pair[1].end - pair[0].start).fold(0.0, f64::max);
             // An initialization and the only full checkpoint delay the first two commits once.

@@ -107,14 +107,14 @@ pub struct SweepFacts {
     pub memory_bytes: u64,
 }
 
-/// Declares the measures: each with its name, its label on the axis of a figure, and its unit.
+/// Declares the measures: each with its label on the axis of a figure, and its unit.
 macro_rules! measures {
-    ($($(#[$doc:meta])* $measure:ident = $name:literal, $label:literal in $unit:ident,)+) => {
+    ($($(#[$doc:meta])* $measure:ident = $label:literal in $unit:ident,)+) => {
         /// A quantity that can be plotted for the runs of a sweep.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
         #[names(what = "a measure", plural = "measures")]
         pub enum Measure {
-            $($(#[$doc])* #[name = $name] $measure,)+
+            $($(#[$doc])* $measure,)+
         }
 
         impl Measure {
@@ -136,73 +136,77 @@ macro_rules! measures {
 
 measures! {
     /// Share of the available CPU time that is spent on useful work.
-    UsefulWork = "useful-work", "useful work" in Share,
+    UsefulWork = "useful work" in Share,
     /// Share of the available CPU time that is not useful work.
-    Overhead = "overhead", "overhead" in Share,
+    Overhead = "overhead" in Share,
     /// Longest recovery of a run: the time from a fault until outputs are as timely as without
     /// faults.
-    RecoveryTime = "recovery-time", "recovery time" in Seconds,
+    RecoveryTime = "recovery time" in Seconds,
     /// Phase of the longest recovery: until a coordinator noticed the failure.
-    Detection = "detection", "detection" in Seconds,
+    Detection = "detection" in Seconds,
     /// Phase of the longest recovery: until the new generation was applied.
-    Decision = "decision", "decision" in Seconds,
+    Decision = "decision" in Seconds,
     /// Phase of the longest recovery: until the last task ran with restored state.
-    Restore = "restore", "restore" in Seconds,
+    Restore = "restore" in Seconds,
     /// Phase of the longest recovery: until the records since the checkpoint were processed again.
-    Replay = "replay", "replay" in Seconds,
+    Replay = "replay" in Seconds,
     /// Phase of the longest recovery: until the tasks were on time again.
-    CatchUp = "catch-up", "catch-up" in Seconds,
+    CatchUp = "catch-up" in Seconds,
     /// Phase of the longest recovery: until the last late output was committed.
-    CommitWait = "commit-wait", "commit wait" in Seconds,
+    CommitWait = "commit wait" in Seconds,
     /// Detection, decision and restore of the longest recovery together.
-    Down = "down", "downtime" in Seconds,
+    Down = "downtime" in Seconds,
     /// Replay and catch-up of the longest recovery together.
-    Arrears = "arrears", "replay and catch-up" in Seconds,
+    Arrears = "replay and catch-up" in Seconds,
     /// Median time from a worker's death until it is suspected.
-    Noticed = "noticed", "time to detect a failure" in Seconds,
+    Noticed = "time to detect a failure" in Seconds,
     /// Suspicions of healthy workers per hour.
-    FalseSuspicions = "false-suspicions", "false suspicions per hour" in PerHour,
+    FalseSuspicions = "false suspicions per hour" in PerHour,
     /// Median time from a record's arrival to its visible output.
-    LatencyMedian = "latency-p50", "latency p50" in Seconds,
+    #[name = "latency-p50"]
+    LatencyMedian = "latency p50" in Seconds,
     /// 95th percentile of the time from a record's arrival to its visible output.
-    Latency95 = "latency-p95", "latency p95" in Seconds,
+    #[name = "latency-p95"]
+    Latency95 = "latency p95" in Seconds,
     /// 99th percentile of the time from a record's arrival to its visible output.
-    Latency99 = "latency-p99", "latency p99" in Seconds,
+    #[name = "latency-p99"]
+    Latency99 = "latency p99" in Seconds,
     /// Median time from trigger to completion of a checkpoint; undefined if at least half of the
     /// checkpoints expire.
-    CheckpointDuration = "checkpoint-duration", "checkpoint duration" in Seconds,
+    CheckpointDuration = "checkpoint duration" in Seconds,
     /// Mean in-flight data per checkpoint.
-    InFlight = "in-flight", "in-flight data per checkpoint" in Bytes,
+    InFlight = "in-flight data per checkpoint" in Bytes,
     /// Share of checkpoints that timed out.
-    Expired = "expired", "expired checkpoints" in Share,
+    Expired = "expired checkpoints" in Share,
     /// Checkpoints completed per hour.
-    Completed = "completed", "completed checkpoints per hour" in PerHour,
+    Completed = "completed checkpoints per hour" in PerHour,
     /// Logical size of the state.
-    StateBytes = "state", "state size" in Bytes,
+    #[name = "state"]
+    StateBytes = "state size" in Bytes,
     /// Final checkpoint interval, if the interval is adaptive.
-    Interval = "interval", "final checkpoint interval" in Seconds,
+    Interval = "final checkpoint interval" in Seconds,
     /// Records per second.
-    Throughput = "throughput", "throughput in records/s" in PerSecond,
+    Throughput = "throughput in records/s" in PerSecond,
     /// The share of records that were read again.
-    Replayed = "replayed", "replayed records" in Share,
+    Replayed = "replayed records" in Share,
     /// Maximum number of records waiting to be read.
-    MaxLag = "max-lag", "max lag in records" in Number,
+    MaxLag = "max lag in records" in Number,
     /// The share of records that did not come too late for their windows.
-    Completeness = "completeness", "completeness of windows" in Share,
+    Completeness = "completeness of windows" in Share,
     /// Share of records that came too late for their windows.
-    Late = "late", "late records" in Share,
+    Late = "late records" in Share,
     /// Number of duplicate outputs.
-    Duplicates = "duplicates", "duplicate outputs" in Number,
+    Duplicates = "duplicate outputs" in Number,
     /// Number of records that were read again.
-    ReadAgain = "read-again", "records read again" in Number,
+    ReadAgain = "records read again" in Number,
     /// Bytes sent from one machine to another.
-    Network = "network", "network traffic" in Bytes,
+    Network = "network traffic" in Bytes,
     /// Bytes that disks read and wrote.
-    Disk = "disk", "disk traffic" in Bytes,
+    Disk = "disk traffic" in Bytes,
     /// Total busy time of all cores.
-    Cpu = "cpu", "CPU time" in Seconds,
+    Cpu = "CPU time" in Seconds,
     /// Peak total memory of all processes.
-    Memory = "memory", "peak memory" in Bytes,
+    Memory = "peak memory" in Bytes,
 }
 
 impl SweepFacts {

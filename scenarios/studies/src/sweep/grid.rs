@@ -147,7 +147,7 @@ impl GridAxis {
             let settings = keys.iter().map(|key| value.setting(key)).collect();
             points.push(GridPoint { label: value.label, number, settings });
         }
-        let unit = common.map_or(Unit::Number, Dimension::unit);
+        let unit = common.unwrap_or(Unit::Number);
         Ok(GridAxis { name: keys[0].to_string(), unit, points })
     }
 
@@ -240,7 +240,7 @@ fn parse_range(text: &str) -> Option<(Quantity, Quantity)> {
 fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<AxisValue> {
     // Rates are rounded per minute, unless an end of the range needs hours.
     let has_minutes = [from, to].iter().all(|end| end.base.is_multiple_of(60));
-    let unit = if from.kind == Dimension::Rate && has_minutes { 60 } else { 1 };
+    let unit = if from.kind == Unit::PerSecond && has_minutes { 60 } else { 1 };
     let (low, high) = ((from.base / unit) as f64, (to.base / unit) as f64);
     let interpolate = |step: u64| {
         let fraction = step as f64 / (count - 1) as f64;
@@ -289,44 +289,22 @@ fn split_list(text: &str) -> Vec<String> {
     parts.iter().map(|part| part.trim().to_string()).collect()
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Dimension {
-    Time,
-    Bandwidth,
-    Size,
-    /// Stored in records per minute.
-    Rate,
-    Share,
-    /// No unit; stored in thousandths.
-    Unitless,
-}
-
 /// A number with a dimension, stored as an integer number of base units.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Quantity {
-    kind: Dimension,
+    kind: Unit,
     base: u64,
 }
 
-impl Dimension {
-    const fn unit(self) -> Unit {
-        match self {
-            Dimension::Time => Unit::Seconds,
-            Dimension::Bandwidth => Unit::BytesPerSecond,
-            Dimension::Size => Unit::Bytes,
-            Dimension::Rate => Unit::PerSecond,
-            Dimension::Share => Unit::Share,
-            Dimension::Unitless => Unit::Number,
-        }
-    }
-    /// Returns the number of base units per [`Dimension::unit`].
+impl Unit {
+    /// Returns the number of base units of a [`Quantity`] per unit.
     const fn scale(self) -> f64 {
         match self {
-            Dimension::Time => 1e9,
-            Dimension::Bandwidth | Dimension::Size => 1.0,
-            Dimension::Rate => 3_600.0,
-            Dimension::Share => 1e6,
-            Dimension::Unitless => 1e3,
+            Unit::Seconds => 1e9,
+            Unit::BytesPerSecond | Unit::Bytes | Unit::PerHour => 1.0,
+            Unit::PerSecond => 3_600.0,
+            Unit::Share => 1e6,
+            Unit::Number => 1e3,
         }
     }
 }
@@ -334,17 +312,14 @@ impl Dimension {
 impl Quantity {
     fn parse(text: &str) -> Option<Quantity> {
         let text = text.trim();
-        let quantity =
-            |kind: Dimension, base: Option<u64>| base.map(|base| Quantity { kind, base });
+        let quantity = |kind: Unit, base: Option<u64>| base.map(|base| Quantity { kind, base });
         let per_hour = |rate: Rate| rate.records.checked_mul(Span::hours(1).0 / rate.per.0);
-        quantity(Dimension::Time, Span::parse(text).ok().map(Span::as_nanos))
-            .or_else(|| quantity(Dimension::Bandwidth, Bandwidth::parse(text).ok().map(|b| b.0)))
-            .or_else(|| quantity(Dimension::Size, Size::parse(text).ok().map(|size| size.0)))
-            .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().and_then(per_hour)))
-            .or_else(|| {
-                quantity(Dimension::Share, Share::parse(text).ok().map(|share| share.0.into()))
-            })
-            .or_else(|| quantity(Dimension::Unitless, parse_thousandths(text)))
+        quantity(Unit::Seconds, Span::parse(text).ok().map(Span::as_nanos))
+            .or_else(|| quantity(Unit::BytesPerSecond, Bandwidth::parse(text).ok().map(|b| b.0)))
+            .or_else(|| quantity(Unit::Bytes, Size::parse(text).ok().map(|size| size.0)))
+            .or_else(|| quantity(Unit::PerSecond, Rate::parse(text).ok().and_then(per_hour)))
+            .or_else(|| quantity(Unit::Share, Share::parse(text).ok().map(|share| share.0.into())))
+            .or_else(|| quantity(Unit::Number, parse_thousandths(text)))
     }
 
     fn number(self) -> f64 {
@@ -353,8 +328,8 @@ impl Quantity {
 
     fn value(self) -> AxisValue {
         let computed = match self.kind {
-            Dimension::Unitless if self.base.is_multiple_of(1_000) => (self.base / 1_000).into(),
-            Dimension::Unitless => SettingsTree::Real(self.number()).into(),
+            Unit::Number if self.base.is_multiple_of(1_000) => (self.base / 1_000).into(),
+            Unit::Number => SettingsTree::Real(self.number()).into(),
             _ => self.format().into(),
         };
         AxisValue { label: self.format(), quantity: Some(self), computed: Some(computed) }
@@ -362,18 +337,20 @@ impl Quantity {
 
     fn format(self) -> String {
         match self.kind {
-            Dimension::Time => Span::nanos(self.base).print(),
-            Dimension::Bandwidth => Bandwidth(self.base).print(),
-            Dimension::Size => Size(self.base).print(),
-            Dimension::Rate if self.base.is_multiple_of(3_600) => {
+            Unit::Seconds => Span::nanos(self.base).print(),
+            Unit::BytesPerSecond => Bandwidth(self.base).print(),
+            Unit::Bytes => Size(self.base).print(),
+            Unit::PerSecond if self.base.is_multiple_of(3_600) => {
                 Rate::per_second(self.base / 3_600).print()
             }
-            Dimension::Rate if self.base.is_multiple_of(60) => {
+            Unit::PerSecond if self.base.is_multiple_of(60) => {
                 Rate { records: self.base / 60, per: Span::mins(1) }.print()
             }
-            Dimension::Rate => Rate { records: self.base, per: Span::hours(1) }.print(),
-            Dimension::Share => Share(self.base as u32).print(),
-            Dimension::Unitless => self.number().to_string(),
+            Unit::PerSecond | Unit::PerHour => {
+                Rate { records: self.base, per: Span::hours(1) }.print()
+            }
+            Unit::Share => Share(self.base as u32).print(),
+            Unit::Number => self.number().to_string(),
         }
     }
 }

@@ -14,316 +14,313 @@ findings! {
 
     [Fencing]
     /// A worker followed the leader of an older term than before.
-    FollowsOldLeader { term: Term, newer: Term } = "follows-old-leader":
+    FollowsOldLeader { term: Term, newer: Term }:
         "follows the leader of term {term}, after that of term {newer}",
 
     [LocalRecovery]
     /// A task downloaded the last snapshot that it had taken on the same machine.
-    LocalStateUnused { checkpoint: CheckpointId, task: TaskId } = "local-state-unused":
+    LocalStateUnused { checkpoint: CheckpointId, task: TaskId }:
         "downloads checkpoint {checkpoint:#} for {task}, which took it on this machine, though no \
         fault has harmed the disk",
 
     [DurableFiles]
     /// A task acknowledged a checkpoint before a file of it was durable.
-    FileNotDurable { checkpoint: CheckpointId, task: TaskId } = "file-not-durable":
+    FileNotDurable { checkpoint: CheckpointId, task: TaskId }:
         "would lose a file of checkpoint {checkpoint:#} with its power, though {task} has \
         acknowledged it",
     /// A completed checkpoint counts a replica that was never written.
-    ReplicaMissing { checkpoint: CheckpointId, task: TaskId } = "replica-missing":
+    ReplicaMissing { checkpoint: CheckpointId, task: TaskId }:
         "does not have a file of {task} in checkpoint {checkpoint:#}, though the checkpoint counts \
         it as a replica",
     /// No store has a file of a retained checkpoint, and no fault destroyed it.
-    FileGone { checkpoint: CheckpointId, file: Name } = "file-gone":
+    FileGone { checkpoint: CheckpointId, file: Name }:
         "should have {file}, which checkpoint {checkpoint:#} needs; no store has it, and no fault \
         destroyed it",
     /// A replica that was reported as damaged was not replaced.
-    ReplicaNotReplaced { checkpoint: CheckpointId, task: TaskId, waited: Span }
-        = "replica-not-replaced":
+    ReplicaNotReplaced { checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "was reported to have no intact copy of a file of {task} in checkpoint {checkpoint:#}, \
         which got no new replica within {waited:=}",
     /// A lost or damaged replica was not replaced, whether or not it was reported.
-    TooFewReplicas { checkpoint: CheckpointId, task: TaskId, waited: Span } = "too-few-replicas":
+    TooFewReplicas { checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "has left a file of {task} in checkpoint {checkpoint:#} with too few intact replicas for \
         {waited}, though all stores are up",
 
     [Available]
     /// A coordinator does not catch up with the committed entries.
-    CoordinatorLags { entries: u64, waited: Span } = "coordinator-lags":
+    CoordinatorLags { entries: u64, waited: Span }:
         "is {entries} behind the committed index and has not advanced for {waited}, though all \
         coordinators are up and connected",
     /// A leader stepped down without a fault, load or request.
-    SteppedDownInVain { term: Term } = "stepped-down-in-vain":
+    SteppedDownInVain { term: Term }:
         "stepped down as the leader of term {term}, though all coordinators were up and connected",
     /// No election followed a transfer of leadership.
-    NotTransferred { waited: Span } = "not-transferred":
+    NotTransferred { waited: Span }:
         "began to transfer its leadership {waited} ago, and no election has followed, though all \
         coordinators are up and connected",
     /// Coordinators committed nothing, though a majority of them could.
-    NothingCommitted { waited: Span } = "nothing-committed":
+    NothingCommitted { waited: Span }:
         "has waited {waited} for an answer, in which nothing was committed, though a majority of \
         coordinators is up and connected",
 
     [FairSuspicion]
     /// A worker was suspected during a restore, though it had reported progress.
-    SuspectedWhileRestoring { silence: Span, timeout: Span } = "suspected-while-restoring":
+    SuspectedWhileRestoring { silence: Span, timeout: Span }:
         "was suspected of not deploying its tasks {silence} after it had reported that it reads \
         state, before the timeout of {timeout:=}",
 
     [Detection]
     /// A worker with tasks stopped sending heartbeats and was not suspected.
-    NotSuspected { silence: Span, generation: Generation } = "not-suspected":
+    NotSuspected { silence: Span, generation: Generation }:
         "has tasks of generation {generation:#} and has been silent for {silence}, but is not \
         suspected",
 
     [NoNeedlessRestart]
     /// The job restarted without a failure, a request, or a better assignment.
-    RestartedInVain { generation: Generation } = "restarted-in-vain":
+    RestartedInVain { generation: Generation }:
         "restarted the job as generation {generation:#}, though nothing had failed, nobody had \
         asked for it, and no tasks could spread to more workers",
     /// A worker took the newest generation for obsolete.
-    ExitedInVain { generation: Generation } = "exited-in-vain":
+    ExitedInVain { generation: Generation }:
         "gave up its tasks of generation {generation:#}, though no newer generation was granted",
     /// The job exhausted its restart strategy by a failure that nothing explains.
-    FailedInVain { healthy: Span } = "failed-in-vain":
+    FailedInVain { healthy: Span }:
         "gave up the job after a failure that no fault, timeout or user code explains; the cluster \
         had been healthy for {healthy}",
 
     [RestartStrategy]
     /// The decision after a failure does not follow the restart strategy.
-    StrategyIgnored { generation: Generation, found: Option<Span>, expected: Option<Span> }
-        = "strategy-ignored":
+    StrategyIgnored { generation: Generation, found: Option<Span>, expected: Option<Span> }:
         "decided after the failure of generation {generation:#} that the job {found:restarts after \
         *|gives up}; by its restart strategy it {expected:restarts after *|gives up}",
     /// The job restarted before the delay was over.
-    RestartedEarly { generation: Generation, waited: Span, delay: Span } = "restarted-early":
+    RestartedEarly { generation: Generation, waited: Span, delay: Span }:
         "restarted the job {waited} after its failure, as generation {generation:#}; the delay of \
         its restart strategy is {delay}",
 
     [CheckpointSchedule]
     /// A periodic checkpoint began before the interval or the pause was over.
-    TriggeredEarly { checkpoint: CheckpointId, waited: Span, setting: Name, least: Span }
-        = "triggered-early":
+    TriggeredEarly { checkpoint: CheckpointId, waited: Span, setting: Name, least: Span }:
         "triggered checkpoint {checkpoint:#} after {waited}; `{setting}` is {least:=}",
     /// A checkpoint began while the maximum number was in progress.
-    TooManyCheckpoints { checkpoint: CheckpointId, most: u16 } = "too-many-checkpoints":
+    TooManyCheckpoints { checkpoint: CheckpointId, most: u16 }:
         "triggered checkpoint {checkpoint:#} beyond `checkpoint.max-concurrent`, which is {most}",
     /// A checkpoint that was due did not begin.
-    NotTriggered { waited: Span, interval: Span } = "not-triggered":
+    NotTriggered { waited: Span, interval: Span }:
         "has triggered no checkpoint for {waited}, though the interval is at most {interval:=} and \
         nothing is in the way",
     /// A checkpoint outlived its timeout.
-    NotExpired { checkpoint: CheckpointId, timeout: Span } = "not-expired":
+    NotExpired { checkpoint: CheckpointId, timeout: Span }:
         "still waits for checkpoint {checkpoint:#} after `checkpoint.timeout`, which is \
         {timeout:=}",
 
     [Tolerance]
     /// A generation continued after too many failed checkpoints.
-    NotFailedOver { generation: Generation, tolerated: u32 } = "not-failed-over":
+    NotFailedOver { generation: Generation, tolerated: u32 }:
         "continued generation {generation:#} after more failed checkpoints in a row than \
         `checkpoint.tolerated-failures`, which is {tolerated}",
 
     [Rebalance]
     /// An assignment has more workers than a rebalance allows.
-    TooManyWorkers { generation: Generation, found: u64, requested: u64 } = "too-many-workers":
+    TooManyWorkers { generation: Generation, found: u64, requested: u64 }:
         "assigned generation {generation:#} to {found:worker} after a rebalance to {requested}",
     /// A component has another number of executors than a rebalance has requested.
-    OtherExecutors { component: ComponentId, found: u64, requested: u64 } = "other-executors":
+    OtherExecutors { component: ComponentId, found: u64, requested: u64 }:
         "gave {component} {found:executor} after a rebalance to {requested}",
     /// A generation continues though its workers or executors were changed.
-    NotRebalanced { generation: Generation, waited: Span } = "not-rebalanced":
+    NotRebalanced { generation: Generation, waited: Span }:
         "still completes checkpoints of generation {generation:#}, {waited} after a change of \
         workers or executors",
 
     [Operations]
     /// A leader ignores a request of the operator. Requests are numbered from 1.
-    NotServed { request: u64, waited: Span } = "not-served":
+    NotServed { request: u64, waited: Span }:
         "has repeated its request {request} for {waited}, though the leader was free to serve it",
     /// A request was confirmed without its effect.
-    ConfirmedInVain { request: u64 } = "confirmed-in-vain":
+    ConfirmedInVain { request: u64 }:
         "got its request {request} confirmed, though it has not taken effect",
     /// A request was refused without a reason.
-    RefusedInVain { request: u64 } = "refused-in-vain":
+    RefusedInVain { request: u64 }:
         "got its request {request} refused without an attempt, though the job has not ended",
 
     [ReadOnce]
     /// A source read a record again that had not failed.
-    ReadAgain { task: TaskId, root: Root, generation: Generation } = "read-again":
+    ReadAgain { task: TaskId, root: Root, generation: Generation }:
         "read {root} a second time as {task} in generation {generation:#}, though its tree had not \
         failed",
 
     [NoStall]
     /// Tasks of a running job wait for credit, and none has executed anything.
-    NothingExecuted { tasks: u64, waited: Span } = "nothing-executed":
+    NothingExecuted { tasks: u64, waited: Span }:
         "runs the job, but no task has executed anything for {waited}, though {tasks:task} wait \
         for credit and no fault is active",
     /// A runnable task executed nothing.
-    TaskIdle { task: TaskId, waited: Span } = "task-idle":
+    TaskIdle { task: TaskId, waited: Span }:
         "has input for {task}, room for its output and nothing else to do, but {task} has executed \
         nothing for {waited}",
 
     [OnlyMembers]
     /// A worker has tasks though its supervisor has left the cluster.
-    NoMember { generation: Generation } = "no-member":
+    NoMember { generation: Generation }:
         "has tasks of generation {generation:#}, but its supervisor is not a member of the cluster",
 
     [CommittedRecords]
     /// A broker that became the leader of a partition lacks committed records.
-    CommittedMissing { partition: Partition, end: u64, committed: u64 } = "committed-missing":
+    CommittedMissing { partition: Partition, end: u64, committed: u64 }:
         "leads {partition} with {end:record}, though {committed:record} were committed",
     /// An in-sync replica of a partition lacks committed records.
-    ReplicaBehind { partition: Partition, kept: u64, committed: u64 } = "replica-behind":
+    ReplicaBehind { partition: Partition, kept: u64, committed: u64 }:
         "counts as in sync for {partition} with {kept:record}, though {committed:record} were \
         committed",
     /// Two brokers lead a partition in the same epoch.
-    TwoBrokersLead { partition: Partition, epoch: u32 } = "two-brokers-lead":
+    TwoBrokersLead { partition: Partition, epoch: u32 }:
         "leads {partition} in epoch {epoch}, in which another broker leads it",
 
     [QueueOrder]
     /// A queue delivered a record out of order.
-    OutOfTurn { task: TaskId, root: Root, next: Root } = "out-of-turn":
+    OutOfTurn { task: TaskId, root: Root, next: Root }:
         "delivered {root} to {task}, though {next} was next",
     /// Two tasks hold records of a queue that allows a single active consumer.
-    TwoActiveReaders { task: TaskId, other: TaskId, root: Root } = "two-active-readers":
+    TwoActiveReaders { task: TaskId, other: TaskId, root: Root }:
         "delivered {root} to {task} while {other} is the active reader",
 
     [AcknowledgedForGood]
     /// A queue redelivered a record whose acknowledgement was durable.
-    DeliveredAgain { task: TaskId, root: Root } = "delivered-again":
+    DeliveredAgain { task: TaskId, root: Root }:
         "delivered {root} to {task}, though its acknowledgement was durable",
 
     [PublishedMessages]
     /// A queue has a message that corresponds to no sink input.
-    MessageInvented { task: TaskId, root: Root } = "message-invented":
+    MessageInvented { task: TaskId, root: Root }:
         "has a message of {task} from {root}, though {task} was given no such tuple",
     /// A queue that removes duplicates has a message twice.
-    MessageRepeated { task: TaskId, root: Root } = "message-repeated":
+    MessageRepeated { task: TaskId, root: Root }:
         "has a message of {task} from {root} twice, though it removes duplicates",
     /// Different outputs have one id, so a queue that removes duplicates keeps only the first.
-    MessageDropped { task: TaskId, root: Root } = "message-dropped":
+    MessageDropped { task: TaskId, root: Root }:
         "dropped a new message of {task} from {root} as a duplicate",
     /// A message disappeared from the queue across a restart.
-    MessageLost { component: ComponentId, root: Root } = "message-lost":
+    MessageLost { component: ComponentId, root: Root }:
         "lacks a message of {component} from {root} after its restart",
 
     [AcknowledgedRows]
     /// A look-up missed a write that was acknowledged before it began.
-    StaleRow { table: ComponentId, key: u64 } = "stale-row":
+    StaleRow { table: ComponentId, key: u64 }:
         "received an old row {key:of key @|} of the table of {table}: a later write had been \
         acknowledged",
     /// A look-up returned a row that was never written.
-    UnwrittenRow { table: ComponentId, key: u64 } = "unwritten-row":
+    UnwrittenRow { table: ComponentId, key: u64 }:
         "received a row {key:of key @|} of the table of {table} that nobody wrote with this time",
 
     /// A counter has fewer increments than were acknowledged, or more than were sent.
-    CounterOff { table: ComponentId, key: u64, found: i64, least: i64, most: i64 } = "counter-off":
+    CounterOff { table: ComponentId, key: u64, found: i64, least: i64, most: i64 }:
         "says that {key:the counter @|a counter} of {table} is {found}: it must be between {least} \
         and {most}",
 
     [Linearizable]
     /// A conditional write did not see the one before it.
-    ConditionIgnored { table: ComponentId, key: u64 } = "condition-ignored":
+    ConditionIgnored { table: ComponentId, key: u64 }:
         "answered a conditional write of {key:the row @|a row} of {table} with a value that \
         another one had replaced, or that nobody wrote",
 
     [ReplicasAgree]
     /// A replica has some rows of a batch, and lacks others.
-    BatchInParts { table: ComponentId, key: u64 } = "batch-in-parts":
+    BatchInParts { table: ComponentId, key: u64 }:
         "lacks {key:the row @|a row} of {table}, though it has others of the same batch",
     /// A replica lacks an acknowledged write.
-    RowNotReplicated { table: ComponentId, key: u64, waited: Span } = "row-not-replicated":
+    RowNotReplicated { table: ComponentId, key: u64, waited: Span }:
         "lacks the last write of {key:the row @|a row} in the table of {table}, which was \
         acknowledged {waited} ago",
     /// A write was acknowledged with fewer durable copies than its consistency level needs.
-    TooFewCopies { table: ComponentId, key: u64, needed: u64 } = "too-few-copies":
+    TooFewCopies { table: ComponentId, key: u64, needed: u64 }:
         "lacks an acknowledged write of {key:the row @|a row} of {table}, which is on fewer than \
         {needed:disk}",
     /// A replica has a row that was never written.
-    RowInvented { table: ComponentId, key: u64 } = "row-invented":
+    RowInvented { table: ComponentId, key: u64 }:
         "has a row {key:of key @|} in the table of {table} that nobody wrote with this time",
     [SingleWriter]
     /// A file accepted a block from a writer whose lease had expired.
-    AppendedWithoutLease { folder: Partition, lease: u32, newest: u32 } = "appended-without-lease":
+    AppendedWithoutLease { folder: Partition, lease: u32, newest: u32 }:
         "appended a block to the file of {folder} with lease {lease}, after lease {newest} was \
         granted",
     /// A block does not continue where the last one ended.
-    AppendedElsewhere { folder: Partition, from: u64, end: u64 } = "appended-elsewhere":
+    AppendedElsewhere { folder: Partition, from: u64, end: u64 }:
         "appended the records of {folder} from @{from} on, though those before @{end} were there",
 
     [FlushedData]
     /// Appended records are missing after a restart.
-    AppendedLost { folder: Partition, end: u64, before: u64 } = "appended-lost":
+    AppendedLost { folder: Partition, end: u64, before: u64 }:
         "has {end:record} of {folder} after its restart; there were {before} before",
     /// A reader was offered records that had not been appended.
-    ReadTooEarly { task: TaskId, folder: Partition, to: u64, end: u64 } = "read-too-early":
+    ReadTooEarly { task: TaskId, folder: Partition, to: u64, end: u64 }:
         "told {task} of the records of {folder} before @{to}, when those before @{end} were \
         appended",
     /// Completed files have their temporary names again after a restart.
-    RenameLost { folder: Partition, end: u64, before: u64 } = "rename-lost":
+    RenameLost { folder: Partition, end: u64, before: u64 }:
         "has {end:record} of {folder} in complete files after its restart; there were {before} \
         before",
 
     [ServiceRules]
     /// A partition has no leader, or replicas that are out of sync, long after the last fault.
-    UnderReplicated { partition: Partition, in_sync: u64, waited: Span } = "under-replicated":
+    UnderReplicated { partition: Partition, in_sync: u64, waited: Span }:
         "was the last to lead {partition}, which has only {in_sync:replica} in sync after {waited} \
         without faults and commits",
     /// A growing file has more records than `records` allows.
-    FileTooLong { folder: Partition, end: u64 } = "file-too-long":
+    FileTooLong { folder: Partition, end: u64 }:
         "appended to the file of {folder} beyond @{end}, where the next file must begin",
     /// A restored sink has neither committed nor aborted an older transaction.
-    TransactionLeft { task: TaskId, generation: Generation } = "transaction-left":
+    TransactionLeft { task: TaskId, generation: Generation }:
         "still has a transaction of {task} of generation {generation:#} after the task's restore",
     /// A source has not acknowledged a record of a queue that checkpoints have long covered.
-    NeverAcknowledged { root: Root, waited: Span } = "never-acknowledged":
+    NeverAcknowledged { root: Root, waited: Span }:
         "has no acknowledgement of {root}, which completed checkpoints have covered for {waited}",
     /// An output counts as visible, but the table has not acknowledged such a write.
-    OutputNotWritten { table: ComponentId, key: u64 } = "output-not-written":
+    OutputNotWritten { table: ComponentId, key: u64 }:
         "reported an output for {key:the row @|a row} of {table} without a matching write",
     /// A conditional write has found the value that it expected, and has not replaced it.
-    ConditionMetInVain { table: ComponentId, key: u64 } = "condition-met-in-vain":
+    ConditionMetInVain { table: ComponentId, key: u64 }:
         "got a conditional write of {key:the row @|a row} of {table} refused, though its condition \
         held",
 
     [Inactive]
     /// A topology reads though it is inactive, or runs though it was killed.
-    RunsInactive { task: TaskId, generation: Generation, killed: bool } = "runs-inactive":
+    RunsInactive { task: TaskId, generation: Generation, killed: bool }:
         "{killed:killed|deactivated} the topology, but {task} of generation {generation:#} still \
         {killed:runs|reads}",
 
     [ViewEqualsTables]
     /// A copy of a database's tables has wrong rows.
-    ViewDiffers { rows: u64, all: u64 } = "view-differs":
+    ViewDiffers { rows: u64, all: u64 }:
         "has a copy of the tables in which {rows:row} of {all} differ from those of the database",
 
     [OutputEqualsOracle]
     /// The topic that another job reads has other records than its sink has published.
-    TopicDiffers { sink: ComponentId, records: u64 } = "topic-differs":
+    TopicDiffers { sink: ComponentId, records: u64 }:
         "gives the next job a topic that differs in {records:record} from what {sink} published",
 
     [UniqueNonces]
     /// A worker encrypted two messages with the same nonce.
-    NonceAgain { life: u32, count: u64 } = "nonce-again":
+    NonceAgain { life: u32, count: u64 }:
         "encrypted a message with a nonce that it had used before: number {count} of its life \
         {life}",
 
     [MemoryReleased]
     /// A key has state and no timer, in a bolt whose timers clear its state.
-    StateLeaked { task: TaskId, key: Name } = "state-leaked":
+    StateLeaked { task: TaskId, key: Name }:
         "keeps state of {task} for the key ({key}), and no timer will clear it",
     /// An idle store still holds memory for writes.
-    MemoryHeld { bytes: u64 } = "memory-held":
+    MemoryHeld { bytes: u64 }:
         "holds {bytes:byte} of memory, though nothing is being written",
     /// A worker holds memory for data that it no longer has.
-    MemoryLeaked { bytes: u64, site: Name } = "memory-leaked":
+    MemoryLeaked { bytes: u64, site: Name }:
         "holds {bytes:byte} of memory for `{site}`, though none of its tasks has such data",
     /// A store kept a file of a subsumed checkpoint.
-    FileKept { file: Name, waited: Span } = "file-kept":
+    FileKept { file: Name, waited: Span }:
         "still has {file}, which no checkpoint has needed for {waited}",
     /// An object store kept an upload that its writer had abandoned.
-    UploadKept { parts: u64, checkpoint: CheckpointId, task: TaskId, waited: Span } = "upload-kept":
+    UploadKept { parts: u64, checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "still has {parts:part} of a file of {task} for checkpoint {checkpoint:#}, whose upload \
         nobody has continued for {waited}",
     /// An acker still tracks trees that should have expired.
-    TreesKept { task: TaskId, trees: u64, lifetime: Span } = "trees-kept":
+    TreesKept { task: TaskId, trees: u64, lifetime: Span }:
         "remembers {trees:tree} of {task} that are older than three message timeouts ({lifetime})",
 }

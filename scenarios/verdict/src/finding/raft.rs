@@ -11,108 +11,101 @@ findings! {
 
     [ElectionSafety]
     /// Two leaders were elected in one term.
-    TwoLeaders { term: Term, rival: NodeId } = "two-leaders":
+    TwoLeaders { term: Term, rival: NodeId }:
         "was elected in term {term}, as {rival} had been",
     /// A leader was elected by less than a quorum.
-    ElectedWithoutQuorum { term: Term, votes: u64, voters: u16 }
-        = "elected-without-quorum":
+    ElectedWithoutQuorum { term: Term, votes: u64, voters: u16 }:
         "was elected in term {term} with {votes} of {voters} votes",
 
     [OneVote]
     /// A replica restarted in an older term than one in which it had voted.
-    VoteForgotten { found: Term, vote: ReplicaId, term: Term }
-        = "vote-forgotten":
+    VoteForgotten { found: Term, vote: ReplicaId, term: Term }:
         "restarted in term {found}, though it had voted for {vote} in term {term}",
     /// A replica voted in a term that it had left.
-    VotedInOldTerm { vote: ReplicaId, term: Term, newest: Term }
-        = "voted-in-old-term":
+    VotedInOldTerm { vote: ReplicaId, term: Term, newest: Term }:
         "voted for {vote} in term {term}, though it was in term {newest}",
     /// A replica voted for two candidates in one term.
     VotedTwice { term: Term, first: ReplicaId, second: ReplicaId,
-        restarted: bool } = "voted-twice":
+        restarted: bool }:
         "voted for {first} and{restarted:, after a restart,|} for {second} in term {term}",
 
     [LogMatching]
     /// A replica restarted with a log that is longer than any log that it had before.
-    LogTruncated { found: Index, expected: Index } = "log-truncated":
+    LogTruncated { found: Index, expected: Index }:
         "restarted with a log that ends at entry {found}; before, it ended at entry {expected}",
     /// A replica left a gap in its log.
-    AppendedWithGap { entry: LogEntry, last: Index } = "appended-with-gap":
+    AppendedWithGap { entry: LogEntry, last: Index }:
         "appended {entry} after entry {last}",
     /// A replica appended an entry of an older term than the one before it.
-    AppendedOldTerm { entry: LogEntry, newer: Term } = "appended-old-term":
+    AppendedOldTerm { entry: LogEntry, newer: Term }:
         "appended {entry} after an entry of term {newer}",
     /// Another log has an entry with the same index and term but different contents.
-    EntriesDiffer { entry: LogEntry } = "entries-differ":
+    EntriesDiffer { entry: LogEntry }:
         "appended {entry} with other contents than another log has",
     /// Another log has the same entry but different preceding entries.
-    HistoriesDiffer { entry: LogEntry } = "histories-differ":
+    HistoriesDiffer { entry: LogEntry }:
         "appended {entry} after other entries than another log has",
 
     [LeaderCompleteness]
     /// A leader lacks an entry that was committed in an earlier term.
-    LeaderLacksEntry { term: Term, entry: LogEntry, committed_in: Term }
-        = "leader-lacks-entry":
+    LeaderLacksEntry { term: Term, entry: LogEntry, committed_in: Term }:
         "was elected in term {term} without {entry}, which was committed in term {committed_in}",
 
     [StateMachineSafety]
     /// A replica's commit index is beyond the end of its log.
-    CommittedBeyondLog { index: Index, last: Index } = "committed-beyond-log":
+    CommittedBeyondLog { index: Index, last: Index }:
         "considers entry {index} committed, but its log ends at entry {last}",
     /// A replica considers an entry committed that no leader has committed.
-    CommittedUnknown { index: Index } = "committed-unknown":
+    CommittedUnknown { index: Index }:
         "considers entry {index} committed, but no leader has committed it",
     /// A replica considers an entry committed that differs from the committed one.
-    CommittedOther { entry: LogEntry, expected: Term } = "committed-other":
+    CommittedOther { entry: LogEntry, expected: Term }:
         "considers {entry} committed; expected the one of term {expected}",
     /// A replica removed committed entries from its log.
-    CommittedRemoved { from: Index, committed: Index } = "committed-removed":
+    CommittedRemoved { from: Index, committed: Index }:
         "removed its entries from {from} on, though it considered all up to {committed} committed",
     /// A replica installed a snapshot of entries that are not committed.
-    SnapshotUncommitted { entry: LogEntry } = "snapshot-uncommitted":
+    SnapshotUncommitted { entry: LogEntry }:
         "installed a snapshot up to {entry}, which is not committed",
     /// A replica applied an entry that differs from the committed one.
-    AppliedOther { entry: LogEntry, expected: Term } = "applied-other":
+    AppliedOther { entry: LogEntry, expected: Term }:
         "applied {entry}; the committed one is of term {expected}",
     /// A replica applied an entry that was not committed.
-    AppliedUncommitted { entry: LogEntry } = "applied-uncommitted":
+    AppliedUncommitted { entry: LogEntry }:
         "applied {entry}, which no leader has committed",
     /// A replica applied contents that differ from those of the log entry.
-    AppliedAltered { entry: LogEntry } = "applied-altered":
+    AppliedAltered { entry: LogEntry }:
         "applied {entry} with other contents than its log has",
     /// A replica skipped or repeated an entry; `after` is the last that it had applied since it
     /// started.
-    AppliedOutOfOrder { entry: LogEntry, after: Option<Index> }
-        = "applied-out-of-order":
+    AppliedOutOfOrder { entry: LogEntry, after: Option<Index> }:
         "applied {entry} {after:right after entry #|first after a restart, without a snapshot up \
         to it}",
     /// Replicas applied different entries at one index.
-    AppliedDifferently { entry: LogEntry, first: Term } = "applied-differently":
+    AppliedDifferently { entry: LogEntry, first: Term }:
         "applied {entry}, unlike another replica, which applied one of term {first}",
 
     [DurableQuorum]
     /// A leader committed an entry that less than a quorum had made durable.
-    CommittedWithoutQuorum { index: Index, having: Vec<NodeId>, voters: u16 }
-        = "committed-without-quorum":
+    CommittedWithoutQuorum { index: Index, having: Vec<NodeId>, voters: u16 }:
         "committed entry {index} when only {having|no replica} of {voters} voters had made it \
         durable",
 
     /// A replica dropped entries that it had acknowledged, because a snapshot ended before them.
-    DroppedBySnapshot { entry: LogEntry, last: Index } = "dropped-by-snapshot":
+    DroppedBySnapshot { entry: LogEntry, last: Index }:
         "installed a snapshot up to {entry}, which it had, and dropped the entries after it up to \
         {last}",
 
     [OneChange]
     /// A replica uses a membership other than the newest one in its log.
-    OtherMembership { voters: u16, joint: bool, expected: u16, expected_joint: bool }
-        = "other-membership":
+    OtherMembership { voters: u16, joint: bool, expected: u16, expected_joint: bool }:
         "uses a {joint:joint |}membership of {voters:voter}; the newest in its log is a \
         {expected_joint:joint |}membership of {expected:voter}",
     /// A leader began a membership change before the previous one was committed.
-    OverlappingChange { index: Index, pending: Index } = "overlapping-change":
+    OverlappingChange { index: Index, pending: Index }:
         "changed the membership by entry {index} before the change by entry {pending} was \
         committed",
     /// A leader changed the membership before it had committed an entry of its term.
-    EarlyChange { index: Index, term: Term } = "early-change":
+    EarlyChange { index: Index, term: Term }:
         "changed the membership by entry {index} before committing an entry of its term {term}",
 }

@@ -14,26 +14,7 @@ use crate::world::kernel::{CrashLoop, Envelope, Kernel};
 
 /// Processes.
 impl<P: Process> Kernel<P> {
-    pub(super) fn inject_machine(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
-        match fault {
-            Fault::Crash { node } => self.crash(*node),
-            Fault::Start { node } => self.restart_process(*node),
-            Fault::CrashLoop { node, times, after, restart } => {
-                self.crash_loop(*node, *times, *after, *restart)
-            }
-            Fault::Pause { node, duration } => self.pause(*node, *duration),
-            Fault::SlowCpu { machine, factor_percent, duration } => {
-                self.slow_cpu(*machine, *factor_percent, *duration)
-            }
-            Fault::CrashMachine { machine } => self.crash_machine(*machine),
-            Fault::StartMachine { machine } => self.start_machine(*machine),
-            Fault::CrashDomain { domain } => self.crash_domain(*domain),
-            Fault::StartDomain { domain, stagger } => self.start_domain(*domain, *stagger),
-            other => unreachable!("{other:?} is no fault of processes and machines"),
-        }
-    }
-
-    fn crash(&mut self, node: NodeId) -> Result<Effect, FaultError> {
+    pub(super) fn crash(&mut self, node: NodeId) -> Result<Effect, FaultError> {
         let slot = self.check_node(node)?;
         if !self.nodes[slot as usize].alive {
             return Ok(effect_if(self.cancel_boot(slot)));
@@ -42,7 +23,7 @@ impl<P: Process> Kernel<P> {
         Ok(Effect { processes_lost: 1, ..effect_if(true) })
     }
 
-    fn restart_process(&mut self, node: NodeId) -> Result<Effect, FaultError> {
+    pub(super) fn restart_process(&mut self, node: NodeId) -> Result<Effect, FaultError> {
         let slot = self.check_node(node)?;
         let state = &self.nodes[slot as usize];
         if state.image.is_none() {
@@ -58,7 +39,7 @@ impl<P: Process> Kernel<P> {
         Ok(effect_if(true))
     }
 
-    fn crash_loop(
+    pub(super) fn crash_loop(
         &mut self,
         node: NodeId,
         times: u32,
@@ -85,7 +66,7 @@ impl<P: Process> Kernel<P> {
         let owner = ProcessId { slot, incarnation: self.nodes[slot as usize].incarnation };
         let crash_loop =
             self.crash_loops.iter().find(|crash_loop| crash_loop.id == id).expect("active loop");
-        self.queue.push_in_order(self.now + crash_loop.lifetime, Envelope::LoopCrash { owner, id });
+        self.queue.push(self.now + crash_loop.lifetime, Envelope::LoopCrash { owner, id });
     }
 
     /// Schedules a crash of a new incarnation for each crash loop of its address.
@@ -117,7 +98,7 @@ impl<P: Process> Kernel<P> {
         }
     }
 
-    fn pause(&mut self, node: NodeId, duration: Span) -> Result<Effect, FaultError> {
+    pub(super) fn pause(&mut self, node: NodeId, duration: Span) -> Result<Effect, FaultError> {
         let slot = self.check_node(node)?;
         let now = self.now;
         let state = &mut self.nodes[slot as usize];
@@ -164,13 +145,13 @@ impl<P: Process> Kernel<P> {
                 *departs += duration;
             }
             let cause = self.queue.cause(handle);
-            let later = self.queue.push_in_order(at + duration, envelope);
+            let later = self.queue.push(at + duration, envelope);
             self.queue.set_cause(later, cause);
         }
         self.delay_connections(owner, duration);
     }
 
-    fn slow_cpu(
+    pub(super) fn slow_cpu(
         &mut self,
         id: MachineId,
         percent: u32,
@@ -185,14 +166,14 @@ impl<P: Process> Kernel<P> {
 
 /// Machines and failure domains.
 impl<P: Process> Kernel<P> {
-    fn crash_machine(&mut self, id: MachineId) -> Result<Effect, FaultError> {
+    pub(super) fn crash_machine(&mut self, id: MachineId) -> Result<Effect, FaultError> {
         self.check_machine(id)?;
         let start_cancelled = self.cancel_start(id);
         if !self.machine(id).up {
             return Ok(effect_if(start_cancelled));
         }
         let now = self.now;
-        let slots: Vec<u32> = self.machine(id).ports.iter().map(|&(_, slot)| slot).collect();
+        let slots: Vec<u32> = self.machine(id).ports.values().copied().collect();
         let mut effect = effect_if(true);
         for slot in slots {
             if self.nodes[slot as usize].alive {
@@ -208,7 +189,7 @@ impl<P: Process> Kernel<P> {
         Ok(Effect { bytes_lost: losses.bytes, names_lost: losses.names, ..effect })
     }
 
-    fn start_machine(&mut self, id: MachineId) -> Result<Effect, FaultError> {
+    pub(super) fn start_machine(&mut self, id: MachineId) -> Result<Effect, FaultError> {
         self.check_machine(id)?;
         if self.machine(id).up {
             return Ok(effect_if(false));
@@ -219,7 +200,7 @@ impl<P: Process> Kernel<P> {
         machine.up = true;
         machine.clock.booted = machine.clock.monotonic(now);
         self.on_machine_up(id);
-        let slots: Vec<u32> = self.machine(id).ports.iter().map(|&(_, slot)| slot).collect();
+        let slots: Vec<u32> = self.machine(id).ports.values().copied().collect();
         for slot in slots {
             if self.nodes[slot as usize].image.is_some() {
                 self.boot_at(slot, self.now);
@@ -246,7 +227,7 @@ impl<P: Process> Kernel<P> {
         if ids.is_empty() { Err(FaultError::UnknownDomain(domain)) } else { Ok(ids) }
     }
 
-    fn crash_domain(&mut self, domain: Domain) -> Result<Effect, FaultError> {
+    pub(super) fn crash_domain(&mut self, domain: Domain) -> Result<Effect, FaultError> {
         let mut total = Effect::default();
         for id in self.machines_in(domain)? {
             let effect = self.crash_machine(id)?;
@@ -259,7 +240,11 @@ impl<P: Process> Kernel<P> {
         Ok(total)
     }
 
-    fn start_domain(&mut self, domain: Domain, stagger: Span) -> Result<Effect, FaultError> {
+    pub(super) fn start_domain(
+        &mut self,
+        domain: Domain,
+        stagger: Span,
+    ) -> Result<Effect, FaultError> {
         let mut down = self.machines_in(domain)?;
         down.retain(|id| !self.machine(*id).up);
         for (number, id) in (0..).zip(&down) {
@@ -269,7 +254,7 @@ impl<P: Process> Kernel<P> {
             } else {
                 self.cancel_start(*id);
                 let start = Envelope::PowerOn { machine: *id };
-                let handle = self.queue.push_in_order(at, start);
+                let handle = self.queue.push(at, start);
                 self.machine(*id).pending_start = Some(handle);
             }
         }
@@ -357,17 +342,12 @@ impl<P: Process> Kernel<P> {
 
 /// Memory.
 impl<P: Process> Kernel<P> {
-    pub(super) fn inject_memory(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
-        match fault {
-            Fault::RefuseMemory { node, site, count } => self.refuse_memory(*node, *site, *count),
-            Fault::LimitMemory { node, bytes, duration } => {
-                self.limit_memory(*node, *bytes, *duration)
-            }
-            other => unreachable!("{other:?} is no fault of memory"),
-        }
-    }
-
-    fn refuse_memory(&mut self, node: NodeId, site: u16, count: u32) -> Result<Effect, FaultError> {
+    pub(super) fn refuse_memory(
+        &mut self,
+        node: NodeId,
+        site: u16,
+        count: u32,
+    ) -> Result<Effect, FaultError> {
         let slot = self.check_node(node)?;
         if usize::from(site) >= SiteOf::<P>::ALL.len() {
             return Err(FaultError::UnknownSite(site));
@@ -377,7 +357,7 @@ impl<P: Process> Kernel<P> {
         Ok(Effect { armed: Some(id), ..Effect::default() })
     }
 
-    fn limit_memory(
+    pub(super) fn limit_memory(
         &mut self,
         node: NodeId,
         bytes: u64,

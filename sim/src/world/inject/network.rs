@@ -100,7 +100,7 @@ impl<P: Process> Kernel<P> {
             cut.push((link, self.net.links[link as usize].heal_epoch));
         }
         let heal_at = self.end_time(duration);
-        self.queue.push_in_order(heal_at, Envelope::Heal { links: Arc::from(cut) });
+        self.queue.push(heal_at, Envelope::Heal { links: Arc::from(cut) });
         Ok(Effect { armed: Some(id), messages_lost: lost, ..effect_if(lost > 0) })
     }
 

@@ -161,32 +161,3 @@ fn a_burst_gives_its_memory_back() {
     }
     assert!(queue.key_capacity() < 50_000, "{}", queue.key_capacity());
 }
-
-#[test]
-fn scrambled_ties_are_a_permutation_that_spares_ordered_pushes() {
-    let order = |key| {
-        let mut queue = Queue::new();
-        queue.scramble_ties(key);
-        for n in 0..50u64 {
-            queue.push(Instant(5), n);
-        }
-        for n in 100..150u64 {
-            queue.push_in_order(Instant(5), n);
-        }
-        let mut seen = Vec::new();
-        while let Some((_, handle)) = queue.pop(Instant::FAR) {
-            seen.extend(queue.take(handle));
-        }
-        seen
-    };
-    let (plain, one, other) = (order(None), order(Some(1)), order(Some(2)));
-    assert!(plain.is_sorted());
-    assert!(one != plain && one != other && one == order(Some(1)));
-    for seen in [one, other] {
-        let ordered: Vec<u64> = seen.iter().copied().filter(|&n| n >= 100).collect();
-        assert!(ordered.is_sorted());
-        let mut all = seen;
-        all.sort_unstable();
-        assert_eq!(all, plain);
-    }
-}

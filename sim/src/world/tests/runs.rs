@@ -1,4 +1,4 @@
-//! Tests of whole runs: clones, forks, tie-breaking, watchers and digests.
+//! Tests of whole runs: clones, forks, watchers and digests.
 
 use super::*;
 use crate::fault::{Impairment, Links};
@@ -121,27 +121,11 @@ fn the_first_divergence_shows_both_sides() {
     assert_eq!(first_divergence(one.clone(), other.clone(), ms(120)), None);
     let impairment = Impairment::slow(Span::millis(3));
     other.apply_fault(Fault::Impair { links: Links::Of(MB), impairment, duration: Span::secs(1) });
-    other.kernel.trace = one.kernel.trace.clone();
+    other.kernel.mixer = one.kernel.mixer;
     let found = first_divergence(one.clone(), other, ms(120)).expect("they differ");
     assert!(found.event > one.events());
     assert_ne!(found.left, found.right);
     assert!(found.left.text.is_some() && found.right.text.is_some());
-}
-
-#[test]
-fn marks_stay_few() {
-    let mut lab = lab(
-        |_, _, _, cx| {
-            cx.set_timer(Lane(0), Span::nanos(10), 0);
-        },
-        quiet,
-    );
-    lab.watcher.lines.clear();
-    for _ in 0..60_000 {
-        lab.step();
-    }
-    assert_eq!(lab.marks().len(), 60_000 / 4_096);
-    assert!(lab.marks().iter().all(|m| m.events.is_multiple_of(4_096)));
 }
 
 #[test]
@@ -247,42 +231,6 @@ fn rare_events_are_drawn_by_name_process_and_number() {
     assert_eq!(fired(1, 250_000, &[B]).0[0], results[1], "other processes change nothing");
     assert_ne!(fired(2, 250_000, &[A]).0[0], results[0], "another seed");
     assert_eq!((fired(1, 0, &[A]).1, fired(1, 1_000_000, &[A]).1), (0, 64));
-}
-
-#[test]
-fn scrambled_ties_change_the_order_of_equals_and_nothing_ordered() {
-    let run = |seed, scramble| {
-        let mut lab: TestWorld = World::new(seed, reliable_network(), Log::default());
-        lab.add_machine(MachineSpec::default());
-        lab.add_machine(MachineSpec::default());
-        lab.boot(B, actor(quiet));
-        lab.boot(
-            A,
-            actor(|_, _, event, cx| match event {
-                Event::Start => {
-                    (0..20).for_each(|n| cx.send(B, numbered(n)));
-                    (0..20).for_each(|n| cx.post(Lane(1), numbered(n)));
-                    cx.connect(B);
-                }
-                Event::Opened { conn, .. } => {
-                    (100..120).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));
-                }
-                _ => {}
-            }),
-        );
-        lab.scramble_ties(scramble);
-        lab.run_until(ms(50));
-        (lab.received(A), lab.received(B))
-    };
-    let in_order: Vec<u64> = (0..20).collect();
-    let (posts, plain) = run(1, false);
-    assert_eq!((posts, &plain[..20]), (in_order.clone(), &in_order[..]));
-    let (posts, single) = run(1, true);
-    assert_eq!(posts, in_order);
-    assert_ne!(single, plain);
-    assert_eq!(single[20..], plain[20..]);
-    assert_ne!(single, run(2, true).1);
-    assert_eq!(single, run(1, true).1);
 }
 
 #[test]

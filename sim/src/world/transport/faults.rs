@@ -17,10 +17,9 @@ impl<P: Process> Kernel<P> {
         let at = departs.max(self.now) + self.net.min_latency(one, other);
         let ends = self.conn(id).ends;
         for (end, peer) in [(ends[0], ends[1].node), (ends[1], ends[0].node)] {
-            if matches!(end.phase, Phase::Opening | Phase::Open) && end.slot != NO_SLOT {
-                let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
+            if end.is_open() && end.owner.slot != NO_SLOT {
                 let (conn, reason) = (ConnId(id), CloseReason::Reset);
-                self.schedule_event(at, owner, Event::Closed { conn, peer, reason });
+                self.schedule_event(at, end.owner, Event::Closed { conn, peer, reason });
             }
         }
         for end in &mut self.conn(id).ends {
@@ -32,8 +31,7 @@ impl<P: Process> Kernel<P> {
     /// Closes the connection ends of an incarnation that has ended. If `silent`, the peers receive
     /// no reset.
     pub(crate) fn drop_connections(&mut self, owner: ProcessId, silent: bool) {
-        let is_owned =
-            |end: &Endpoint| end.slot == owner.slot && end.incarnation == owner.incarnation;
+        let is_owned = |end: &Endpoint| end.owner == owner;
         for id in self.conns.ids(|c| c.ends.iter().any(is_owned)) {
             for side in 0..2 {
                 let alive = self
@@ -51,8 +49,7 @@ impl<P: Process> Kernel<P> {
     /// Delays by `duration` all segments of a paused incarnation that have not departed yet.
     pub(crate) fn delay_connections(&mut self, owner: ProcessId, duration: Span) {
         let now = self.now;
-        let is_owned =
-            |end: &Endpoint| end.slot == owner.slot && end.incarnation == owner.incarnation;
+        let is_owned = |end: &Endpoint| end.owner == owner;
         for id in self.conns.ids(|c| c.ends.iter().any(is_owned)) {
             for pipe in 0..2 {
                 let conn = self.conns.get(id).expect("it was just found");
@@ -97,7 +94,7 @@ impl<P: Process> Kernel<P> {
             state.unacked_bytes -= segment.bytes;
         }
         let conn = self.conn(id);
-        peer_knows |= !conn.pipes[side].in_flight.is_empty() || conn.ends[1].slot != NO_SLOT;
+        peer_knows |= !conn.pipes[side].in_flight.is_empty() || conn.ends[1].owner.slot != NO_SLOT;
         if finished && !silent && !unsent_finish {
             let state = &mut conn.pipes[side];
             let before = state.held.len();
@@ -218,7 +215,6 @@ impl<P: Process> Kernel<P> {
 
     /// Breaks the connections between two parties.
     pub(crate) fn break_connections(&mut self, one: Party, other: Party, how: Break) -> Effect {
-        let is_open = |end: &Endpoint| matches!(end.phase, Phase::Opening | Phase::Open);
         let side_of_one = |c: &Conn<MessageOf<P>>| {
             let [a, b] = [c.ends[0].node, c.ends[1].node];
             [(a, b), (b, a)]
@@ -226,8 +222,9 @@ impl<P: Process> Kernel<P> {
                 .position(|&(own, peer)| one.contains(own) && other.contains(peer))
         };
         let mut effect = Effect::default();
-        for id in
-            self.conns.ids(|c| !c.silent && c.ends.iter().any(is_open) && side_of_one(c).is_some())
+        for id in self
+            .conns
+            .ids(|c| !c.silent && c.ends.iter().any(Endpoint::is_open) && side_of_one(c).is_some())
         {
             let side = side_of_one(self.conn(id)).expect("it was just found");
             match how {
@@ -236,7 +233,7 @@ impl<P: Process> Kernel<P> {
                     let now = self.now;
                     self.abort_connection(id, now);
                 }
-                Break::HalfOpen if !is_open(&self.conn(id).ends[side]) => continue,
+                Break::HalfOpen if !self.conn(id).ends[side].is_open() => continue,
                 Break::HalfOpen => effect.messages_lost += self.make_half_open(id, side),
                 Break::Silent => {
                     self.acknowledge(id, 0);
@@ -260,10 +257,9 @@ impl<P: Process> Kernel<P> {
         let (end, peer) = (self.conn(id).ends[side], self.conn(id).ends[1 - side].node);
         self.drop_end(id, side, true);
         let lost = before - self.undelivered(id, side) + self.undelivered(id, 1 - side);
-        if end.slot != NO_SLOT {
-            let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
+        if end.owner.slot != NO_SLOT {
             let (conn, reason) = (ConnId(id), CloseReason::Reset);
-            self.schedule_event(self.now, owner, Event::Closed { conn, peer, reason });
+            self.schedule_event(self.now, end.owner, Event::Closed { conn, peer, reason });
         }
         self.update_timeout(id, 1 - side);
         self.remove_if_closed(id);

@@ -92,7 +92,7 @@ impl<'a> Replayer<'a> {
                 | "offsets.retention.check.interval.ms" => {
                     expiry_check = value.parse().map_err(|_| format!("{name}: `{value}`"))?;
                 }
-                _ => broker.set(name, &value).map_err(|error| format!("{name}: {error}"))?,
+                _ => broker.set(name, &value).map_err(|error| format!("{name}: {error:?}"))?,
             }
         }
         let mut play = Replayer {
@@ -123,7 +123,7 @@ impl<'a> Replayer<'a> {
             }
             let created =
                 play.topics.create(&play.full_name(name).into(), partitions, settings, START);
-            created.map_err(|error| error.to_string())?;
+            created.map_err(TopicError::exception)?;
             play.topic_names.push(name.clone());
         }
         Ok(play)

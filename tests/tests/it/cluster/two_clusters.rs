@@ -71,7 +71,7 @@ fn world(setups: &[Setup; 2]) -> (World<Node, ClusterDigests>, [ClusterLayout; 2
     for (places, setup) in places.iter().zip(setups) {
         let Setup { scenario, topology, log, plan, .. } = setup;
         stormglass_scenarios::run::boot::add_to_world(
-            places, scenario, topology, log, plan, None, &mut world,
+            places, scenario, topology, log, plan, &mut world,
         );
     }
     (world, places)

@@ -16,9 +16,11 @@ use stormglass_generators::faults::{Precondition, phase_precondition, phase_trig
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
+use stormglass_scenarios::run::boot::{add_to_world, network_spec};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
+use stormglass_sim::world::World;
 use stormglass_tests::runs::{self, assert_holds, setup};
 use stormglass_topologies::Registry;
 use stormglass_verdict::layout::ClusterLayout;
@@ -63,15 +65,8 @@ impl FaultRun {
         let Setup { scenario, topology, log, plan, .. } = &setup;
         let fault_free = Plan { faults: Vec::new(), ..plan.clone() };
         let places = ClusterLayout::new(scenario);
-        let mut world = stormglass_scenarios::run::boot::build(
-            &places,
-            scenario,
-            topology,
-            log,
-            &fault_free,
-            None,
-            Tap::default(),
-        );
+        let mut world = World::new(plan.seed, network_spec(scenario), Tap::default());
+        add_to_world(&places, scenario, topology, log, &fault_free, &mut world);
         world.run_until(resolved.at + Span::nanos(1));
         let mut before = std::mem::take(&mut world.watcher_mut().0);
         before.truncate(resolved.observation.expect("it was no time") as usize);

@@ -16,7 +16,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{RunOutcome, Unjudged};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Share};
@@ -143,7 +143,7 @@ fn faults_without_a_trigger_or_target_are_reported() {
     ));
     let outcome = setup(&never_fires.into(), 1).run();
     let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
-    assert_eq!(*unjudged, Unjudged::vacuous());
+    assert_eq!((unjudged.cause, &unjudged.why), (Cause::Vacuous, &Why::NeverDisturbed));
     assert_eq!(outcome.faults[0].at, None);
     assert!(outcome.is_vacuous());
 

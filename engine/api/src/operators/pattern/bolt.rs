@@ -11,6 +11,7 @@ use super::matcher::{MatchResult, Matcher};
 use super::{CompiledPattern, Contiguity, TIMED_OUT};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
+use crate::operators::join::drain_while;
 use crate::operators::window::{LATE, event_time};
 use crate::state::cell::{Cell, CellKind};
 use crate::state::update_items;
@@ -164,15 +165,8 @@ impl Bolt for PatternBolt {
         };
         let plan = Arc::clone(&self.plan);
         let mut due = Vec::new();
-        cx.update(&WAITING, &mut |cell| {
-            let Value::List(buffer) = cell else { return };
-            let is_due = |entry: &&[Value]| entry[0].as_int().is_some_and(|time| time <= now);
-            let count = buffer.chunks(2).take_while(is_due).count();
-            due = Arc::make_mut(buffer).drain(..2 * count).collect();
-            if buffer.is_empty() {
-                *cell = Value::Null;
-            }
-        });
+        let is_due = |entry: &[Value]| entry[0].as_int().is_some_and(|time| time <= now);
+        cx.update(&WAITING, &mut |cell| due = drain_while::<2>(cell, is_due));
         let before = cx.cell(&MATCHES).cloned().unwrap_or(Value::Null);
         let mut matcher = Matcher::from_value(&before, &plan.automaton);
         let (mut last_time, mut any_started) = (None, false);

@@ -157,9 +157,7 @@ impl Aggregate for Distinct {
         }
     }
     fn merge(&self, values: &mut Value, other: &Value) {
-        if let Value::List(other) = other {
-            other.iter().for_each(|item| self.add(values, item));
-        }
+        other.items().iter().for_each(|item| self.add(values, item));
     }
     fn result(&self, values: &Value) -> Value {
         match values {

@@ -1,4 +1,3 @@
-use alloc::string::ToString;
 use alloc::vec;
 
 use stormglass_sim::time::Span;
@@ -16,7 +15,7 @@ fn names(cells: &[Cell]) -> alloc::vec::Vec<StateSchema> {
 }
 
 fn error_message(declared: &[Cell], stored: &[Cell]) -> alloc::string::String {
-    Mapping::new(declared, &names(stored)).expect_err("it does not fit").to_string()
+    Mapping::new(declared, &names(stored)).expect_err("it does not fit")
 }
 
 #[test]

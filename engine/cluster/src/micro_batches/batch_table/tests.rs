@@ -1,5 +1,3 @@
-use std::string::ToString;
-
 use super::*;
 
 /// Adds to a key in one attempt of a batch.
@@ -42,9 +40,7 @@ fn an_opaque_table_refuses_an_older_batch() {
     let mut table = BatchTable::new(TableKind::Opaque);
     add(&mut table, 3, 'a', 1);
     table.begin(Txid(2));
-    let refused = table.update('a', |_| 0).unwrap_err();
-    let text = "tx2 cannot be stored behind tx3: batches must commit in order";
-    assert_eq!(refused.to_string(), text);
+    assert_eq!(table.update('a', |_| 0), Err(BatchTooOld));
     assert_eq!(value(&table, 'a'), Some(1));
 }
 

@@ -21,12 +21,19 @@ fn kinds(n: u64) -> Vec<MessageKind> {
         MessageKind::PreVoteReply { next_term: term, granted: flag },
         MessageKind::Vote { last: index, last_term: term, transfer: flag },
         MessageKind::VoteReply { granted: flag },
-        MessageKind::Append { prev: index, prev_term: term, entries, commit: index },
+        MessageKind::Append(AppendRequest { prev: index, prev_term: term, entries, commit: index }),
         MessageKind::AppendReply { matched: index },
         MessageKind::AppendReject { prev: index, hint: index, hint_term: term },
         MessageKind::Heartbeat { round: n, commit: index },
         MessageKind::HeartbeatReply { round: n },
-        MessageKind::Chunk { index, last_term: term, membership, offset: n, total: n, data },
+        MessageKind::Chunk(SnapshotChunk {
+            index,
+            last_term: term,
+            membership,
+            offset: n,
+            total: n,
+            data,
+        }),
         MessageKind::ChunkReply { index, received: n },
         MessageKind::TimeoutNow,
         MessageKind::Stale,
@@ -57,9 +64,16 @@ fn digests_tell_messages_apart() {
 fn every_entry_of_an_append_is_in_its_digest_and_on_the_wire() {
     let append = |entries: &[Entry]| {
         let (prev, prev_term) = (Index(0), Term(0));
-        MessageKind::Append { prev, prev_term, entries: entries.to_vec(), commit: Index(0) }
+        MessageKind::Append(AppendRequest {
+            prev,
+            prev_term,
+            entries: entries.to_vec(),
+            commit: Index(0),
+        })
     };
-    let MessageKind::Append { entries, .. } = kinds(1).swap_remove(4) else { panic!("it moved") };
+    let MessageKind::Append(AppendRequest { entries, .. }) = kinds(1).swap_remove(4) else {
+        panic!("it moved")
+    };
     let size = |kind| RaftMessage { term: Term(1), kind }.wire_size();
     for count in 0..entries.len() {
         let (less, more) = (append(&entries[..count]), append(&entries[..=count]));
@@ -73,7 +87,14 @@ fn a_part_of_a_snapshot_weighs_its_bytes() {
     let chunk = |bytes: usize| {
         let (index, last_term) = (Index(1), Term(1));
         let (membership, data) = (Arc::new(Membership::default()), Arc::from(vec![0; bytes]));
-        let kind = MessageKind::Chunk { index, last_term, membership, offset: 0, total: 99, data };
+        let kind = MessageKind::Chunk(SnapshotChunk {
+            index,
+            last_term,
+            membership,
+            offset: 0,
+            total: 99,
+            data,
+        });
         RaftMessage { term: Term(1), kind }.wire_size()
     };
     assert_eq!(chunk(99) - chunk(0), 99);

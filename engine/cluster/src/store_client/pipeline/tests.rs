@@ -27,7 +27,7 @@ fn packets_join_to_the_file() {
         let joined = Payload::concat(&all);
         assert_eq!(joined, file);
         assert_eq!(all[0].bytes().as_ptr(), file.bytes().as_ptr(), "its bytes are not copied");
-        assert_eq!(checksum(&joined), checksum(&file));
+        assert_eq!(joined.checksum(), file.checksum());
     }
     assert_eq!(packet_count(0, 10), 1, "an empty file is one packet");
 }

@@ -3,12 +3,13 @@
 use stormglass_sim::units::Names;
 
 /// Consistency level: the number of replicas that must reply.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Names)]
 #[names(what = "a consistency level", plural = "consistency levels")]
 pub enum Consistency {
     /// One replica.
     One,
     /// A majority of the replicas.
+    #[default]
     Quorum,
     /// All replicas.
     All,

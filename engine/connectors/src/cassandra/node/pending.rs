@@ -10,7 +10,7 @@ use crate::cassandra::model::quorum::Consistency;
 use crate::cassandra::model::rows::{LatestRows, StorageKey};
 
 /// A read or write that this node coordinates.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ReplicaRequest {
     /// Waiting worker; `None` after the reply and for a hint.
     pub(super) client: Option<ReplyTo>,
@@ -34,18 +34,7 @@ pub(super) struct ReplicaRequest {
 impl ReplicaRequest {
     /// Creates a write of rows to all replicas.
     pub(super) fn new(client: Option<ReplyTo>, rows: LatestRows, level: Consistency) -> Self {
-        ReplicaRequest {
-            client,
-            level,
-            read_key: None,
-            rows,
-            has_mismatch: false,
-            returns_rows: false,
-            is_local_first: false,
-            targets: Replicas::default(),
-            replied: Replicas::default(),
-            deadline: Instant::ZERO,
-        }
+        ReplicaRequest { client, level, rows, ..ReplicaRequest::default() }
     }
 
     /// Merges a replica's reply to a read.

@@ -16,15 +16,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_cluster::context::Cx;
-use stormglass_cluster::message::Message;
-use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::time::{Instant, Span};
 
 use super::pending::ReplicaRequest;
 use super::{ReplyTo, TableNode, reply};
 use crate::cassandra::bugs;
-use crate::cassandra::message::{TableCall, TableRequest, TableRequestId};
+use crate::cassandra::message::TableRequest;
 use crate::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::cassandra::model::quorum::Consistency;
 use crate::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
@@ -86,8 +84,7 @@ impl TableNode {
     /// Returns this node's latest version of a partition, durable or not.
     fn latest(&self, key: StorageKey) -> LatestRows {
         let mut latest = self.rows.newest().select(&key);
-        let (queued_rows, _) = &self.queued;
-        latest.merge(&queued_rows.select(&key));
+        latest.merge(&self.queued_rows.select(&key));
         latest
     }
 
@@ -99,8 +96,7 @@ impl TableNode {
             false => self.latest(counter.counter()),
         };
         rows.add(counter, me, amount);
-        let (queued_rows, _) = &mut self.queued;
-        queued_rows.merge(&rows);
+        self.queued_rows.merge(&rows);
         let local = ReplicaRequest::new(Some(client), rows, self.table.settings.write);
         let targets = Replicas::one(me);
         self.send_to_replicas(ReplicaRequest { targets, is_local_first: true, ..local }, cx);
@@ -141,10 +137,8 @@ impl TableNode {
 
     fn ask_for_votes(&mut self, write: ConditionalWrite, body: TableRequest, cx: &mut Cx) {
         self.last_request += 1;
-        let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
-        let call = Message::service(ClientId::SERVICE, TableCall { request, operation: body });
         for (node, _) in &self.table.nodes {
-            cx.send(*node, call.clone());
+            super::send(*node, self.last_request, body.clone(), cx);
         }
         let next = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
         self.conditional.insert(self.last_request, next);
@@ -171,12 +165,11 @@ impl TableNode {
         if ballot == promised && proposal.is_none() {
             return;
         }
-        let (queued_rows, waiters) = &mut self.queued;
-        queued_rows.write(row.promise(), cell(ballot, None));
+        self.queued_rows.write(row.promise(), cell(ballot, None));
         if let Some(accepted) = proposal {
-            queued_rows.write(row.vote(), accepted.clone());
+            self.queued_rows.write(row.vote(), accepted.clone());
         }
-        waiters.push((reply_to, Some(row)));
+        self.queued_waiters.push((reply_to, Some(row)));
         self.flush(cx);
     }
 

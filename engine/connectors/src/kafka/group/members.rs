@@ -134,27 +134,25 @@ impl HostedMembers {
         // A listener commits before the member joins again.
         let may_commit = commit(consumer, topics, spout, finished, now);
         consumer.update(topics, now).expect("all members have the same settings");
-        let (mut lost, mut revoked, mut assigned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut result = PollResult {
+            generation: consumer.member().map_or(0, |member| member.generation),
+            is_joining: consumer.is_joining(),
+            ..PollResult::default()
+        };
         for (change, partitions) in core::mem::take(&mut consumer.changes) {
             let changed = match change {
-                AssignmentChange::Lost => &mut lost,
-                AssignmentChange::Revoked => &mut revoked,
-                AssignmentChange::Assigned => &mut assigned,
+                AssignmentChange::Lost => &mut result.lost,
+                AssignmentChange::Revoked => &mut result.revoked,
+                AssignmentChange::Assigned => &mut result.assigned,
             };
             let first = spout.partitions.start;
             changed.extend(partitions.iter().map(|it| Partition(first + it.partition as u16)));
         }
+        let PollResult { lost, revoked, assigned, .. } = result.clone();
         let committed = (may_commit && !revoked.is_empty()).then(|| {
             cx.detail(&GroupReport::Committed(heard, finished.clone()));
             (spout.id, finished.clone())
         });
-        let result = PollResult {
-            lost: lost.clone(),
-            revoked: revoked.clone(),
-            assigned: assigned.clone(),
-            generation: consumer.member().map_or(0, |member| member.generation),
-            is_joining: consumer.is_joining(),
-        };
         cx.detail(&GroupReport::Polled(heard, result));
         if !revoked.is_empty() {
             cx.probe(Probe::PartitionsRevoked);

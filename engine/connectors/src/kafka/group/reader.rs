@@ -39,7 +39,7 @@ struct OwnedPartition {
     failed: BTreeSet<u64>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GroupReader {
     settings: ConsumerGroupSettings,
     commit_interval: Span,
@@ -85,17 +85,7 @@ impl GroupReader {
             settings,
             commit_interval: acking.commit_interval,
             is_at_most_once: setup.recovery.is_at_most_once(),
-            broker: 0,
-            is_timer_set: false,
-            starting: Vec::new(),
-            owned: SortedMap::new(),
-            unanswered_for: None,
-            is_poll_due: false,
-            next_commit_at: Instant::ZERO,
-            waiting: None,
-            fetches_in_flight: 0,
-            turn: 0,
-            held: None,
+            ..GroupReader::default()
         }))
     }
 

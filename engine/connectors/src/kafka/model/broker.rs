@@ -25,7 +25,7 @@ pub struct Topics {
     topics: SortedMap<SmolStr, Topic>,
     /// Number of topics ever created; the source of topic ids.
     topics_created: u64,
-    transactions: Transactions,
+    pub(super) transactions: Transactions,
     groups: SortedMap<SmolStr, ConsumerGroup>,
     pub planted: BugSwitches,
 }
@@ -188,20 +188,6 @@ impl Topics {
         group.members.validate_commit(member, partition, OffsetCommitMode::InTransaction)?;
         group.store_offset(Some(producer.id), partition.clone(), offset, now);
         Ok(())
-    }
-
-    /// Commits or aborts a transaction, and returns the identity for the producer's next one.
-    /// Readers see the result after [`Topics::write_markers`].
-    ///
-    /// # Errors
-    /// If the producer was fenced, or the transaction has already ended with the other outcome.
-    pub(super) fn end_transaction(
-        &mut self,
-        transactional_id: &SmolStr,
-        producer: ProducerIdentity,
-        marker: Marker,
-    ) -> TopicResult<ProducerIdentity> {
-        self.transactions.end(transactional_id, producer, marker)
     }
 
     /// Appends the markers of all transactions that have ended. Kafka does so in the background, at

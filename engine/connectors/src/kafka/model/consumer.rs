@@ -66,7 +66,7 @@ impl Default for ConsumerSettings {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Position {
     partition: TopicPartition,
     /// Id of the topic at the time when the offset was determined.
@@ -125,9 +125,8 @@ pub struct TopicConsumer {
 }
 
 impl Position {
-    const fn new(partition: TopicPartition, offset: Option<u64>) -> Self {
-        let (topic_id, is_out_of_range, next_lookup_at, fetched) = (None, false, i64::MIN, None);
-        Position { partition, topic_id, offset, is_out_of_range, next_lookup_at, fetched }
+    fn new(partition: TopicPartition, offset: Option<u64>) -> Self {
+        Position { partition, offset, next_lookup_at: i64::MIN, ..Position::default() }
     }
 }
 

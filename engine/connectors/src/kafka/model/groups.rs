@@ -47,10 +47,8 @@ impl ConsumerGroup {
     /// Commits or discards the pending offsets of a producer's transaction. Offsets that the group
     /// received later are not overwritten.
     pub(super) fn complete_transaction(&mut self, producer: u64, is_committed: bool) {
-        let pending = core::mem::take(&mut self.pending).into_iter();
-        let (decided, open): (Vec<_>, Vec<_>) = pending.partition(|(id, ..)| *id == producer);
-        self.pending = open;
-        for (_, partition, new) in decided.into_iter().filter(|_| is_committed) {
+        let decided = self.pending.extract_if(.., |(id, ..)| *id == producer);
+        for (_, partition, new) in decided.filter(|_| is_committed) {
             let current = self.offsets.entry(partition).or_insert(new);
             if new.sequence > current.sequence {
                 *current = new;

@@ -39,8 +39,9 @@ pub struct SentRecord {
     pub timestamp: i64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Phase {
+    #[default]
     Uninitialized,
     /// Between two transactions.
     Ready,
@@ -51,7 +52,7 @@ enum Phase {
     Failed(TopicError),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct TopicProducer {
     settings: ProducerSettings,
     phase: Phase,
@@ -74,9 +75,7 @@ struct PendingBatch {
 impl TopicProducer {
     /// Creates a producer that has not contacted a broker yet.
     pub fn new(settings: ProducerSettings) -> Self {
-        let (sequences, sticky) = (SortedMap::new(), SortedMap::new());
-        let phase = Phase::Uninitialized;
-        TopicProducer { settings, phase, identity: None, has_sent: false, sequences, sticky }
+        TopicProducer { settings, ..TopicProducer::default() }
     }
 
     fn is_transactional(&self) -> bool {
@@ -138,7 +137,7 @@ impl TopicProducer {
     fn end_transaction(&mut self, topics: &mut Topics, marker: Marker) -> TopicResult {
         let id = self.transactional_id(Phase::InTransaction)?;
         if let Some(identity) = self.identity.filter(|_| self.has_sent) {
-            match topics.end_transaction(&id, identity, marker) {
+            match topics.transactions.end(&id, identity, marker) {
                 Ok(next) => self.identity = Some(next),
                 Err(error) => return self.fail(error),
             }

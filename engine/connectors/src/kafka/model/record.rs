@@ -17,7 +17,7 @@ pub(super) const BATCH_OVERHEAD: u64 = 61;
 /// Size in bytes of a batch that holds a transaction marker.
 const MARKER_BATCH_BYTES: u64 = 78;
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct TopicPartition {
     pub topic: SmolStr,
     /// Number of the partition, from 0.

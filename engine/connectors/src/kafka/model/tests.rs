@@ -63,10 +63,10 @@ fn a_transaction_is_read_when_it_and_all_before_have_ended() {
     let [a, b] = ["a", "b"].map(|id| topics.init_producer(Some(&id.into()), 60_000, NOW));
     topics.append(&partition(), &batch(Some(("a", a, 0)), "k", None), NOW).expect("offset 0");
     topics.append(&partition(), &batch(Some(("b", b, 0)), "k", None), NOW).expect("offset 1");
-    topics.end_transaction(&"b".into(), b, Marker::Commit).expect("it is open");
+    topics.transactions.end(&"b".into(), b, Marker::Commit).expect("it is open");
     topics.write_markers(NOW);
     assert!(read(&topics, Isolation::ReadCommitted).is_empty());
-    topics.end_transaction(&"a".into(), a, Marker::Abort).expect("it is open");
+    topics.transactions.end(&"a".into(), a, Marker::Abort).expect("it is open");
     assert!(read(&topics, Isolation::ReadCommitted).is_empty(), "the marker is not written yet");
     topics.write_markers(NOW);
     assert_eq!(read(&topics, Isolation::ReadCommitted), [1]);
@@ -82,11 +82,11 @@ fn a_new_producer_ends_the_transaction_of_the_old_one() {
     let new = topics.init_producer(Some(&id), 60_000, NOW);
     let late = topics.append(&partition(), &batch(Some((&id, old, 1)), "k", None), NOW);
     assert_eq!(late.map_err(|refusal| refusal.error), Err(TopicError::InvalidProducerEpoch));
-    let commit = topics.end_transaction(&id, old, Marker::Commit);
+    let commit = topics.transactions.end(&id, old, Marker::Commit);
     assert_eq!(commit, Err(TopicError::ProducerFenced));
     topics.append(&partition(), &batch(Some((&id, new, 0)), "k", None), NOW).expect("it is open");
-    let next = topics.end_transaction(&id, new, Marker::Commit).expect("it is open");
-    let again = topics.end_transaction(&id, new, Marker::Commit);
+    let next = topics.transactions.end(&id, new, Marker::Commit).expect("it is open");
+    let again = topics.transactions.end(&id, new, Marker::Commit);
     assert_eq!(again, Ok(next), "the first answer may have been lost");
     topics.write_markers(NOW);
     assert_eq!(read(&topics, Isolation::ReadCommitted), [2]);

@@ -56,7 +56,7 @@ pub(crate) struct ChangelogTopics {
     changed_tasks: Vec<TaskId>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct TaskTopics {
     inbox: TopicPartition,
     changelog_topic: TopicPartition,
@@ -341,14 +341,7 @@ impl TaskTopics {
         TaskTopics {
             inbox: topic("inbox"),
             changelog_topic: topic("changelog"),
-            producer: None,
-            durable: 0,
-            incarnation: TaskIncarnation::default(),
-            consumed: InboxOffset::default(),
-            changelog: Changelog::default(),
-            keeps_recent: false,
-            oldest: 0,
-            subscribers: Vec::new(),
+            ..TaskTopics::default()
         }
     }
 
@@ -358,11 +351,8 @@ impl TaskTopics {
         let (oldest, reader) = (self.oldest, &mut self.subscribers[subscriber]);
         let mut read = TopicRead {
             durable: self.durable,
-            chunk_size: 0,
-            state: None,
-            missed: Vec::new(),
             first_batch: self.consumed.batches,
-            batches: Vec::new(),
+            ..TopicRead::default()
         };
         let can_catch_up = |held: &RetainedTaskState| held.transactions >= oldest;
         if let Some(held) = reader.retained.filter(can_catch_up) {

@@ -25,13 +25,11 @@ use crate::kafka::model::broker::Topics;
 use crate::kafka::model::log::TopicLog;
 use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
 use crate::kafka::model::record::{TopicPartition, TopicRecord};
-use crate::kafka::model::settings::{CleanupPolicy, TopicSettings};
+use crate::kafka::model::settings::TopicSettings;
 use crate::kafka::sink::{LostTransaction, TransactionalId};
 
 /// No sink has this name.
 const TOPIC: SmolStr = SmolStr::new_static("$read");
-/// Segment size. Kafka's `segment.bytes` is 1 GiB; simulations last seconds, not days.
-const SEGMENT_BYTES: u64 = 4 << 10;
 /// Retention of tombstones. Kafka's `delete.retention.ms` is one day by default.
 const DELETE_RETENTION_MS: i64 = 2_000;
 
@@ -101,14 +99,10 @@ impl PartitionReaders {
 
 impl ReadTopic {
     pub(super) fn new(settings: PublishedTopic, topics: &mut Topics) -> Self {
-        let compact = settings.compacted_until.is_some();
         let topic = TopicSettings {
-            cleanup: CleanupPolicy { compact, delete: !compact },
             retention: -1,
             delete_retention: DELETE_RETENTION_MS,
-            segment_bytes: if compact { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
-            max_batch_bytes: u64::MAX,
-            ..TopicSettings::default()
+            ..super::sink_topics::topic_settings(settings.compacted_until.is_some())
         };
         topics.create(&TOPIC, settings.partitions.into(), topic, 0).expect("names are unique");
         ReadTopic {

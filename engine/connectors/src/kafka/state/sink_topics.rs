@@ -97,6 +97,16 @@ fn new_producer(transactional_id: SmolStr, transaction_timeout: i64) -> TopicPro
     })
 }
 
+/// Settings of a topic that sinks write.
+pub(super) fn topic_settings(compact: bool) -> TopicSettings {
+    TopicSettings {
+        cleanup: CleanupPolicy { compact, delete: !compact },
+        segment_bytes: if compact { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
+        max_batch_bytes: u64::MAX,
+        ..TopicSettings::default()
+    }
+}
+
 impl SinkTransaction {
     fn age(&self, now: i64) -> Span {
         Span::millis((now - self.began_at).unsigned_abs())
@@ -162,13 +172,7 @@ impl SinkTopics {
             read: None,
         };
         for sink in new.sinks() {
-            let compact = new.is_upsert(sink);
-            let settings = TopicSettings {
-                cleanup: CleanupPolicy { compact, delete: !compact },
-                segment_bytes: if compact { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
-                max_batch_bytes: u64::MAX,
-                ..TopicSettings::default()
-            };
+            let settings = topic_settings(new.is_upsert(sink));
             let partitions = partitions.unwrap_or(sink.parallelism).into();
             topics.create(&sink.name, partitions, settings, 0).expect("names are unique");
         }
@@ -241,14 +245,8 @@ impl SinkTopics {
         let mut rows = Vec::new();
         for partition in &self.compacted {
             let (log, mut latest) = (topics.log(partition).expect("it exists"), BTreeMap::new());
-            let mut position = log.range(Isolation::ReadCommitted).start;
-            while let Ok((records, next)) = log.fetch(position, Isolation::ReadCommitted, u64::MAX)
-                && next > position
-            {
-                position = next;
-                latest.extend(
-                    records.into_iter().map(|stored| (stored.record.key, stored.record.value)),
-                );
+            for stored in log.committed_batches().flat_map(|batch| batch.records().into_owned()) {
+                latest.insert(stored.record.key, stored.record.value);
             }
             let values = latest.into_values().flatten();
             rows.extend(values.map(|value| UpsertedRow::decode(&value).expect("a sink wrote it")));

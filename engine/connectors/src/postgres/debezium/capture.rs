@@ -350,7 +350,7 @@ impl ChangeCapture {
                 Connection::Down(until) if now < until => Connection::Down(until),
                 Connection::Down(_) => {
                     let offset = self.saved.map(|saved| saved.transaction);
-                    let slot = self.database.slot.as_ref().map(|slot| slot.confirmed());
+                    let slot = self.database.slot.as_ref().map(|slot| slot.confirmed);
                     out.push(CaptureEvent::Started { offset, slot });
                     let started =
                         Debezium::start(DebeziumConfig::default(), &mut self.database, self.saved);

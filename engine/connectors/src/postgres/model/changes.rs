@@ -99,15 +99,8 @@ impl ChangeReader {
 
     /// Decodes the next log entry, if there is one.
     pub fn read_transaction(&mut self, log: &ChangeLog) -> Option<Vec<ChangeEvent>> {
-        log.entries.get(self.position)?;
+        let entry = log.entries.get(self.position)?;
         let mut events = Vec::new();
-        self.read_entry(log, &mut events);
-        self.position += 1;
-        Some(events)
-    }
-
-    fn read_entry(&self, log: &ChangeLog, events: &mut Vec<ChangeEvent>) {
-        let entry = &log.entries[self.position];
         let changes = || entry.changes.iter().filter_map(|change| self.decode(change));
         match &entry.step {
             TransactionStep::CommittedPrepared(name) if self.is_two_phase => {
@@ -130,15 +123,16 @@ impl ChangeReader {
                 events.push(ChangeEvent::Prepare(name.clone()));
             }
             TransactionStep::Committed | TransactionStep::CommittedPrepared(_) => {
-                let begin = events.len();
                 events.extend(changes());
-                if events.len() > begin {
-                    events.insert(begin, ChangeEvent::Begin);
+                if !events.is_empty() {
+                    events.insert(0, ChangeEvent::Begin);
                     events.push(ChangeEvent::Commit);
                 }
             }
             TransactionStep::Prepared(_) | TransactionStep::RolledBackPrepared(_) => {}
         }
+        self.position += 1;
+        Some(events)
     }
 
     fn decode(&self, change: &LoggedChange) -> Option<ChangeEvent> {

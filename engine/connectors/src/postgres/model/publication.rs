@@ -69,12 +69,11 @@ impl fmt::Debug for RowFilter {
 impl Default for Publication {
     /// Publishes every kind of change, of no table.
     fn default() -> Self {
-        use ChangeKind::{Delete, Insert, Truncate, Update};
         Publication {
             all_except: None,
             namespaces: Vec::new(),
             tables: Vec::new(),
-            kinds: Vec::from([Insert, Update, Delete, Truncate]),
+            kinds: ChangeKind::ALL.to_vec(),
             via_root: false,
             with_generated: false,
         }

@@ -5,8 +5,11 @@ use alloc::vec::Vec;
 /// A logical replication slot. Positions are indexes of log entries, and never decrease.
 #[derive(Clone, Debug)]
 pub struct ReplicationSlot {
-    confirmed: usize,
-    restart: usize,
+    /// First entry that a subscriber can still get (`confirmed_flush_lsn`).
+    pub(crate) confirmed: usize,
+    /// First entry that the database keeps for the slot (`restart_lsn`): the position of the last
+    /// checkpoint that is confirmed.
+    pub(crate) restart: usize,
     /// Positions of the checkpoints that `restart` has not reached yet, in increasing order.
     checkpoints: Vec<usize>,
 }
@@ -14,17 +17,6 @@ pub struct ReplicationSlot {
 impl ReplicationSlot {
     pub const fn new(position: usize) -> ReplicationSlot {
         ReplicationSlot { confirmed: position, restart: position, checkpoints: Vec::new() }
-    }
-
-    /// First entry that a subscriber can still get (`confirmed_flush_lsn`).
-    pub const fn confirmed(&self) -> usize {
-        self.confirmed
-    }
-
-    /// First entry that the database keeps for the slot (`restart_lsn`): the position of the last
-    /// checkpoint that is confirmed.
-    pub const fn restart(&self) -> usize {
-        self.restart
     }
 
     /// Notes that the subscriber needs no entry before `position`.

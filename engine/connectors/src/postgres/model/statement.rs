@@ -1,14 +1,14 @@
 //! Statements: changes of rows that take effect together or not at all.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::value::Value;
 
-use super::log::LoggedWrite;
+use super::log::{LoggedWrite, RowVersion};
 use super::publication::ChangeKind;
-use super::rows::{DatabaseRow, DatabaseTransaction, RowId, StoredVersion, key_of};
+use super::rows::{DatabaseRow, DatabaseTransaction, RowId, key_of};
 use super::schema::DatabaseSchema;
 use super::table::{ColumnSchema, ForeignKey, ReferentialAction, TableId, TableSchema};
 use super::transactions::{Database, DatabaseError};
@@ -114,9 +114,8 @@ impl Statement<'_> {
         table: TableId,
         values: Vec<Value>,
         toasted: Vec<usize>,
-    ) -> Result<(RowId, Arc<DatabaseRow>), DatabaseError> {
-        let schema = Arc::clone(&self.schema);
-        let schema = schema.tables.get(&table).ok_or(DatabaseError::Unknown)?;
+    ) -> Result<RowVersion, DatabaseError> {
+        let schema = self.table(table)?;
         let is_missing = |(at, column): (usize, &ColumnSchema)| {
             let is_null = values.get(at).is_none_or(|value| *value == Value::Null);
             column.is_required && !column.is_dropped && is_null
@@ -131,12 +130,7 @@ impl Statement<'_> {
         }
         let row = Arc::new(DatabaseRow::new(schema, values, toasted));
         let id = self.database.next_row();
-        let version = StoredVersion {
-            row: Arc::clone(&row),
-            written_by: Some(self.transaction),
-            deleted_by: None,
-        };
-        self.database.write_version(self.transaction, table, id, version);
+        self.database.write_version(self.transaction, table, id, Arc::clone(&row));
         Ok((id, row))
     }
 
@@ -144,12 +138,11 @@ impl Statement<'_> {
     fn record_change(
         &mut self,
         table: TableId,
-        old: Option<(RowId, Arc<DatabaseRow>)>,
-        new: Option<(RowId, Arc<DatabaseRow>)>,
+        old: Option<RowVersion>,
+        new: Option<RowVersion>,
         unchanged_toast: Vec<usize>,
     ) {
-        let row =
-            |row: &Option<(RowId, Arc<DatabaseRow>)>| row.as_ref().map(|(_, row)| row.clone());
+        let row = |row: &Option<RowVersion>| row.as_ref().map(|(_, row)| row.clone());
         self.unchecked_rows.push_back(ChangedRow { table, old: row(&old), new: row(&new) });
         if !self.schema.tables[&table].is_unlogged {
             self.database.log_change(
@@ -252,7 +245,6 @@ impl Statement<'_> {
         restart_identity: bool,
     ) -> Result<(), DatabaseError> {
         let mut truncated: Vec<TableId> = Vec::new();
-        let mut referencing: BTreeSet<TableId> = BTreeSet::new();
         for table in tables {
             if !truncated.contains(table) {
                 truncated.push(*table);
@@ -263,13 +255,14 @@ impl Statement<'_> {
                 !truncated.contains(id)
                     && table.foreign_keys.iter().any(|key| truncated.contains(&key.table))
             };
-            referencing.extend(self.schema.tables.iter().filter(refers).map(|(id, _)| *id));
+            let referencing =
+                Vec::from_iter(self.schema.tables.iter().filter(refers).map(|(id, _)| *id));
             if referencing.is_empty() {
                 break;
             } else if !cascade {
                 return Err(DatabaseError::ForeignKeyViolation);
             }
-            truncated.extend(core::mem::take(&mut referencing));
+            truncated.extend(referencing);
         }
         for table in &truncated {
             let versions = self.database.heap(*table)?.versions();

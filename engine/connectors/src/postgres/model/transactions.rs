@@ -11,7 +11,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::sorted::SortedMap;
 
 use super::log::{ChangeLog, LoggedChange, LoggedTransaction, LoggedWrite, TransactionStep};
-use super::rows::{DatabaseTransaction, Heap, RowId, StoredVersion};
+use super::rows::{DatabaseRow, DatabaseTransaction, Heap, RowId, StoredVersion};
 use super::schema::DatabaseSchema;
 use super::slot::ReplicationSlot;
 use super::table::TableId;
@@ -101,13 +101,13 @@ impl Database {
                     transaction.prepared_name = Some(name.clone());
                     transaction.changes = changes.to_vec();
                 }
-                TransactionStep::RolledBackPrepared(_) => database.undo(*id, TRANSACTION_START),
+                TransactionStep::RolledBackPrepared(_) => {
+                    database.undo(*id, TRANSACTION_START);
+                    database.open.remove(id);
+                }
                 TransactionStep::Committed | TransactionStep::CommittedPrepared(_) => {
                     database.make_visible(*id);
                 }
-            }
-            if !matches!(step, TransactionStep::Prepared(_)) {
-                database.open.remove(id);
             }
         }
         database.log = log;
@@ -130,12 +130,7 @@ impl Database {
                 }
                 if let Some((id, row)) = new {
                     self.next_row = self.next_row.max(id.0 + 1);
-                    let version = StoredVersion {
-                        row: row.clone(),
-                        written_by: Some(transaction),
-                        deleted_by: None,
-                    };
-                    self.write_version(transaction, *table, *id, version);
+                    self.write_version(transaction, *table, *id, Arc::clone(row));
                 }
             }
             LoggedWrite::Truncated { tables, .. } => {
@@ -298,15 +293,11 @@ impl Database {
     /// # Errors
     /// If there is no such transaction, or it has failed.
     pub fn commit(&mut self, id: DatabaseTransaction) -> Result<(), DatabaseError> {
-        let open = match self.writable(id) {
-            Ok(open) => core::mem::take(open),
-            Err(DatabaseError::Failed) => {
-                self.roll_back(id);
-                return Err(DatabaseError::Failed);
-            }
-            Err(error) => return Err(error),
-        };
-        self.commit_and_log(id, open, TransactionStep::Committed);
+        if let Err(error) = self.writable(id) {
+            self.roll_back(id);
+            return Err(error);
+        }
+        self.commit_and_log(id, TransactionStep::Committed);
         Ok(())
     }
 
@@ -324,8 +315,8 @@ impl Database {
     /// If there is no such transaction, the name is taken, or the transaction has failed. A failed
     /// transaction is rolled back.
     pub fn prepare(&mut self, id: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+        let is_taken = self.find_prepared(name).is_ok();
         let name = SmolStr::new(name);
-        let is_taken = self.open.values().any(|open| open.prepared_name.as_ref() == Some(&name));
         let open = match self.writable(id) {
             Ok(open) if !is_taken => open,
             Ok(_) => return Err(DatabaseError::Duplicate),
@@ -347,8 +338,7 @@ impl Database {
         if self.bugs.has(COMMIT_PREPARED_DISCARDS) {
             return self.rollback_prepared(name);
         }
-        let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
-        self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name.into()));
+        self.commit_and_log(id, TransactionStep::CommittedPrepared(name.into()));
         Ok(())
     }
 
@@ -369,18 +359,12 @@ impl Database {
     }
 
     /// Makes a transaction's changes visible and logs them.
-    fn commit_and_log(
-        &mut self,
-        id: DatabaseTransaction,
-        open: OpenTransaction,
-        step: TransactionStep,
-    ) {
+    fn commit_and_log(&mut self, id: DatabaseTransaction, step: TransactionStep) {
+        let open = &self.open[&id];
         let has_effect = !open.changes.is_empty()
             || open.undo.iter().any(|undo| matches!(undo, Undo::Schema(_)));
         let changes = open.changes.as_slice().into();
-        self.open.insert(id, open);
         self.make_visible(id);
-        self.open.remove(&id);
         if has_effect || step != TransactionStep::Committed {
             self.write_log(id, step, changes);
         }
@@ -396,10 +380,10 @@ impl Database {
         self.log.entries.push(LoggedTransaction { id, step, changes, schema });
     }
 
-    /// Makes a transaction's changes visible to all transactions.
+    /// Ends a transaction and makes its changes visible to all transactions.
     fn make_visible(&mut self, id: DatabaseTransaction) {
-        let Some(open) = self.open.get_mut(&id) else { return };
-        for undo in core::mem::take(&mut open.undo) {
+        let Some(open) = self.open.remove(&id) else { return };
+        for undo in open.undo {
             match undo {
                 Undo::Written(table, row) => {
                     let version = self.heaps.get_mut(&table).and_then(|heap| heap.get_mut(row));
@@ -460,8 +444,9 @@ impl Database {
         transaction: DatabaseTransaction,
         table: TableId,
         id: RowId,
-        version: StoredVersion,
+        row: Arc<DatabaseRow>,
     ) {
+        let version = StoredVersion { row, written_by: Some(transaction), deleted_by: None };
         self.heaps.entry(table).or_default().write(id, version);
         self.open.entry(transaction).or_default().undo.push(Undo::Written(table, id));
     }

@@ -175,7 +175,7 @@ impl InputQueue {
             }
         }
         let ids: Vec<ConsumerId> = gone.iter().map(|consumer| consumer.id).collect();
-        self.queue.leave_together(&ids, cx.elapsed());
+        self.queue.leave(&ids, cx.elapsed());
         self.drain_events(cx);
     }
 

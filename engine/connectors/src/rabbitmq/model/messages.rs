@@ -184,15 +184,9 @@ impl<M: Clone> Queue<M> {
         }
     }
 
-    /// Removes a consumer and requeues its unacknowledged messages. A quorum queue delivers them
-    /// before all published messages, in requeue order.
-    pub fn leave(&mut self, id: ConsumerId, now: Instant) {
-        self.leave_together(&[id], now);
-    }
-
-    /// Removes several consumers at once, so that none of them receives another's requeued
-    /// messages.
-    pub fn leave_together(&mut self, ids: &[ConsumerId], now: Instant) {
+    /// Removes consumers and requeues their unacknowledged messages, which none of them receives.
+    /// A quorum queue delivers these before all published messages, in requeue order.
+    pub fn leave(&mut self, ids: &[ConsumerId], now: Instant) {
         for id in ids {
             for message in self.consumers.leave(*id) {
                 self.requeue_one(message);

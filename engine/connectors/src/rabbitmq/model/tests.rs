@@ -54,7 +54,7 @@ fn what_comes_back_has_a_place_by_the_kind_of_the_queue() {
         let first = queue.unacked(A).next().unwrap();
         queue.requeue(A, &[first], NOW);
         queue.consume(B, None, 0, NOW);
-        queue.leave(A, NOW);
+        queue.leave(&[A], NOW);
         event_trace(&mut queue)
     };
     assert_eq!(play(CLASSIC), "a1 a2 a1' b3 b4 b5 b1' b2'");
@@ -111,7 +111,7 @@ fn the_next_consumer_takes_over_from_the_single_active_one() {
     assert_eq!(event_trace(&mut queue), "a1");
     queue.cancel(A, NOW);
     assert_eq!(event_trace(&mut queue), "", "nothing has moved the queue");
-    queue.leave(A, NOW);
+    queue.leave(&[A], NOW);
     assert_eq!(event_trace(&mut queue), "b1' b2");
 }
 
@@ -133,6 +133,6 @@ fn none_of_the_consumers_that_leave_together_receives_what_another_held() {
     let mut queue = filled(settings, 2);
     let last = ConsumerId(2);
     [A, last, B].into_iter().for_each(|id| queue.consume(id, Some(1), 0, NOW));
-    queue.leave_together(&[last, A], NOW);
+    queue.leave(&[last, A], NOW);
     assert_eq!(event_trace(&mut queue), "a1 b1'");
 }

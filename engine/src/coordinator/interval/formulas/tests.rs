@@ -15,10 +15,9 @@ fn assert_close(actual: f64, expected: f64, tolerance: f64) {
 /// optimum at 117, 57 and 9.1 minutes for an MTBF of 24 hours, 6 hours and 15 minutes.
 #[test]
 fn daly_published_these() {
-    for (mtbf, first, higher, exact) in
-        [(1_440.0, 115.4, 116.69, 116.69), (360.0, 55.8, 56.71, 56.71), (15.0, 10.8, 9.14, 9.17)]
+    for (mtbf, higher, exact) in
+        [(1_440.0, 116.69, 116.69), (360.0, 56.71, 56.71), (15.0, 9.14, 9.17)]
     {
-        assert_close(daly_first_order(5.0, mtbf, 10.0), first, 0.05);
         assert_close(daly(5.0, mtbf), higher, 0.005);
         assert_close(optimum(5.0, mtbf), exact, 0.005);
     }

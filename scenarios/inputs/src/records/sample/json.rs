@@ -13,6 +13,7 @@ use stormglass_sql_plan::{
 
 use crate::decoding::SampleValue;
 use crate::file::jsonl::text_of;
+use crate::rows::quoted;
 
 /// Maximum nesting of JSON.
 const MAX_DEPTH: usize = 64;
@@ -51,10 +52,6 @@ pub(super) fn from_json(json: &str, depth: usize) -> Option<SampleValue> {
             }
         },
     })
-}
-
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }
 
 /// The reason why a value cannot be written, and the names of the fields around it.

@@ -4,7 +4,7 @@
 //! first to the second. Nearly everything happened before a late violation, so the chain prefers
 //! the latest observation of each kind per process, and the faults on which those depend.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Role;
@@ -237,27 +237,22 @@ impl CausalGraph<'_> {
 
     /// Returns a test for whether an event is one of `targets`, or happened before any of them.
     fn causal_past(&self, targets: &[u64]) -> impl Fn(u64) -> bool {
-        let earlier = self.previous_on_node();
         let last = targets.iter().copied().max().unwrap_or(0) as usize;
         let mut is_before = vec![false; last + 1];
         targets.iter().for_each(|event| is_before[*event as usize] = true);
+        // Number 0 stands for the time before the first event.
+        is_before[0] = !targets.is_empty();
+        // All earlier events of these processes are in the past too.
+        let mut nodes = BTreeSet::<NodeId>::new();
         for number in (1..=last).rev() {
-            if let Some(event) = self.past.get(number as u64).filter(|_| is_before[number]) {
-                let causes = event.cause.into_iter().chain([earlier[number]]);
-                causes.for_each(|cause| is_before[cause as usize] = true);
+            let Some(event) = self.past.get(number as u64) else { continue };
+            is_before[number] |= event.node.is_some_and(|node| nodes.contains(&node));
+            if is_before[number] {
+                nodes.extend(event.node);
+                is_before[event.cause.unwrap_or(0) as usize] = true;
             }
         }
         move |event| is_before.get(event as usize) == Some(&true)
-    }
-
-    /// Returns, for each event number, the previous event of the same process, or 0 if there is
-    /// none.
-    fn previous_on_node(&self) -> Vec<u64> {
-        let mut last: BTreeMap<NodeId, u64> = BTreeMap::new();
-        let earlier = self.past.all().map(|(number, event)| {
-            event.node.and_then(|node| last.insert(node, number)).unwrap_or(0)
-        });
-        std::iter::once(0).chain(earlier).collect()
     }
 
     /// Returns, for each row, the set of rows that happened before it.

@@ -66,9 +66,8 @@ pub(super) struct DebugTree {
 
 impl DebugTree {
     /// Parses `Debug` output. Never fails, even on malformed text.
-    pub(super) fn parse(text: &str) -> DebugTree {
-        let chars: Vec<char> = text.chars().collect();
-        DebugParser { chars: &chars, position: 0 }.parse_value()
+    pub(super) fn parse(mut text: &str) -> DebugTree {
+        take_value(&mut text)
     }
 
     fn to_line(&self) -> String {
@@ -173,83 +172,46 @@ const fn closing_bracket(open: char) -> char {
     }
 }
 
-struct DebugParser<'a> {
-    chars: &'a [char],
-    position: usize,
+/// Parses the value at the start of `rest`, and removes it from there.
+fn take_value(rest: &mut &str) -> DebugTree {
+    let (head, tail) = rest.split_at(head_length(rest));
+    let open = tail.chars().next().filter(|letter| matches!(letter, '{' | '(' | '['));
+    *rest = if open.is_some() { &tail[1..] } else { tail };
+    let children = if open.is_some() { take_children(rest) } else { Vec::new() };
+    DebugTree { head: head.trim().to_string(), open, children }
 }
 
-impl DebugParser<'_> {
-    fn peek(&self) -> Option<char> {
-        self.chars.get(self.position).copied()
-    }
-
-    fn parse_value(&mut self) -> DebugTree {
-        let head = self.parse_head();
-        let Some(open @ ('{' | '(' | '[')) = self.peek() else {
-            return DebugTree { head, open: None, children: Vec::new() };
-        };
-        self.position += 1;
-        let mut parts = Vec::new();
-        loop {
-            self.skip_whitespace();
-            match self.peek() {
-                None => break,
-                Some('}' | ')' | ']') => {
-                    self.position += 1;
-                    break;
-                }
-                Some(',') => self.position += 1,
-                Some(_) => {
-                    let before = self.position;
-                    parts.push(self.parse_child());
-                    // Always advance, so that malformed text cannot cause an endless loop.
-                    self.position = self.position.max(before + 1);
-                }
-            }
+/// Parses values, each with an optional key, up to and including a closing bracket.
+fn take_children(rest: &mut &str) -> Vec<(Option<DebugTree>, DebugTree)> {
+    let mut children = Vec::new();
+    loop {
+        *rest = rest.trim_start_matches(|letter: char| letter == ',' || letter.is_whitespace());
+        if rest.is_empty() || rest.starts_with(['}', ')', ']']) {
+            *rest = rest.get(1..).unwrap_or("");
+            return children;
         }
-        DebugTree { head, open: Some(open), children: parts }
-    }
-
-    fn parse_child(&mut self) -> (Option<DebugTree>, DebugTree) {
-        let first = self.parse_value();
-        match (self.peek(), self.chars.get(self.position + 1)) {
-            (Some(':'), Some(' ')) => {
-                self.position += 2;
-                (Some(first), self.parse_value())
-            }
-            _ => (None, first),
+        let first = take_value(rest);
+        if let Some(value) = rest.strip_prefix(": ") {
+            *rest = value;
+            children.push((Some(first), take_value(rest)));
+        } else {
+            children.push((None, first));
         }
     }
+}
 
-    /// Consumes text up to a bracket, a comma, or the colon after a field name.
-    fn parse_head(&mut self) -> String {
-        let from = self.position;
-        while let Some(c) = self.peek() {
-            match c {
-                '"' => self.skip_string(),
-                '{' | '(' | '[' | '}' | ')' | ']' | ',' => break,
-                ':' if self.chars.get(self.position + 1) == Some(&' ') => break,
-                _ => self.position += 1,
-            }
-        }
-        let head: String = self.chars[from..self.position.min(self.chars.len())].iter().collect();
-        head.trim().to_string()
-    }
-
-    fn skip_string(&mut self) {
-        self.position += 1;
-        while let Some(c) = self.peek() {
-            self.position += if c == '\\' { 2 } else { 1 };
-            if c == '"' {
-                break;
-            }
-        }
-        self.position = self.position.min(self.chars.len());
-    }
-
-    fn skip_whitespace(&mut self) {
-        while self.peek().is_some_and(char::is_whitespace) {
-            self.position += 1;
+/// Number of bytes before the first bracket or separator outside of a string.
+fn head_length(text: &str) -> usize {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    for (at, letter) in text.char_indices() {
+        match letter {
+            _ if is_escaped => is_escaped = false,
+            '"' => is_in_string = !is_in_string,
+            _ if is_in_string => is_escaped = letter == '\\',
+            '{' | '(' | '[' | '}' | ')' | ']' | ',' => return at,
+            ':' if text[at..].starts_with(": ") => return at,
+            _ => {}
         }
     }
+    text.len()
 }

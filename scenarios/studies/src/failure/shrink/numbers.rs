@@ -3,6 +3,7 @@
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
 use stormglass_format::units::{Drawn, Pick, Quantum, rounded};
+use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Rate, Text as _};
 
@@ -153,10 +154,8 @@ impl Shrinker<'_> {
         let mut numbers: Vec<u16> = (min..current).take(3).collect();
         numbers.extend([current / 2, current.saturating_sub(1)]);
         numbers.retain(|number| (min..current).contains(number));
-        numbers.sort_unstable();
-        numbers.dedup();
         let with_number = |number: u16| self.search.best.with_setting(path, number.into());
-        self.accept_first_clamped(numbers.into_iter().map(with_number).collect());
+        self.accept_first_clamped(ascending(numbers).into_iter().map(with_number).collect());
     }
 
     /// Accepts the first candidate that reproduces the failure, after retargeting its faults from
@@ -213,10 +212,7 @@ impl Candidate {
     fn times(&self) -> Vec<Instant> {
         let faults = self.plan.faults.iter().filter_map(|fault| fault.at());
         let operations = self.plan.operations.iter().map(|operation| operation.at);
-        let mut times: Vec<Instant> = faults.chain(operations).collect();
-        times.sort_unstable();
-        times.dedup();
-        times
+        ascending(faults.chain(operations))
     }
 
     /// Moves all faults, trigger start times and operations at or after `from` earlier by `by`.
@@ -273,7 +269,5 @@ pub(super) fn round_numbers_between(floor: u64, current: u64) -> Vec<u64> {
     let steps = [span / 64, span / 16, span / 6, span / 3, span / 2, span * 3 / 4];
     let mut numbers = steps.map(|step| rounded(floor + step, 1)).to_vec();
     numbers.retain(|n| *n > floor && *n < current);
-    numbers.sort_unstable();
-    numbers.dedup();
-    numbers
+    ascending(numbers)
 }

@@ -1,7 +1,7 @@
 //! A scenario's TOML as an editable tree of keys.
 
 use stormglass_format::scenario::{Override, SourceText};
-use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsTree, TreeNode};
 
 /// Top-level keys that are printed first, in this order.
 const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
@@ -29,12 +29,8 @@ impl ScenarioKeys {
     pub(super) fn set(&mut self, path: &str, value: impl Into<TreeNode>) {
         let mut table = &mut self.0;
         for key in path.split('.') {
-            let SettingsTree::Table(entries) = &mut table.tree else { return };
-            let at = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
-                entries.push(TreeEntry::new(key, TreeNode::table(Vec::new())));
-                entries.len() - 1
-            });
-            table = &mut entries[at].value;
+            let SettingsTree::Table(_) = table.tree else { return };
+            table = table.child(key);
         }
         *table = value.into();
     }

@@ -20,7 +20,7 @@ pub(crate) struct PollResult {
     pub(crate) is_joining: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct MemberSession {
     settings: ConsumerGroupSettings,
     heard_at: Instant,
@@ -35,15 +35,7 @@ pub(super) struct MemberSession {
 
 impl MemberSession {
     pub(super) fn new(settings: ConsumerGroupSettings, now: Instant) -> Self {
-        MemberSession {
-            settings,
-            heard_at: now,
-            polled_at: now,
-            last_poll: PollResult::default(),
-            owned: Vec::new(),
-            was_late: false,
-            has_expired: false,
-        }
+        MemberSession { settings, heard_at: now, polled_at: now, ..MemberSession::default() }
     }
 
     pub(super) fn generation(&self) -> u32 {
