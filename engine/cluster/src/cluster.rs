@@ -21,6 +21,7 @@ use crate::cluster::buffers::BufferSettings;
 use crate::cluster::control::Adaptive;
 use crate::cluster::control::CheckpointTimer;
 use crate::cluster::control::Detector;
+use crate::cluster::control::MIN_PERIOD;
 use crate::cluster::control::RebalanceSettings;
 use crate::cluster::control::RestartStrategy;
 use crate::cluster::control::Scheduler;
@@ -40,9 +41,6 @@ pub mod regions;
 pub mod state;
 pub mod topics_between_jobs;
 pub mod wire;
-
-/// Minimum period of heartbeats, polls and checkpoints. Below it, a run would do nothing else.
-pub const MIN_PERIOD: Span = Span::micros(100);
 
 /// A cluster's members and settings. Immutable; shared by all processes.
 #[derive(Clone, Debug)]

@@ -48,6 +48,10 @@ fn shown(tuple: &[Value]) -> String {
     last_lines(&list_to_json(tuple))
 }
 
+fn as_emit(answer: &Answer) -> Option<&Emit> {
+    if let Answer::Emit(emit) = answer { Some(emit) } else { None }
+}
+
 /// Returns the id and the values of a tuple that is no tick.
 fn input(request: &Request) -> Option<(String, Values)> {
     let Request::Tuple { id, task: 1.., fields } = request else { return None };
@@ -70,7 +74,7 @@ impl Life {
     }
 
     fn emits(&self) -> impl Iterator<Item = &Emit> {
-        self.turns().flat_map(|turn| &turn.answers).filter_map(Answer::as_emit)
+        self.turns().flat_map(|turn| &turn.answers).filter_map(as_emit)
     }
 
     /// Returns the input tuples by id.
@@ -92,7 +96,7 @@ impl Life {
         for Exchange { request, answers } in self.exchanges() {
             let Some((id, values)) = input(request) else { continue };
             let has_result =
-                anchors.contains(&id) || answers.iter().any(|answer| answer.as_emit().is_some());
+                anchors.contains(&id) || answers.iter().any(|answer| as_emit(answer).is_some());
             if has_result {
                 seen.insert(values);
             } else if acks.contains(&id) && seen.contains(&values) {
@@ -139,7 +143,7 @@ impl<'a> Trial<'a> {
             let mut next = Some(Request::Tuple { id: self.last_id, task, fields });
             while let Some(request) = next.take() {
                 let turn = self.child.ask(request);
-                for emit in turn.answers.iter().filter_map(Answer::as_emit) {
+                for emit in turn.answers.iter().filter_map(as_emit) {
                     next = emit.waits.then(|| targets.clone());
                     emitted.push(emit.clone());
                 }
@@ -369,7 +373,7 @@ impl ChildJournal {
         lives.flat_map(Life::exchanges).any(|Exchange { request, answers }| {
             let Request::Tuple { id, fields, .. } = request else { return false };
             let is_own = |emit: &&Emit| emit.anchors.iter().all(|anchor| *anchor == id.to_string());
-            let emits = answers.into_iter().filter_map(Answer::as_emit).filter(is_own);
+            let emits = answers.into_iter().filter_map(as_emit).filter(is_own);
             let output = Vec::from_iter(emits.map(|emit| &emit.tuple));
             *seen.entry(fields).or_insert_with(|| output.clone()) != output
         })

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde_json::{Value, json};
 use stormglass_sim::time::Span;
 
-use crate::process::{ChildProcess, Framing};
+use crate::process::{ChildProcess, Framing, Parent};
 
 const SOURCE: &str = concat!(include_str!("purity.py"), include_str!("fork_server.py"));
 const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 1 };
@@ -101,14 +101,15 @@ impl ForkServer {
             return None;
         }
         let fork = |pipes: [i32; 3]| self.call(&json!(["fork", arguments, pipes, is_pure]));
-        let mut child = ChildProcess::adopt(Arc::clone(&self), fork, framing)?;
+        let mut child = ChildProcess::adopt(Box::new(Arc::clone(&self)), fork, framing)?;
         // The warnings of imports belong to the child's log.
         child.errors = lock(&self.process).as_ref()?.errors.clone();
         Some(child)
     }
+}
 
-    /// Waits for a forked child to end, and returns its raw status.
-    pub(crate) fn wait(&self, id: u32) -> Option<i32> {
+impl Parent for Arc<ForkServer> {
+    fn wait(&self, id: u32) -> Option<i32> {
         self.call(&json!(["wait", id])).map(u32::cast_signed)
     }
 }

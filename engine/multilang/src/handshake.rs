@@ -3,7 +3,6 @@
 
 use serde_json::{Map, Value, json};
 use stormglass_api::ids::TaskId;
-use stormglass_api::topology::stream::Fields;
 use stormglass_api::topology::{Component, Grouping, Input, Topology};
 
 const ACKER: &str = "__acker";
@@ -48,14 +47,14 @@ impl StormJob {
         }
         for (to, input) in topology.subscribers(own.id).filter(|(to, _)| !self.is_hidden(to)) {
             let stream = &own.streams[usize::from(input.stream.0)];
-            targets[&*stream.name][&*to.name] = grouping(input, &stream.fields);
+            targets[&*stream.name][&*to.name] = grouping(topology, input);
         }
         for input in own.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
             let from = topology.component(input.from);
             let stream = &from.streams[usize::from(input.stream.0)];
             inputs[&*from.name][&*stream.name] =
                 stream.fields.0.iter().map(|field| field.as_str()).collect();
-            sources[&*from.name][&*stream.name] = grouping(input, &stream.fields);
+            sources[&*from.name][&*stream.name] = grouping(topology, input);
         }
         let names = (1..)
             .zip(&tasks)
@@ -77,14 +76,16 @@ fn component_name(topology: &Topology, task: Option<TaskId>) -> &str {
     task.map_or(ACKER, |task| &topology.component_of(task).name)
 }
 
-fn grouping(input: &Input, fields: &Fields) -> Value {
+fn grouping(topology: &Topology, input: &Input) -> Value {
+    let from = topology.component(input.from);
+    let stream = &from.streams[usize::from(input.stream.0)];
     let by_fields = |names: Vec<String>| json!({ "type": "FIELDS", "fields": names });
     let kind = match &input.grouping {
         Grouping::Custom(custom) if let Some(names) = custom.grouped_fields() => {
             return by_fields(names.to_vec());
         }
         Grouping::Fields(positions) => {
-            let name = |at: &u16| fields.0[usize::from(*at)].to_string();
+            let name = |at: &u16| stream.fields.0[usize::from(*at)].to_string();
             return by_fields(positions.iter().map(name).collect());
         }
         Grouping::Global => return by_fields(Vec::new()),

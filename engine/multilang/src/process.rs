@@ -6,12 +6,10 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stormglass_sim::time::Span;
 
-use crate::fork_server::ForkServer;
 #[cfg(unix)]
 use crate::unix as system;
 #[cfg(not(unix))]
@@ -37,10 +35,16 @@ pub struct Framing {
     pub max_turn_megabytes: usize,
 }
 
+/// A process that has forked a child for this one.
+pub(crate) trait Parent: std::fmt::Debug + Send + Sync {
+    /// Waits for the end of the child, and returns the status of `waitpid`.
+    fn wait(&self, id: u32) -> Option<i32>;
+}
+
 #[derive(Debug)]
 enum ProcessState {
     Spawned(Child),
-    Forked(Arc<ForkServer>),
+    Forked(Box<dyn Parent>),
     Ended(Option<ExitStatus>),
 }
 
@@ -50,6 +54,7 @@ pub struct ChildProcess {
     pub(crate) id: u32,
     state: ProcessState,
     framing: Framing,
+    pub(crate) pid_dir: PathBuf,
     stdin: ChildStdin,
     /// `None` once it is closed, like `stderr`.
     stdout: Option<ChildStdout>,
@@ -93,29 +98,30 @@ impl ChildProcess {
         let mut command = Command::new(name);
         command.args(arguments).envs(env).current_dir(Path::new(".").join(folder));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = system::spawn(&mut command)?;
+        let (mut child, pid_dir) = system::spawn(&mut command)?;
         let pipes = (
             child.stdin.take().expect("it is piped"),
             child.stdout.take().expect("it is piped"),
             child.stderr.take().expect("it is piped"),
         );
-        ChildProcess::new(child.id(), ProcessState::Spawned(child), pipes, framing)
+        ChildProcess::new(child.id(), ProcessState::Spawned(child), pid_dir, pipes, framing)
     }
 
     /// Takes over a child of `parent`. `fork` receives the descriptors for its standard streams,
     /// and returns its id, which is also that of its process group.
     pub(crate) fn adopt(
-        parent: Arc<ForkServer>,
+        parent: Box<dyn Parent>,
         fork: impl FnOnce([i32; 3]) -> Option<u32>,
         framing: Framing,
     ) -> Option<ChildProcess> {
-        let (id, pipes) = system::adopt(fork)?;
-        ChildProcess::new(id, ProcessState::Forked(parent), pipes, framing).ok()
+        let (id, pid_dir, pipes) = system::adopt(fork)?;
+        ChildProcess::new(id, ProcessState::Forked(parent), pid_dir, pipes, framing).ok()
     }
 
     fn new(
         id: u32,
         state: ProcessState,
+        pid_dir: PathBuf,
         (stdin, stdout, stderr): (ChildStdin, ChildStdout, ChildStderr),
         framing: Framing,
     ) -> io::Result<ChildProcess> {
@@ -126,6 +132,7 @@ impl ChildProcess {
             stdout: Some(stdout),
             stderr: Some(stderr),
             framing,
+            pid_dir,
             unsent: Vec::new(),
             output: Vec::new(),
             consumed: 0,

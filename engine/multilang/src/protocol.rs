@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use stormglass_sim::time::Span;
 
-use crate::process::{ChildProcess, Framing, PipeError, temporary_folder};
+use crate::process::{ChildProcess, Framing, PipeError};
 use crate::secrets::Secrets;
 use crate::values::{quoted, without_constants};
 
@@ -74,12 +74,6 @@ pub(crate) enum Answer {
     Broken(ChildFailure),
 }
 
-impl Answer {
-    pub(crate) fn as_emit(&self) -> Option<&Emit> {
-        if let Answer::Emit(emit) = self { Some(emit) } else { None }
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Emit {
@@ -130,7 +124,10 @@ impl Turn {
             | Request::Call(text) => Some(text),
             _ => None,
         };
-        let tuples = self.answers.iter().filter_map(Answer::as_emit).map(|emit| &emit.tuple);
+        let tuples = self.answers.iter().filter_map(|answer| match answer {
+            Answer::Emit(emit) => Some(&emit.tuple),
+            _ => None,
+        });
         let texts: usize = tuples.chain(request).chain(&self.logs).map(String::len).sum();
         texts + size_of::<Turn>() + self.answers.capacity() * size_of::<Answer>()
     }
@@ -270,8 +267,7 @@ impl Connection {
             Request::Tasks(tasks) => process.send(&format!("{tasks:?}")),
             Request::Handshake(fields) => {
                 let fields = self.secrets.reveal_json(fields);
-                let folder = temporary_folder().expect("it exists since the child has started");
-                let folder = quoted(&folder.to_string_lossy());
+                let folder = quoted(&process.pid_dir.to_string_lossy());
                 process.send(&format!("{{\"pidDir\":{folder},{fields}}}"));
             }
             Request::Tuple { id, task, fields } => {

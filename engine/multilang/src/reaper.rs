@@ -12,9 +12,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-
-use crate::fork_server::lock;
+use std::sync::{Mutex, PoisonError};
 
 const SCRIPT: &str = r#"trap '' HUP INT TERM
 while read -r line; do groups=$line; done
@@ -47,9 +45,10 @@ impl Reaper {
         Ok(Reaper { shell, groups: BTreeSet::new(), pid_dir: pid_dir.keep() })
     }
 
-    fn watch(&mut self, group: u32) {
+    fn watch(&mut self, group: u32) -> PathBuf {
         self.groups.insert(group);
         self.publish();
+        self.pid_dir.clone()
     }
 
     fn publish(&mut self) {
@@ -62,7 +61,7 @@ impl Reaper {
 }
 
 fn with_reaper<T>(action: impl FnOnce(&mut Reaper) -> io::Result<T>) -> io::Result<T> {
-    let mut slot = lock(&REAPER);
+    let mut slot = REAPER.lock().unwrap_or_else(PoisonError::into_inner);
     match &mut *slot {
         Some(reaper) => action(reaper),
         None => action(slot.insert(Reaper::start()?)),
@@ -73,25 +72,22 @@ pub(crate) fn temporary_folder() -> io::Result<PathBuf> {
     with_reaper(|reaper| Ok(reaper.pid_dir.clone()))
 }
 
-/// Starts a child in a process group of its own.
-pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
+/// Starts a child in a process group of its own. Also returns the folder for its pid file.
+pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, PathBuf)> {
     with_reaper(|reaper| {
         let child = command.process_group(0).spawn()?;
-        reaper.watch(child.id());
-        Ok(child)
+        let pid_dir = reaper.watch(child.id());
+        Ok((child, pid_dir))
     })
 }
 
-/// Adds a process group that another process has started.
-pub(crate) fn watch(group: u32) -> io::Result<()> {
-    with_reaper(|reaper| {
-        reaper.watch(group);
-        Ok(())
-    })
+/// Adds a process group that another process has started. Returns the folder for its pid file.
+pub(crate) fn watch(group: u32) -> io::Result<PathBuf> {
+    with_reaper(|reaper| Ok(reaper.watch(group)))
 }
 
 pub(crate) fn forget(group: u32) {
-    if let Some(reaper) = &mut *lock(&REAPER) {
+    if let Some(reaper) = &mut *REAPER.lock().unwrap_or_else(PoisonError::into_inner) {
         reaper.groups.remove(&group);
         reaper.publish();
         _ = std::fs::remove_file(reaper.pid_dir.join(group.to_string()));

@@ -5,6 +5,7 @@
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::{ChildStderr, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
@@ -51,13 +52,13 @@ pub(crate) fn exit_status(raw: i32) -> ExitStatus {
     ExitStatus::from_raw(raw)
 }
 
-/// Passes the far ends of three pipes to `fork`. Returns the child's id and the near ends.
+/// Passes the far ends of three pipes to `fork`. Returns the child's id, the folder for its pid
+/// file, and the near ends.
 pub(crate) fn adopt(
     fork: impl FnOnce([i32; 3]) -> Option<u32>,
-) -> Option<(u32, (ChildStdin, ChildStdout, ChildStderr))> {
+) -> Option<(u32, PathBuf, (ChildStdin, ChildStdout, ChildStderr))> {
     let pipe = || io::pipe().ok().map(|(from, to)| (OwnedFd::from(from), OwnedFd::from(to)));
     let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
     let id = fork([&input, &output, &errors].map(AsRawFd::as_raw_fd))?;
-    reaper::watch(id).ok()?;
-    Some((id, (stdin.into(), stdout.into(), stderr.into())))
+    Some((id, reaper::watch(id).ok()?, (stdin.into(), stdout.into(), stderr.into())))
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus};
 use std::time::Duration;
 
-pub(crate) fn spawn(_: &mut Command) -> io::Result<Child> {
+pub(crate) fn spawn(_: &mut Command) -> io::Result<(Child, PathBuf)> {
     Err(ErrorKind::Unsupported.into())
 }
 
@@ -38,6 +38,6 @@ pub(crate) fn exit_status(_: i32) -> ExitStatus {
 
 pub(crate) fn adopt(
     _: impl FnOnce([i32; 3]) -> Option<u32>,
-) -> Option<(u32, (ChildStdin, ChildStdout, ChildStderr))> {
+) -> Option<(u32, PathBuf, (ChildStdin, ChildStdout, ChildStderr))> {
     None
 }

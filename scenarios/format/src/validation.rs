@@ -8,7 +8,7 @@
 //! combination that a seed may draw) and `topology` (per-component settings). `sample` adds the
 //! keys that input files imply.
 
-use stormglass_cluster::cluster::MIN_PERIOD;
+use stormglass_cluster::cluster::control::MIN_PERIOD;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
 use stormglass_flink_rules::{DefectKind, HazardKind};

@@ -9,7 +9,8 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Size};
 use stormglass_sim::units::{Names, Share};
 
-use super::MIN_PERIOD;
+/// Minimum period of heartbeats, polls and checkpoints. Below it, a run would do nothing else.
+pub const MIN_PERIOD: Span = Span::micros(100);
 
 /// Strategy for placing executors on workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_cluster::cluster::MIN_PERIOD;
+use stormglass_cluster::cluster::control::MIN_PERIOD;
 use stormglass_cluster::cluster::control::{RestartStrategy, Scheduler};
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_sim::settings::POSITIVE;
