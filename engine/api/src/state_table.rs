@@ -14,7 +14,7 @@
 //!
 //! [`delta`] encodes the changes since an earlier encoding, [`operator`] holds state that belongs
 //! to a task instead of a key, and [`rows`] handles individual rows. [`schema`] describes the
-//! states in a snapshot and maps them to the declared ones. `prefetch` hides cache misses.
+//! states in a snapshot and maps them to the declared ones. [`prefetch`] hides cache misses.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -34,7 +34,7 @@ use crate::value::{Value, clear_row, push_row, rows_equal};
 pub mod delta;
 mod keyed_table;
 pub mod operator;
-mod prefetch;
+pub mod prefetch;
 mod row_sizes;
 pub mod rows;
 pub mod schema;

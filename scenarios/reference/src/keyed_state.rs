@@ -1,13 +1,14 @@
 //! The oracle's keyed state: the rows of a component, and the fingerprint of each key group.
 //!
-//! `rows` stores them.
+//! `rows` stores them, and a `timer_queue` orders their timers.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::ops::Range;
 
+use stormglass_api::state_table::prefetch::{ListPart, RowPrefetcher, has_many_lists};
 use stormglass_api::time::{BEGINNING, TimeDomain};
-use stormglass_api::value::{ListPool, Value, clear_row, encode_at, fingerprint, push_row};
+use stormglass_api::value::{
+    ListPool, Value, clear_row, encode_at, fingerprint, prefetch, push_row,
+};
 use stormglass_sim::hash;
 
 use super::dataflow::KeyGroupAssigner;
@@ -16,9 +17,13 @@ use super::event_time::{add_timer, decode_timer, delete_timer, find_timer, timer
 mod rows;
 #[cfg(test)]
 mod tests;
+mod timer_queue;
 
 use rows::Rows;
+use timer_queue::TimerQueue;
 
+/// Number of rows up to which a changed one stays in the CPU cache for the rest of its epoch.
+const CACHED_ROWS: usize = 2_048;
 /// Number of rows that are encoded before their checksums are computed.
 const ENCODED_ROWS: usize = 32;
 
@@ -38,6 +43,8 @@ pub struct OracleTable {
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
     timers: TimerChanges,
+    /// Runs ahead of the tuples of a batch, or of the checksums.
+    prefetcher: RowPrefetcher,
     /// One for each task that has asked for its timers.
     schedules: Vec<TimerSchedule>,
     /// Highest watermark reached before a restart reset event time.
@@ -60,15 +67,16 @@ pub(crate) struct TimerChanges {
 #[derive(Clone, Debug)]
 struct TimerSchedule {
     groups: Range<u16>,
-    /// By time domain: the time of each timer and the hash of its key.
-    timers: [BinaryHeap<Reverse<(i64, i32)>>; 2],
+    /// By time domain.
+    timers: [TimerQueue; 2],
     /// Number of entries at which the schedule is built again, without the deleted ones.
     max_len: usize,
+    prefetcher: RowPrefetcher,
 }
 
 impl TimerSchedule {
     fn add(&mut self, (domain, at): (TimeDomain, i64), hash: i32) {
-        self.timers[domain as usize].push(Reverse((at, hash)));
+        self.timers[domain as usize].push((at, hash));
     }
     fn len(&self) -> usize {
         self.timers[0].len() + self.timers[1].len()
@@ -155,6 +163,7 @@ impl OracleTable {
             checksums: Vec::new(),
             has_changes: false,
             timers: TimerChanges::default(),
+            prefetcher: RowPrefetcher::default(),
             assigner,
             empty_cells: vec![Value::Null; cells],
             timer_slot: None,
@@ -233,10 +242,19 @@ impl OracleTable {
             .position(|schedule| schedule.groups == groups && schedule.len() < schedule.max_len);
         let schedule = known.or_else(|| self.build_schedule(groups))?;
         loop {
-            let Reverse((time, hash)) = *self.schedules[schedule].timers[domain as usize].peek()?;
-            if time > until {
-                return None;
+            let TimerSchedule { timers, prefetcher, .. } = &mut self.schedules[schedule];
+            let (queue, rows) = (&mut timers[domain as usize], &self.rows);
+            if queue.open_period(until) && has_many_lists(rows.flat(), rows.len()) {
+                let hashes = queue.upcoming().map(|(_, hash)| rows.prefetch_slot(hash));
+                prefetcher.start_with(rows.flat(), ListPart::All, hashes, |hash| {
+                    let at = rows.likely_row(hash as i32);
+                    // Many timers remove their row, and its checksum with it.
+                    prefetch(self.checksums.as_ptr().wrapping_add(at));
+                    Some(at)
+                });
             }
+            let (time, hash) = queue.peek().filter(|(time, _)| *time <= until)?;
+            prefetcher.advance(rows.flat());
             if let Some(row) = self.timer_row((domain, time), hash) {
                 return Some(DueTimer { time, row, schedule });
             }
@@ -251,8 +269,12 @@ impl OracleTable {
         self.schedules.retain(|schedule| {
             schedule.groups.end <= groups.start || groups.end <= schedule.groups.start
         });
-        let mut schedule =
-            TimerSchedule { groups: groups.clone(), timers: Default::default(), max_len: 0 };
+        let mut schedule = TimerSchedule {
+            groups: groups.clone(),
+            timers: Default::default(),
+            max_len: 0,
+            prefetcher: RowPrefetcher::default(),
+        };
         for at in (0..self.rows.len()).filter(|at| groups.contains(&self.rows.header(*at).group)) {
             for timer in timers_in(&self.row(at).1[slot]) {
                 schedule.add(decode_timer(timer), self.rows.header(at).hash);
@@ -285,6 +307,33 @@ impl OracleTable {
         (key, &rest[..self.empty_cells.len()])
     }
 
+    /// Loads the rows with these key hashes into the CPU cache, so that the cache misses overlap
+    /// instead of stalling each tuple in turn.
+    #[inline(never)]
+    pub(crate) fn prefetch(&self, lookups: usize, hashes: impl Iterator<Item = i32>) {
+        if lookups > 1 && !self.has_many_lists() {
+            self.rows.prefetch(lookups, hashes);
+        }
+    }
+
+    /// Whether an epoch needs more state than fits into the CPU cache.
+    fn has_many_lists(&self) -> bool {
+        has_many_lists(self.rows.flat(), self.rows.len())
+    }
+
+    /// Like [`OracleTable::prefetch`], for the next few lookups in a table with many lists.
+    #[inline(never)]
+    pub(crate) fn prefetch_lists(&mut self, hashes: impl Iterator<Item = i32>) {
+        if self.has_many_lists() {
+            let is_cached =
+                |at: &usize| self.rows.len() <= CACHED_ROWS && self.changed.get(*at) == Some(&true);
+            let hashes = hashes.map(|hash| self.rows.prefetch_slot(hash));
+            let locate =
+                |hash: u32| Some(self.rows.likely_row(hash as i32)).filter(|at| !is_cached(at));
+            self.prefetcher.start_with(self.rows.flat(), ListPart::Ends, hashes, locate);
+        }
+    }
+
     /// Looks up a key. The result is valid until a row is changed.
     #[inline(always)]
     pub fn find<'k>(&self, hash: i32, key: &'k [Value]) -> KeyLookup<'k> {
@@ -300,6 +349,7 @@ impl OracleTable {
         lookup: KeyLookup<'_>,
         change: impl FnOnce(KeyRow<'_>) -> (bool, R),
     ) -> R {
+        self.prefetcher.advance(self.rows.flat());
         let cells = match lookup.row {
             Some(at) => &mut self.rows.cells_mut(at, lookup.key.len())[..self.empty_cells.len()],
             None => &mut self.empty_cells,
@@ -371,12 +421,16 @@ impl OracleTable {
             }
         }
         self.changed.fill(false);
+        if changed.len() > 1 && self.has_many_lists() {
+            self.prefetcher.start(self.rows.flat(), ListPart::All, changed.iter().copied());
+        }
         let mut encoding = Vec::new();
         for rows in changed.chunks(ENCODED_ROWS) {
             // Bytes that were written last are slow to read in other pieces.
             let mut starts = [0; ENCODED_ROWS + 1];
             let mut end = 0;
             for (at, next) in rows.iter().zip(&mut starts[1..]) {
+                self.prefetcher.advance(self.rows.flat());
                 let (key, cells) = self.row(*at);
                 end = encode_values_at(key, &mut encoding, end);
                 end = encode_values_at(cells, &mut encoding, end);

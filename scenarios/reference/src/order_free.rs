@@ -736,6 +736,9 @@ impl BlockReplay<'_> {
         dataflow: &'v Dataflow,
     ) -> Outcome {
         let feeds = TaskInput::all(&dataflow.topology, self.component);
+        if let Some(table) = &task.table {
+            table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
+        }
         let watermarks = watermarks.map(|seen| (seen.assign(inbox, &feeds, emitted), &seen.sorted));
         for (nth, &QueuedTuple { root, hash, input, time, .. }) in inbox.iter().enumerate() {
             let feed = &feeds[usize::from(input)];

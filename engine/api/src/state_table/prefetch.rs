@@ -20,17 +20,17 @@ const BURST: usize = 32;
 
 /// The part of each list that will be used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum ListPart {
+pub enum ListPart {
     #[default]
     Ends,
     All,
 }
 
 /// The keys and cells of a table, and their number in each row.
-pub(super) type FlatRows<'a> = (&'a [Value], usize);
+pub type FlatRows<'a> = (&'a [Value], usize);
 
 /// Whether a table has enough values in lists for a [`RowPrefetcher`] to save time.
-pub(super) fn has_many_lists((values, width): FlatRows<'_>, rows: usize) -> bool {
+pub fn has_many_lists((values, width): FlatRows<'_>, rows: usize) -> bool {
     let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
     let mut samples = (1..5).map(|nth| &values[rows * nth / 5 * width..][..width]);
     rows >= 64 && samples.any(|row| rows * row.iter().map(nested).sum::<usize>() >= 1_024)
@@ -80,7 +80,7 @@ impl UpcomingRow {
 
 /// Runs ahead of a caller that visits rows in a known order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RowPrefetcher {
+pub struct RowPrefetcher {
     upcoming: Vec<UpcomingRow>,
     part: ListPart,
     visits: u32,
@@ -95,7 +95,7 @@ pub(super) struct RowPrefetcher {
 impl RowPrefetcher {
     /// Announces the positions of the next rows.
     #[inline]
-    pub(super) fn start(
+    pub fn start(
         &mut self,
         rows: FlatRows<'_>,
         part: ListPart,
@@ -107,7 +107,7 @@ impl RowPrefetcher {
     /// Announces the next rows by their hashes. All of them are taken before the first call of
     /// `locate`, so the iterator can prefetch an index. `None` stands for a row that needs no load.
     #[inline]
-    pub(super) fn start_with(
+    pub fn start_with(
         &mut self,
         rows: FlatRows<'_>,
         part: ListPart,
@@ -155,7 +155,7 @@ impl RowPrefetcher {
 
     /// Reports the visit of a row.
     #[inline(always)]
-    pub(super) fn advance(&mut self, rows: FlatRows<'_>) {
+    pub fn advance(&mut self, rows: FlatRows<'_>) {
         if let Some(next) = self.upcoming.get(self.loaded) {
             if next.due <= self.visits {
                 self.step(rows);

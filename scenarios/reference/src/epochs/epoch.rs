@@ -10,7 +10,7 @@ use stormglass_api::log::{InputLog, RecordRange};
 use stormglass_api::time::{BEGINNING, TimeDomain};
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::tuple::Tuple;
-use stormglass_api::value::{Value, clear_row, fingerprint, prefetch};
+use stormglass_api::value::{Value, clear_row, fingerprint, prefetch, prefetch_values};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
@@ -189,6 +189,14 @@ impl Oracle {
             }
             if component.inputs.is_empty() && !is_idle_epoch {
                 scratch.reserve(component, history, checkpoint);
+            }
+            if let Some(table) = &self.states[usize::from(component.id.0)].table {
+                let channels =
+                    scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
+                table.prefetch(
+                    channels.clone().map(Vec::len).sum(),
+                    channels.flatten().map(SentTuple::hash),
+                );
             }
             for (index, task) in (0..).zip(component.tasks()) {
                 let Some(task_history) = history.task(task) else { continue };
@@ -589,6 +597,13 @@ impl EpochReplay<'_> {
                             }
                         }
                         shadow.take_if(|shadow| shadow.is_done());
+                        if let Some(table) = task.table.as_mut().filter(|_| feed.is_keyed) {
+                            // Many lists also push the tuples out of the CPU cache.
+                            table.prefetch_lists(inputs.clone().map(|(_, sent)| {
+                                prefetch_values(sent.values(arena));
+                                sent.hash()
+                            }));
+                        }
                         for (entry, sent) in inputs {
                             let tuple = feed.tuple(entry.root, sent.values(arena));
                             out.kind = sent.kind;
