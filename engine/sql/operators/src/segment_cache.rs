@@ -41,10 +41,16 @@ impl TupleBlock {
     #[inline(always)]
     fn get(&self, at: usize) -> Option<&[Value]> {
         let tuple = self.values.get(at * self.width..)?.get(..self.width)?;
-        for bytes in [768, 832, 896] {
-            prefetch(tuple.as_ptr().wrapping_byte_add(bytes));
-        }
+        prefetch_later_tuple(tuple);
         Some(tuple)
+    }
+}
+
+/// Prefetches the three cache lines that begin a few tuples after this one.
+#[inline(always)]
+fn prefetch_later_tuple(tuple: &[Value]) {
+    for bytes in [768, 832, 896] {
+        prefetch(tuple.as_ptr().wrapping_byte_add(bytes));
     }
 }
 
@@ -78,6 +84,7 @@ impl ParsedSegment {
         let is_plain = table.has_plain_records();
         for (record, root) in records.iter().zip((first.0..).map(Root)) {
             let start = tuples.len();
+            prefetch_later_tuple(&tuples[start..]);
             push_new(&mut tuples, || encode_kind(RowKind::Insert));
             if !is_plain || table.scan_row(record, &mut tuples).is_none() {
                 tuples.truncate(start);
