@@ -60,3 +60,11 @@ download_for_tests() {
 slow_tests() {
   cargo nextest run --workspace --all-features --run-ignored=only --no-fail-fast -E "$1"
 }
+
+# Prints the filterset of the slow tests that `.ci/run` can afford. Nextest cannot select by reason.
+tests_of_seconds() {
+  local names
+  names=$(git grep --untracked -h -A1 -F '"slow: a few seconds"]' -- '*.rs' |
+    sed -En 's/^ *fn ([a-z0-9_]+).*/\1/p' | paste -sd '|' -)
+  echo "test(/(^|::)($names)\$/)"
+}

@@ -110,6 +110,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn what_is_damaged_is_refused() {
     for settings in all_settings() {
         let frame = encode_frame(&Message::Data(Arc::new(data(true))), &settings);

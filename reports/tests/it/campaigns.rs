@@ -130,6 +130,7 @@ fn a_torn_line_is_cut_off_and_its_seed_runs_again() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_folder_of_another_campaign_is_refused() {
     let folder = Folder::new("another_campaign");
     assert_verdict(&folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])));
@@ -171,6 +172,7 @@ fn a_folder_of_another_campaign_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_campaign_stops_after_a_number_of_failures() {
     let folder = Folder::new("stopped");
     let arguments = small_campaign(&["--seeds", "0..1000000", BUG, "--max-fail", "2"]);
@@ -188,6 +190,7 @@ fn a_campaign_stops_after_a_number_of_failures() {
 
 /// Seeds skipped because of the time limit do not count as missing.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn shards_with_a_time_limit_merge_without_gaps() {
     let folder = Folder::new("time_limit");
     for shard in ["1/2", "2/2"] {
@@ -243,6 +246,7 @@ fn a_full_disk_does_not_hide_the_verdict() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn junit_is_well_formed_and_counts() {
     let folder = Folder::new("junit");
     let output = folder.run(&small_campaign(&["--seeds", "0..4", BUG, "--junit", "it.xml"]));

@@ -117,6 +117,7 @@ fn skipping_quiet_time_leaves_out_no_call_of_a_program() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_cause_of_wrong_rows_is_named() {
     for (spout, bolt, cause) in [
         (RELIABLE, COUNT, "`work` keeps state in the memory of its child, and lost it"),
@@ -194,6 +195,7 @@ fn no_process_outlives_a_killed_run() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_scenario_puts_a_program_between_rust_components() {
     let Some(folder) = job("rust", RELIABLE, PASS) else { return };
     folder.write(
@@ -254,6 +256,7 @@ streams: [{ from: in, to: out, grouping: { type: FIELDS, args: [value] } }]";
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn python_functions_stand_in_for_those_of_a_script() {
     let Some(folder) = job("functions", RELIABLE, PASS) else { return };
     folder.write(

@@ -30,6 +30,7 @@ fn labelled<'a>(page: &'a str, label: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_failure_is_shrunk_replayed_and_pinned() {
     let folder = Folder::new("shrink_replay_pin");
     assert_eq!(folder.run(&flights_with_bug(&CASE)).code, Some(1));
@@ -77,6 +78,7 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn shrinking_stops_at_the_run_limit() {
     let folder = Folder::new("shrink_a_little");
     folder.run(&flights_with_bug(&CASE));

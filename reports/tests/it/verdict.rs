@@ -22,6 +22,7 @@ fn flat(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_wait_for_a_commit_is_not_called_catch_up() {
     let folder = Folder::new("commit_wait");
     let job = include_str!("../../../tests/cases/recovery-waits-for-checkpoint.toml");
@@ -84,6 +85,7 @@ fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_pause_of_a_rescale_counts_in_the_latency() {
     let folder = Folder::new("slow_rescale");
     folder.write("job.toml", include_str!("../../../tests/cases/slow-rescale.toml"));

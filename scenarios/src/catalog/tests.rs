@@ -10,6 +10,7 @@ use super::*;
 
 /// `load` relies on this.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn every_shipped_scenario_is_valid() {
     for entry in ENTRIES.iter().chain(BUGS).chain(FIGURES) {
         let scenario = Scenario::parse(entry.text, entry.name).and_then(jobs::validate);

@@ -35,6 +35,7 @@ fn assert_repeats(first: &Setup, second: &Setup) {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_run_repeats_in_one_process() {
     for name in NAMES {
         let short = scenario(name, short(name));
@@ -43,6 +44,7 @@ fn a_run_repeats_in_one_process() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn recording_does_not_change_a_run() {
     for name in NAMES {
         let quiet = setup(&scenario(name, short(name)), 4);
@@ -91,6 +93,7 @@ fn as_the_other_process() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_run_repeats_in_two_processes() {
     let this = std::env::current_exe().unwrap();
     let output = Command::new(this)
@@ -154,6 +157,7 @@ fn a_scenario_built_in_rust_runs_as_its_text_does() {
 
 /// Tests the divergence report itself.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_divergence_of_two_runs_is_reported() {
     let scenario = scenario("word-count", short("word-count"));
     let same = Run::new(setup(&scenario, 1));

@@ -34,6 +34,7 @@ fn assert_restarts_disjoint(outcome: &RunOutcome) {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn short_runs_hold() {
     for name in NAMES {
         let scenario = scenario(name, short(name));
@@ -44,6 +45,7 @@ fn short_runs_hold() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn whole_runs_hold() {
     for name in NAMES {
         let scenario = scenario(name, &[]);

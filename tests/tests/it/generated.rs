@@ -128,6 +128,7 @@ fn saved_jobs_that_their_settings_starve_are_not_judged() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn reordered_messages_between_brokers_do_not_fill_a_thin_link() {
     run_saved("reordered-replication", 9_878_039, None);
 }
@@ -138,6 +139,7 @@ fn a_source_has_no_input_while_its_partition_cannot_elect_a_leader() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_rehearsal_goes_on_after_a_trigger_at_the_time_of_a_sample() {
     run_saved("trigger-at-a-sample", 9_823_381, None);
 }
@@ -189,6 +191,7 @@ fn replaced_task_is_audited_after_its_checkpoint_is_discarded() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn aggregating_sinks_get_only_integers() {
     for topology in ["card-fraud", "checked-words", "machine-load", "word-count"] {
         let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
@@ -219,6 +222,7 @@ fn a_calm_job_may_time_out_behind_a_slow_network_card() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_calm_job_may_restart_only_if_a_rebalance_repeats_a_key() {
     for (query, group, may_restart) in [
         ("object of distinct keys", "eager", true),

@@ -235,6 +235,7 @@ const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
                     0123456789 0123456789 0123456789 0123456789 0123456789";
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_tree_is_tidy() {
     let tree = tree();
     let mut complaints = String::new();

@@ -54,6 +54,7 @@ fn endless_events_end_the_run() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn hidden_randomness_is_reported_with_its_likely_cause() {
     let order = nodes(
         |_| {},

@@ -191,6 +191,7 @@ fn harness() -> Harness {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_right_service_holds() {
     harness().assert_holds(0..500);
 }

@@ -206,6 +206,7 @@ fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_page_of_the_flights_can_be_sent_by_mail() {
     let page = page(&Folder::new("html_flights"), &["run", "flight-delays"]);
     assert!(

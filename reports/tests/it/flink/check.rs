@@ -17,6 +17,7 @@ pub(super) fn assert_prints(folder: &Folder, arguments: &str, code: i32, part: &
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_remedy_is_written_and_is_clear() {
     let folder = Folder::new("check-files");
     let check = "check example-mini-batch.sql --seeds 100";
@@ -64,6 +65,7 @@ fn each_type_of_sort_key_has_ties() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
     let folder = Folder::new("check-window-tie");
     let script = "CREATE TABLE t (k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
@@ -79,6 +81,7 @@ fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn neither_processing_time_nor_rounding_is_blamed_on_a_sink() {
     let folder = Folder::new("check-causes");
     let tables = "CREATE TABLE t (k INT NOT NULL, v DOUBLE, pt AS PROCTIME());
@@ -101,6 +104,7 @@ fn values_are_inserted_once() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn functions_are_run() {
     let folder = Folder::new("check-functions");
     folder.write("job.sql", include_str!("cases/function.sql"));
@@ -113,6 +117,7 @@ fn functions_are_run() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_replay_in_another_order_leaves_a_row_of_a_join() {
     let folder = Folder::new("check-replays");
     let jdbc = "side INT) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/x',

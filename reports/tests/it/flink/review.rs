@@ -42,6 +42,7 @@ fn commit(folder: &Folder) {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn harmless_edits_pass() {
     let folder = &Folder::new("review-harmless");
     edit(folder, [JOB, " FROM", " -- all\n from"], "", 0, "no change:");
@@ -85,6 +86,7 @@ fn edits_that_rows_hide_do_not_pass() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn savepoint_hazards_and_state_are_compared() {
     let (folder, sums) = (&Folder::new("review-state"), &sums());
     edit(folder, [sums, "SUM(a)", "SUM(b)"], "--out mixed", 1, "restore:mixed");
@@ -116,6 +118,7 @@ fn files_show_values_of_a_sample_only_if_asked() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_revision_has_its_own_files() {
     let folder = &Folder::new("review-git");
     let sums = sums();

@@ -132,6 +132,7 @@ fn codes_of_changes_are_generated_and_judged() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn check_expects_the_retractions_that_codes_stand_for() {
     let folder = job(
         "checked-codes",

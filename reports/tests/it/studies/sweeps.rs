@@ -29,6 +29,7 @@ fn written(folder: &Folder, name: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_sweep_killed_in_the_middle_ends_the_same() {
     let folder = Folder::new("sweep-killed");
     let whole = folder.run(&small_sweep(&["--out", "whole"]));
@@ -52,6 +53,7 @@ fn a_sweep_killed_in_the_middle_ends_the_same() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn shards_are_one_whole() {
     let folder = Folder::new("sweep-shards");
     let whole = folder.run(&small_sweep(&["--out", "whole", "--json"]));
@@ -66,6 +68,7 @@ fn shards_are_one_whole() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn what_makes_no_sense_is_refused() {
     let folder = Folder::new("sweep-refused");
     folder.run(&small_sweep(&["--out", "there"]));

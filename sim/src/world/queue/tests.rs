@@ -45,6 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None,
         ..ProptestConfig::default() })]
     #[test]
+    #[ignore = "slow: a few seconds"]
     fn the_queue_agrees_with_a_sorted_map(
         preloaded in prop_oneof![Just(0), Just(SPARSE), Just(MAX_OPEN), 0..2 * MAX_OPEN],
         acts in prop::collection::vec(act(), 1..400),

@@ -10,6 +10,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 const SEEDS: u64 = 30;
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn metadata_stays_consistent_across_leader_changes() {
     let storm = scenario("coordinator-storm", &[]);
     let (mut changes, mut effective) = (Vec::new(), BTreeMap::<String, u64>::new());

@@ -1,6 +1,7 @@
 //! Verdicts are correct at production scale. A few scenarios of each kind run by default;
 //!
-//!     STORMGLASS_PRODUCTION=200 cargo test --release -p stormglass-tests --test it production
+//!     STORMGLASS_PRODUCTION=200 cargo test --release -p stormglass-tests --test it -- \
+//!         --include-ignored production
 //!
 //! runs 200 of each, and a quarter of that number with overload.
 
@@ -17,6 +18,7 @@ fn scenario_numbers(default: Range<u64>) -> Range<u64> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn jobs_that_keep_up_hold() {
     let check = |number| {
         let outcome = setup(&scenario(number, (5, 90), ""), number).run();
@@ -27,6 +29,7 @@ fn jobs_that_keep_up_hold() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn overload_is_named_with_its_component() {
     let check = |number| {
         let setup = setup(&scenario(number, (120, 300), ""), number);

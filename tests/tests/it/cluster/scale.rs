@@ -24,6 +24,7 @@ vertices.sum = { tasks = 4, inputs.read = 'hash', cpu = '0.8ms', skew = 1.3, sta
 vertices.rare = { inputs.sum = 'global', intake = 0.001, cpu = '100ms', sink = 'plain' }";
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn results_do_not_depend_on_the_scale() {
     for job in [WITH_CODE, VERTICES] {
         let [real, scaled] = ["scale=1", "scale=20"].map(|scale| {

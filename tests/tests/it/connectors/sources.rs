@@ -182,6 +182,7 @@ fn input_is_read_from_files() {
 /// The end of the input closes all windows. With endless input, windows that event time has not
 /// reached stay open.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn windows_stay_open_where_more_could_come() {
     let published = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();

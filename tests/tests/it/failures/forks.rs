@@ -28,6 +28,7 @@ fn advanced_to(setup: &Setup, instant: Instant) -> Run {
 /// Regression: a run was paused shortly before its end, between two steps of the driver. `finish`
 /// ended it at that moment, which changed the digest.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn pausing_does_not_change_the_end() {
     let setup = reference();
     let expected = setup.clone().run();

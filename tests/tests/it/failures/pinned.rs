@@ -9,6 +9,7 @@ use stormglass::pinned;
 use stormglass_topologies::Registry;
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn every_pinned_case_is_kept() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     pinned::assert_kept(folder, &Registry::default());

@@ -229,6 +229,7 @@ fn what_comes_after_something_waits_for_it() {
 /// each fault also finds the protocol in that phase. One run has all faults of a phase, and each
 /// fault waits for another occurrence of the phase.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn every_aim_can_be_taken() {
     let fault_free = scenario("");
     let pause = || {
@@ -290,6 +291,7 @@ fn provocation(need: Precondition) -> Option<&'static str> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn every_phase_comes_when_it_is_provoked() {
     for &phase in Phase::ALL {
         let mut aims = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));

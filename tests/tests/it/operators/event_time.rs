@@ -21,6 +21,7 @@ use stormglass_topologies::words::Words;
 /// Flink does not checkpoint event time, so after a restart late records reopen closed windows.
 /// Here that happens only if configured, and each reopened window is reported.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn windows_open_again_only_if_event_time_begins_anew() {
     let reopened = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();
@@ -169,6 +170,7 @@ fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
 /// Results that are declared to depend only on event time are compared with those of the whole
 /// input in event-time order.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn results_that_follow_from_the_order_of_arrival_are_noticed() {
     let registry = Registry::default()
         .with("counts", || by_second(COUNT))

@@ -14,6 +14,7 @@ use stormglass_topologies::visits::PageViews;
 /// Joined tuples and partial matches are ordinary state: every mechanism that restores state
 /// exactly restores them.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn joins_and_patterns_survive_with_every_mechanism() {
     for recovery in ["checkpoints", "micro-batches", "changelog", "active-replication"] {
         for name in ["ad-clicks", "card-fraud"] {
@@ -56,6 +57,7 @@ fn last_visits(with_time: bool) -> TopologyBuilder {
 /// A match on an absence has the time of the watermark that proved it. Publishing that time is
 /// reported as output that does not follow from the input.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_time_of_an_absence_depends_on_the_run() {
     let registry = Registry::default()
         .with("last-visits", || last_visits(false))

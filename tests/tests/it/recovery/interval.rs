@@ -151,6 +151,7 @@ fn the_adaptive_interval_is_as_good_as_the_best_fixed_one() {
 /// The statistics of the adaptive interval are in the replicated metadata. A new leader uses them
 /// at once instead of starting from the configured interval.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_next_coordinator_knows_what_was_observed() {
     let mut scenario = (*scenario("interval", &["cluster.coordinators=3"])).clone();
     let (crash_time, down) =

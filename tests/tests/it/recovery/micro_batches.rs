@@ -14,6 +14,7 @@ fn batches(spout: &str, state: &str, guarantee: &str) -> Arc<Scenario> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_kinds_of_spout_and_state_decide_whether_records_count_again() {
     let counted_again = |spout, state, guarantee| {
         let scenario = batches(spout, state, guarantee);

@@ -63,6 +63,7 @@ crash = { who = "worker-of:batch" }
 "#;
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
     let all = [(2, 4, 4), (3, 2, 1), (1, 3, 2), (2, 7, 7), (2, 4, 3)];
     for (seed, (alerts, board, batch)) in (0..).zip(all) {
@@ -80,6 +81,7 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
     let log = ["state.backend=log", "state.incremental=true"];
     let file = ["state.backend=file", "state.incremental=true"];

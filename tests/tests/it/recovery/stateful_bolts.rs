@@ -5,6 +5,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn crashes_show_duplicates_and_no_loss() {
     let scenario = scenario("stateful-bolts", &["input.words.count=6000"]);
     let mut with_duplicates = 0;
@@ -57,6 +58,7 @@ fn wide_trees_and_trees_that_end_are_followed_too() {
 
 /// With acking alone no tuple is lost, but a crashed worker loses its own state.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn plain_bolts_lose_the_state_of_their_worker() {
     let settings = [
         "recovery=acking",
@@ -80,6 +82,7 @@ fn plain_bolts_lose_the_state_of_their_worker() {
 /// Offsets are committed before processing, so a crash loses the records in flight and nothing is
 /// repeated.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn at_most_once_loses_and_never_repeats() {
     let settings = ["recovery=acking", "guarantee=at-most-once", "input.words.count=8000"];
     let scenario = scenario("word-count", &settings);

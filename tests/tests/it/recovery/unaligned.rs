@@ -33,6 +33,7 @@ fn hits(outcome: &RunOutcome, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn unaligned_checkpoints_hold_under_faults() {
     for timeout in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=50ms"] {
         for name in ["storm", "reference", "word-count", "flight-delays"] {
@@ -89,6 +90,7 @@ fn a_busy_task_delays_no_heartbeat() {
 /// A checkpoint that begins while restored in-flight data is still queued persists the remainder
 /// again.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn restored_in_flight_data_is_persisted_again() {
     let often = ["checkpoint.alignment=unaligned", "checkpoint.interval=100ms"];
     let scenario =
@@ -118,6 +120,7 @@ GROUP BY k, window_start, window_end
 "#;
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn firing_timers_holds_up_barriers_unless_they_are_interruptible() {
     let rows = (0..500).map(|key| format!("k{key},2026-01-01 00:0{}:30\n", key / 300));
     let file = "k,t\n".to_string() + &rows.collect::<String>();

@@ -80,6 +80,7 @@ fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
 /// 32 KiB packet (66 for Ethernet, IP and TCP, plus the file name and offset). The rest is the
 /// barrier, the last packet's trip through the replication pipeline, and two syncs.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_checkpoint_takes_as_long_as_its_bytes() {
     let fast = "network.worker-bandwidth=200Mbit/s";
     let cases: [(&str, &[&str], u64); 6] = [
@@ -142,6 +143,7 @@ fn out_of_budget_reason(outcome: &RunOutcome) -> &Why {
 
 /// A corrupt replica is detected on read. The other replica is used and copied to a third store.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_rotten_replica_is_found_and_replaced() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "4" }
@@ -162,6 +164,7 @@ fn a_rotten_replica_is_found_and_replaced() {
 /// state and all later outputs are correct. Outputs that the newest checkpoint had made visible
 /// appear twice, and the verdict reports that.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_checkpoint_before_a_rotten_one_is_used() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "6" }

@@ -35,6 +35,7 @@ fn a_slow_bolt_is_alive() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_rolling_restart_ends_on_all_workers() {
     let outcome = run(
         0,
@@ -68,6 +69,7 @@ fn detection_begins_with_the_death() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_long_restore_is_alive() {
     let outcome = run(
         0,
@@ -110,6 +112,7 @@ fn overload_is_not_judged() {
 /// No checkpoint completes in time, and after a restart the sources keep reading while old tuples
 /// are still queued.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn overload_is_named_after_restarts() {
     let outcome = run(
         3,
@@ -183,6 +186,7 @@ fn outputs_in_an_open_file_of_an_overloaded_job_are_not_lost() {
 
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn large_replicas_take_longer_to_replace() {
     let outcome = run(
         1,
@@ -238,6 +242,7 @@ const MANY_TASKS: &str = "topology.max-parallelism = 300
     checkpoint = { interval = \"5s\", timeout = \"2s\" }";
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_store_that_is_always_busy_is_overload() {
     assert_eq!(overloaded_device(&run(0, MANY_TASKS)), Device::Disk);
     assert_holds(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));

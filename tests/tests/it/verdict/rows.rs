@@ -69,6 +69,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn exactly_once_gives_each_row_once() {
     for settings in [
         &["recovery=checkpoints"][..],
@@ -86,6 +87,7 @@ fn exactly_once_gives_each_row_once() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_sink_with_keys_ends_with_the_last_row_of_each_key() {
     let totals =
         ["topology.name=word-totals", "fault.1.crash.who=worker", "recovery=micro-batches"];
@@ -150,6 +152,7 @@ fn without_checkpoints_each_record_has_a_row() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn submitted_topologies_have_rows_of_their_own() {
     let setup = setup(&scenario("shared-cluster", &[]), 0);
     let outcome = setup.recording(|record| record.rows = RowRecording::First).run();
@@ -184,6 +187,7 @@ fn has_one_result((dimension, name): Feature) -> bool {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn generated_jobs_have_the_same_tables_without_faults() {
     let seeds = range_from_env("ROWS_JOBS", 0..8);
     let (mut compared, mut different) = (0, Vec::new());

@@ -65,6 +65,7 @@ fn check(scenario: &Scenario, seed: u64) {
 proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(64))]
     #[test]
+    #[ignore = "slow: a few seconds"]
     fn every_plan_is_admitted_and_lies_in_the_storm(seed: u64, which in 0..=GENERATORS.len()) {
         let chaos = GENERATORS.get(which).map_or(GENERATORS.concat(), ToString::to_string);
         check(&with_chaos(&chaos), seed);
@@ -72,6 +73,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn the_shipped_storms_keep_their_promises() {
     for name in ["swarm", "aimed"] {
         let scenario = catalog::load(name, &[] as &[&str]).unwrap();
@@ -127,6 +129,7 @@ fn a_generator_more_disturbs_no_other() {
 
 /// Every kind of fault occurs in many seeds and is absent from many others.
 #[test]
+#[ignore = "slow: a few seconds"]
 fn kinds_differ_by_seed() {
     let scenario = with_chaos("[[chaos]]\nswarm = { kinds = '50%' }\n");
     let (mut seeds, mut none) = (BTreeMap::<&str, u32>::new(), 0);

@@ -229,6 +229,7 @@ fn windows_agree() {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn joins_agree() {
     assert_agree(|trial| {
         let columns = [&["number"][..], &["digit", "number"], &[]];

@@ -11,6 +11,7 @@ fn unescape(expression: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn expressions_have_the_values_of_flink() {
     let tables = [StaticTable {
         name: "t".into(),

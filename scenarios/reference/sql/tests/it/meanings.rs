@@ -151,6 +151,7 @@ fn open_columns(query: &str) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
 fn meanings_allow_each_order_of_arrival_and_are_as_open_as_listed() {
     let (listed, mut failures) = (include_str!("meanings.txt").replace("\n    ", " "), Vec::new());
     let cases = listed.lines().filter(|line| !line.starts_with("--"));

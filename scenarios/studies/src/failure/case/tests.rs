@@ -11,6 +11,7 @@ use super::Case;
 /// Replay rejected it if the two conflicted (in `swarm`: a drawn `unaligned` with the alternative
 /// `at-least-once`).
 #[test]
+#[ignore = "slow: a few seconds"]
 fn a_case_of_what_a_seed_drew_can_be_read_again() {
     let settings = ["input.words.count=200", "phases.lull=60s"];
     let scenario = Arc::new(catalog::load("swarm", &settings).expect("in the catalog"));
