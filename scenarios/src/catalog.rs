@@ -28,12 +28,12 @@ macro_rules! entries {
 
 const ENTRIES: &[CatalogEntry] = entries!["":
     "accounts" "ad-clicks" "aimed" "auctions" "brokers" "card-fraud" "checkpoint-storm" "consensus"
-    "coordinator-storm" "data-storm" "database" "elastic" "flight-delays" "general" "growing-files"
-    "hot-spot" "interval" "line-count" "machine-load" "objects" "outage" "page-views" "pipeline"
-    "queries" "queue" "reference" "replicated" "rolling-restart" "shared-cluster" "stateful-bolts"
-    "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-control" "swarm-input" "swarm-lookups"
-    "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote" "swarm-table" "swarm-wire"
-    "table" "word-count"
+    "coordinator-storm" "data-storm" "database" "elastic" "failover" "flight-delays" "general"
+    "growing-files" "hot-spot" "interval" "line-count" "machine-load" "objects" "outage"
+    "page-views" "pipeline" "queries" "queue" "reference" "replicated" "rolling-restart"
+    "shared-cluster" "stateful-bolts" "storm" "swarm" "swarm-acking" "swarm-batches" "swarm-control"
+    "swarm-input" "swarm-lookups" "swarm-operations" "swarm-queue" "swarm-recovery" "swarm-remote"
+    "swarm-table" "swarm-wire" "table" "word-count"
 ];
 const BUGS: &[CatalogEntry] = entries!["bugs/":
     "acks" "back-pressure" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover"

@@ -17,8 +17,35 @@ use crate::page::{Terminal, labelled};
 use crate::text::facts;
 use crate::{figure, shell};
 
+/// The scenarios that show a job or an incident. The others put the engine itself to the test.
+const EXAMPLES: &[&str] = &[
+    "accounts",
+    "ad-clicks",
+    "auctions",
+    "brokers",
+    "card-fraud",
+    "database",
+    "elastic",
+    "failover",
+    "flight-delays",
+    "hot-spot",
+    "interval",
+    "machine-load",
+    "outage",
+    "page-views",
+    "pipeline",
+    "queue",
+    "rolling-restart",
+    "stateful-bolts",
+    "swarm",
+    "word-count",
+];
+
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
+    /// Also list the scenarios that test the engine itself
+    #[arg(long, conflicts_with_all = ["bugs", "faults"])]
+    pub all: bool,
     /// List the planted bugs
     #[arg(long, help_heading = "Instead of scenarios")]
     pub bugs: bool,
@@ -46,9 +73,17 @@ pub fn list(args: &ListArgs) -> CommandResult {
     } else if args.faults {
         (vec![("Faults", fault_items())], "The keys of each fault: PROGRAM schema")
     } else {
-        let general = ("General catalog", scenario_items(catalog::list().iter()));
-        let special = ("For one planted bug or figure each", scenario_items(special_scenarios()));
-        (vec![general, special], "Run one: PROGRAM run NAME")
+        let (examples, tests): (Vec<_>, Vec<_>) =
+            catalog::list().iter().partition(|entry| EXAMPLES.contains(&entry.name));
+        let mut sections = vec![("Examples", scenario_items(examples))];
+        if args.all {
+            sections.push(("Tests of the engine", scenario_items(tests)));
+            sections
+                .push(("For one planted bug or figure each", scenario_items(special_scenarios())));
+            (sections, "Run one: PROGRAM run NAME")
+        } else {
+            (sections, "Run one: PROGRAM run NAME\nTests of the engine: PROGRAM list --all")
+        }
     };
     let all_items = Vec::from_iter(sections.iter().flat_map(|(_, items)| items));
     if args.json {
@@ -75,12 +110,12 @@ fn special_scenarios() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
     catalog::bug_scenarios().iter().chain(catalog::figure_scenarios())
 }
 
-fn scenario_items(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<Item> {
+fn scenario_items(entries: impl IntoIterator<Item = &'static CatalogEntry>) -> Vec<Item> {
     let item = |entry: &CatalogEntry| {
         let scenario = entry.scenario().expect("shipped scenarios are tested");
         Item { name: entry.name, description: scenario.summary, scenario: None }
     };
-    entries.map(item).collect()
+    entries.into_iter().map(item).collect()
 }
 
 fn bug_items() -> Vec<Item> {

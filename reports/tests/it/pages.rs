@@ -48,7 +48,11 @@ fn a_short_timeline() {
 
 #[test]
 fn the_catalog() {
-    insta::assert_snapshot!(Folder::new("catalog").run(&["list"]).out);
+    let folder = Folder::new("catalog");
+    let (short, all) = (folder.run(&["list"]).out, folder.run(&["list", "--all"]).out);
+    let (examples, help) = short.split_once("\n\n").unwrap();
+    assert!(all.starts_with(examples) && help.starts_with("Run one"), "{short}");
+    insta::assert_snapshot!(all);
 }
 
 /// Asserts that no line has over 100 columns, trailing blanks or colours. Replay commands are
