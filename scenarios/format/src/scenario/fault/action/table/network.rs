@@ -22,7 +22,7 @@ macro_rules! network {
             lasting "for": Lasting,
             /// Whether the other direction is cut, too.
             symmetric "symmetric": Symmetric = true,
-        } says " from {to}{symmetric} for {lasting}",
+        } says " link to {to}{symmetric} for {lasting}",
         /// The network is partitioned.
         Partition = "partition" on Group as Delay {
             /// The process that is isolated, in the minority, in the first half, or the bridge. If
