@@ -127,7 +127,8 @@ pub enum CliCommand {
     /// Run a saved case again, and check that it ends the same
     ///
     /// A case file records one run. `run` and `campaign` save one for a failure, and print its
-    /// path. The result must be the same to the byte.
+    /// path. With the same build, the result is the same to the byte. A case of another build
+    /// is still broken if its invariant breaks.
     Replay(ReplayArgs),
     /// Reduce a case to the smallest run with the same failure
     Shrink(ShrinkArgs),

@@ -14,6 +14,7 @@ pub mod replay;
 pub mod result;
 pub mod run;
 pub mod shrink;
+mod snapshot;
 pub mod studies;
 
 use std::fmt::Display;

@@ -157,7 +157,7 @@ impl OutputArgs {
         self.exports.iter().map(|export| &export.path).chain(&self.rows).chain(&self.html)
     }
 
-    fn stdout_output_count(&self) -> usize {
+    pub(crate) fn stdout_output_count(&self) -> usize {
         self.paths().filter(|path| *path == Path::new(STDOUT)).count()
     }
 

@@ -28,6 +28,7 @@ pub(crate) mod report;
 mod script;
 pub(crate) mod script_notes;
 mod short;
+pub(crate) mod snapshot;
 pub mod sparklines;
 #[cfg(test)]
 mod tests;
@@ -236,10 +237,16 @@ impl Report<'_> {
             .texts(&["effect"]);
         let mut by_time: Vec<&FaultOutcome> = faults.iter().collect();
         by_time.sort_by_key(|fault| (fault.at.is_none(), fault.at, fault.number));
+        let mut partitions = String::new();
         for fault in by_time {
             table.styled_row(fault_row(fault));
+            if !fault.partition.is_empty() {
+                let sides = text::partition::describe(self, fault);
+                let sentence = format!("fault {} {sides}", fault.number);
+                partitions += &labelled("", &sentence, 2, 0, self.terminal);
+            }
         }
-        self.table_section(&heading, &table)
+        self.table_section(&heading, &table) + &partitions
     }
 
     /// Renders the operations that the cluster's operator requested.

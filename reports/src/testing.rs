@@ -19,8 +19,8 @@
 //! The replay also prints a timeline, and writes an HTML report next to the case.
 //!
 //! [`Simulation::run`] returns the rows, the measurements and the report of one seed. Assert on its
-//! [rows](TestRun::rows), or keep its results as a snapshot:
-//! `insta::assert_snapshot!(simulation.run(7).redacted())`.
+//! [rows](TestRun::rows), or keep its two snapshots with `insta::assert_snapshot!`:
+//! [`TestRun::rows_snapshot`] and [`TestRun::story_snapshot`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_format::scenario::Scenario;
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -44,7 +44,7 @@ use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::stderr::note;
-use crate::summary::Report;
+use crate::summary::{Report, snapshot};
 use crate::{panics, shell};
 
 mod rows;
@@ -77,7 +77,7 @@ pub struct TestRun {
     pub outcome: RunOutcome,
     /// The report that `stormglass run` prints, without colours.
     pub page: String,
-    guarantee: Guarantee,
+    story: String,
     /// Warning messages, by kind of warning.
     warnings: BTreeMap<String, String>,
 }
@@ -213,7 +213,8 @@ impl Simulation {
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);
-        Ok(TestRun { outcome, page, guarantee: setup.scenario.guarantee, warnings })
+        let story = snapshot::story(&report);
+        Ok(TestRun { outcome, page, story, warnings })
     }
 
     fn try_run(
@@ -237,7 +238,8 @@ impl Simulation {
         let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.location));
         let page = report.page() + &panic;
         let warnings = report.names().warnings(&outcome);
-        Ok(TestRun { outcome, page, guarantee: setup.scenario.guarantee, warnings })
+        let story = snapshot::story(&report);
+        Ok(TestRun { outcome, page, story, warnings })
     }
 
     fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {

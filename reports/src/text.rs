@@ -11,6 +11,7 @@ pub mod facts;
 mod finding;
 pub mod json;
 pub(crate) mod lives;
+pub(crate) mod partition;
 pub mod recovery;
 pub mod rows;
 pub(crate) mod script;

@@ -107,6 +107,28 @@ listen("time layout", () => {
 });
 slowMotion.push(...D.checkpoints.map(c => [c.triggered, c.triggered + Math.max(0, ...c.parts.map(part => part.cut))]));
 
+// The Raft leaders, and the sides of partitions. A deposed leader stays one until it steps down.
+const badges = processes.map(box => box.insertBefore(element("div", { class: "badges" }), box.lastChild));
+const clusterState = $("cluster").appendChild(element("p", { id: "cluster-state", class: "soft" }));
+listen("time", () => {
+  const badge = (node, label, own) => badges[node].append(element("span", { style: `--own:var(--${own})` }, label));
+  const sentences = [];
+  badges.forEach(box => box.replaceChildren());
+  for (const [node, term, from, until] of D.leaders) {
+    const hasCrashed = D.lives.some(life => life.node === node && from <= life.until && life.until <= now);
+    if (now < from || until >= 0 && until <= now || hasCrashed) continue;
+    badge(node, `leader, term ${term}`, "election");
+    sentences.push(`${D.nodes[node]} is the Raft leader of term ${term}.`);
+  }
+  if (!sentences.length) sentences.push("There is no Raft leader.");
+  for (const { fault } of D.bands.filter(band => D.partitions[band.fault] && band.from <= now && now < band.until)) {
+    const { text, sides } = D.partitions[fault];
+    sides.forEach((side, node) => side !== null && badge(node, `fault ${fault}, side ${side + 1}`, "series-" + PALETTE[side % PALETTE.length]));
+    sentences.push(`Fault ${fault} ${text}.`);
+  }
+  clusterState.textContent = sentences.join(" ");
+});
+
 // Rows of the timeline.
 const PHASES = ["detection", "decision", "restore", "replay", "catch-up", "commit wait"];
 function drawRecovery() {

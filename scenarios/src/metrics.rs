@@ -495,6 +495,7 @@ impl Metrics {
             self.published[usize::from(sink.id.0)] = outputs;
         }
         self.initial_offset_sum = self.start_offsets.iter().sum();
+        self.leaders.terms = old.leaders.terms;
         (self.records_read, self.hops) = (old.records_read, old.hops);
         (self.last_new_read, self.refused) = (old.last_new_read, old.refused);
         (self.latency, self.max_lag, self.catch_up) = (old.latency, old.max_lag, old.catch_up);

@@ -10,12 +10,14 @@ use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_audit::hard_input::HardInputCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
+use stormglass_cluster::raft::Term;
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{PaceSource, ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
+use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
@@ -473,6 +475,9 @@ pub struct FaultOutcome {
     /// Number of in-flight messages that the fault dropped or delayed.
     pub messages_lost: u64,
     pub files_damaged: u64,
+    /// The links that a partition of this job has cut, as sender and receiver.
+    #[serde(skip)]
+    pub partition: Arc<[(MachineId, MachineId)]>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -661,10 +666,22 @@ pub struct DuplicateFacts {
     pub lost: u64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderTerm {
+    pub node: NodeId,
+    pub term: Term,
+    pub elected: Instant,
+    /// `None` if it has led until a crash, or until the end of the run.
+    pub stepped_down: Option<Instant>,
+}
+
 /// The coordinators of a run, and the clients of the metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LeaderFacts {
     pub elections: u64,
+    /// The winner of each election, also in earlier deployments.
+    #[serde(skip)]
+    pub terms: Vec<LeaderTerm>,
     /// Number of leaders that began to serve after the first one.
     pub changes: u64,
     /// Time from the loss of a leader (crash, pause, partition or step-down) to the first commit of

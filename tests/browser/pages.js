@@ -112,6 +112,20 @@ for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async ()
   });
 });
 
+test("partition", async () => {
+  const fault = 'fault=[{at="2s",partition={who="leader",shape="halves",for="8s"}},{at="14s",crash={who="leader",down="5s"}}]';
+  run(`run failover --set input.csv.limit=1000 --set input.rate=50/s --set ${fault} --html partition.html`, 0);
+  await inEachView("partition", "partition.html", async (page, check) => {
+    const { leaders, nodes } = JSON.parse(await page.textContent("#data"));
+    const stateAt = async t => { await page.fill("#slider", String(t)); return page.textContent("#cluster-state"); };
+    for (const [node, term, from] of leaders) assert.match(await stateAt(from), new RegExp(`${nodes[node]} is the Raft leader of term ${term}`));
+    assert.equal(await stateAt(14.001e6), "There is no Raft leader.");
+    assert.match(await stateAt(9e6), /Fault 1 separates .+ from /);
+    assert.equal(await page.locator(".badges span", { hasText: "side" }).count(), nodes.length);
+    await check("-sides", true);
+  });
+});
+
 test("protocol", async () => {
   run("run --bug no-sync --html protocol.html", 1, process.env.PROTOCOL);
   await inEachView("protocol", "protocol.html", async page => {

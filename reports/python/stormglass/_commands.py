@@ -28,9 +28,11 @@ class Stormglass:
 
     Each method raises `Failure` unless the job passes, or has the given `verdict`. `allow` names
     hazards or effects that are accepted. `options` are further words for the command line.
+    With `accept`, `run` stores its snapshots instead of comparing them.
     """
 
-    def __init__(self, folder: File = ".") -> None:
+    def __init__(self, folder: File = ".", *, accept: bool = False) -> None:
+        self.accept = accept
         self.folder = Path(folder).resolve()
 
     def __repr__(self) -> str:
@@ -42,6 +44,7 @@ class Stormglass:
         *,
         inputs: Mapping[str, Rows] | None = None,
         expected: Mapping[str, Rows] | None = None,
+        snapshot: File | None = None,
         seed: int = 0,
         faults: bool = True,
         allow: Iterable[str] = (),
@@ -51,7 +54,8 @@ class Stormglass:
         """Runs a script, a Flux file or a scenario once, with the faults of the seed.
 
         A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
-        sinks, in any order.
+        sinks, in any order. `snapshot` is a folder with the rows and the story that the run must
+        have.
         """
         if expected is not None and len(expected) == 0:
             raise ValueError("`expected` names no sink: write {'SINK': []} to expect no rows")
@@ -59,6 +63,9 @@ class Stormglass:
         arguments += self._input_options(_by_table("inputs", inputs))
         arguments += self._expect_options(_by_table("expected", expected))
         arguments += [] if faults else ["--set", "fault=[]", "--set", "chaos=[]"]
+        if snapshot is not None:
+            arguments += ["--snapshot", os.fspath(snapshot)]
+            arguments += ["--accept"] if self.accept else []
         arguments += _common_options(allow, options)
         with TemporaryDirectory() as temporary:
             file = Path(temporary, "rows.jsonl")
@@ -151,6 +158,9 @@ class Stormglass:
             effects=[_from_json(Effect, effect) for effect in answer["effects"]],
             rows=rows,
         )
+        if answer["snapshot_diff"]:
+            remedy = "If this is intended, run `pytest --stormglass-accept`.\n\n"
+            raise _failure(result, answer["snapshot_diff"] + remedy)
         if wanted is None and not answer["passed"]:
             raise _failure(result)
         if wanted not in (None, result.verdict):

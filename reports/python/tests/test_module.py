@@ -228,3 +228,15 @@ def test_a_wanted_hazard_does_not_excuse_expected_rows(program, script):
 def test_an_ignored_start_is_a_warning(program, script):
     with pytest.warns(JobWarning, match="latest offset"):
         program.run(script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'"))
+
+
+def test_snapshots_are_compared_and_accepted(program, script):
+    job, rows = script(), {"t": [{"id": 1}, {"id": 2}]}
+    with pytest.raises(Failure, match="rows.txt does not exist yet"):
+        program.run(job, inputs=rows, snapshot="kept")
+    Stormglass(program.folder, accept=True).run(job, inputs=rows, snapshot="kept")
+    program.run(job, inputs=rows, snapshot="kept")
+    with pytest.raises(Failure, match='- o {"id":2}\n[+] o {"id":3}'):
+        program.run(job, inputs={"t": [{"id": 1}, {"id": 3}]}, snapshot="kept")
+    with pytest.raises(Failure, match="- fault 1 "):
+        program.run(job, inputs=rows, snapshot="kept", faults=False, verdict="holds")

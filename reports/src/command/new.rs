@@ -61,7 +61,7 @@ const TOPOLOGY: Template = Template {
     name: "parcels",
     package: "stormglass",
     files: files!("topology": "README.md", "src/lib.rs", "src/main.rs", "tests/faults.rs",
-        "tests/snapshots/faults__each_scan_is_counted_once.snap",
+        "tests/snapshots/faults__rows.snap", "tests/snapshots/faults__story.snap",
         "scenarios/faults.toml", "scenarios/scans.csv"),
     manifest: r#"[dev-dependencies]
 insta = "1"
@@ -112,7 +112,8 @@ struct PlainTemplate {
 }
 
 const SQL: PlainTemplate = PlainTemplate {
-    files: files!("sql": "README.md", "requirements.txt", "job.sql", "test_job.py"),
+    files: files!("sql": "README.md", "requirements.txt", "job.sql", "test_job.py",
+        "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
     contents: "a Flink SQL script, and tests of its rows and its hazards",
     gitignore: "stormglass-runs\n__pycache__\n",
     environment: "in the Python environment that has the wheel",
@@ -122,7 +123,7 @@ const SQL: PlainTemplate = PlainTemplate {
 const PYTHON: PlainTemplate = PlainTemplate {
     files: files!("python": "README.md", "requirements.txt", "topology.yaml", "in-memory.yaml",
         "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
-        "resources/count.py"),
+        "resources/count.py", "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
     contents: "a word count in Python, its Flux file, and a test",
     gitignore: "stormglass-runs\n__pycache__\n",
     environment: "in the Python environment that has the wheel",

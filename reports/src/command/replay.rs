@@ -15,7 +15,7 @@ use super::flink::finding_file::FindingRequest;
 use super::flink::saved_job::Detail;
 use super::progress::StatusLine;
 use super::run;
-use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
 use crate::files::{self, version};
 use crate::summary::Report;
@@ -40,6 +40,9 @@ pub struct ReplayArgs {
 #[derive(serde::Serialize)]
 struct ReplayJson<'a> {
     reproduced: bool,
+    /// Whether the recorded invariant breaks, even if the run is not the same.
+    still_broken: bool,
+    recorded_program: &'a str,
     recorded_digest: &'a str,
     recorded_verdict: &'a str,
     outcome: OutcomeJson<'a>,
@@ -76,26 +79,44 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
     let mut setup = super::case_setup(&case, registry)?;
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
-    let (outcome, outputs) = args.outputs.run(setup.clone())?;
-    run::print_panic_location(&outcome);
+    let (mut outcome, mut outputs) = args.outputs.run(setup.clone())?;
     let reproduced = is_reproduced(&case, &outcome);
+    let mut still_broken = breaks_again(&case, &outcome);
+    let mut sentence = describe_reproduction(&case, &outcome);
+    let is_same_run = case.header.digest == outcome.digest.to_string();
+    if !still_broken && !is_same_run && case.header.invariant.is_some() {
+        // After a change of the code, the recorded times of the faults can miss their moments.
+        let mut by_triggers = setup.clone();
+        by_triggers.plan = by_triggers.plan.unresolved();
+        let retried = by_triggers.clone().run();
+        still_broken = breaks_again(&case, &retried);
+        sentence += &describe_retry(&case, &retried);
+        // An export on standard output cannot be replaced.
+        if still_broken && args.outputs.stdout_output_count() == 0 {
+            drop(outputs);
+            (outcome, outputs) = args.outputs.run(by_triggers)?;
+        }
+    }
+    run::print_panic_location(&outcome);
     let replay_command = shell::replay(&args.case);
     let report = Report::of_run(&setup, &outcome, &replay_command);
     let report = Report { shrunk: case.shrunk, show_timeline: args.timeline, ..report };
-    let mut result = run::command_result(&report, args.json);
+    let mut result = CommandResult::new(String::new(), exit_status(&outcome.verdict));
     if args.json {
         result.text = super::to_json(&ReplayJson {
             reproduced,
+            still_broken,
+            recorded_program: &case.header.program,
             recorded_digest: &case.header.digest,
             recorded_verdict: &case.header.verdict,
             outcome: OutcomeJson::new(&outcome, &report.names()),
         });
     } else {
-        let sentence = describe_reproduction(&case, &outcome, registry);
-        result.text += &report.terminal.details(|| "\n".into());
-        result.text += &format!("{}\n", sentence.trim_end());
+        result.text = report.page() + &report.terminal.details(|| "\n".into()) + &sentence;
     }
-    if !reproduced {
+    if still_broken {
+        result.exit = ExitStatus::Broken;
+    } else if !reproduced {
         result.exit = ExitStatus::CouldNotJudge;
     }
     args.outputs.finish(&report, outputs, &mut result);
@@ -133,6 +154,12 @@ fn broken_invariant(outcome: &RunOutcome) -> Option<&'static str> {
     outcome.violations().first().map(|violation| violation.invariant().name())
 }
 
+/// Whether the recorded invariant is among those that a run breaks.
+fn breaks_again(case: &Case, outcome: &RunOutcome) -> bool {
+    let recorded = case.header.invariant.as_deref();
+    outcome.violations().iter().any(|violation| Some(violation.invariant().name()) == recorded)
+}
+
 fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
     let same_verdict = case.header.verdict == outcome.verdict.name()
         && case.header.invariant.as_deref() == broken_invariant(outcome);
@@ -140,48 +167,40 @@ fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
 }
 
 /// Describes whether the result matches the recorded one, and if not, what differs.
-fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry) -> String {
+fn describe_reproduction(case: &Case, outcome: &RunOutcome) -> String {
+    if is_reproduced(case, outcome) {
+        return "reproduced: same digest, same verdict\n".to_string();
+    }
     let name = |verdict: &str, invariant: Option<&str>| {
         invariant.map_or(verdict.to_string(), |invariant| format!("{verdict} ({invariant})"))
     };
     let recorded = name(&case.header.verdict, case.header.invariant.as_deref());
     let current = name(outcome.verdict.name(), broken_invariant(outcome));
     let (program, digest) = (version::program(), outcome.digest.to_string());
-    if is_reproduced(case, outcome) {
-        return "reproduced: same digest, same verdict".to_string();
-    }
-    if digest == case.header.digest {
-        return format!(
-            "not reproduced: the same run (same digest) has another verdict now\n  \
-             recorded  {recorded}, by {}\n  now       {current}, by {program}",
-            case.header.program
-        );
-    }
+    let label = if breaks_again(case, outcome) { "still broken" } else { "not reproduced" };
+    let reason = if digest == case.header.digest {
+        "the same run (same digest) has another verdict now"
+    } else if program == case.header.program {
+        "the build is the same, so a file has changed since, or the job is not deterministic"
+    } else {
+        "the case is of another build, and the run has changed since"
+    };
     format!(
-        "not reproduced: the code, or a file that the scenario reads, has changed since\n  \
-         recorded  {}  {recorded}, by {}\n  now       {digest}  {current}, by {program}\n{}",
-        case.header.digest,
-        case.header.program,
-        replay_by_triggers(case, registry)
+        "{label}: {reason}\n  recorded  {}  {recorded}, by {}\n  \
+         now       {digest}  {current}, by {program}\n",
+        case.header.digest, case.header.program
     )
 }
 
-/// Reruns the case with faults fired by their triggers, and describes whether the same invariant
-/// still breaks. The recorded fault times are meaningless after a code change.
-fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
-    let Some(recorded) = &case.header.invariant else { return String::new() };
-    let Ok(mut setup) = super::case_setup(case, registry) else { return String::new() };
-    setup.plan = setup.plan.unresolved();
-    let outcome = setup.run();
-    let result = match broken_invariant(&outcome) {
-        Some(invariant) if invariant == recorded => {
-            format!("the same invariant breaks ({invariant})")
-        }
+/// Describes the run of a case whose faults were fired by their triggers.
+fn describe_retry(case: &Case, outcome: &RunOutcome) -> String {
+    let result = match broken_invariant(outcome) {
+        Some(_) if breaks_again(case, outcome) => "still broken".to_string(),
         Some(invariant) => format!("another invariant breaks ({invariant})"),
         None => match outcome.own_faults().filter(|fault| fault.at.is_none()).count() {
             0 => format!("no invariant breaks: {}", outcome.verdict.name()),
             n => format!("no invariant breaks; not reached: {}", plural(n as u64, "fault")),
         },
     };
-    format!("replayed by triggers instead of fixed times: {result}")
+    format!("replayed by triggers instead of fixed times: {result}\n")
 }

@@ -11,6 +11,7 @@ use stormglass_format::scenario::{Operation, OperationSpec, Override, Scenario, 
 use stormglass_generators::DrawScenario;
 use stormglass_harness::help::heading;
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, SettingsValue};
 use stormglass_sim::units::{Between, Share};
@@ -20,13 +21,15 @@ use stormglass_verdict::finding::Invariant;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
+use crate::command::{panics, snapshot};
 use crate::export::OutputArgs;
 use crate::files::settings::{input_setting, topic_setting};
 use crate::page::printable;
 use crate::stderr::note;
 use crate::summary::Report;
+use crate::summary::snapshot::story;
+use crate::text::words::unless_empty;
 use crate::{files, shell};
 
 #[derive(Clone, Debug, Args)]
@@ -71,6 +74,17 @@ pub struct RunArgs {
     /// Print what the control plane did, event by event
     #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub timeline: bool,
+    /// Print the faults, elections, restarts and recoveries as stable text
+    #[arg(long, conflicts_with_all = ["json", "timeline"], help_heading = heading::OUTPUT)]
+    pub story: bool,
+    /// Compare the rows and the story with the snapshots in this folder
+    ///
+    /// The command fails if rows.txt or story.txt differs from the run, or is missing.
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
+    pub snapshot: Option<PathBuf>,
+    /// With --snapshot: store the rows and the story of this run
+    #[arg(long, requires = "snapshot", help_heading = heading::OUTPUT)]
+    pub accept: bool,
     /// Write the logs of child processes to standard error
     #[arg(long, help_heading = heading::OUTPUT, hide_short_help = true)]
     pub logs: bool,
@@ -141,6 +155,9 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     setup.bugs = bugs;
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
+    if args.snapshot.is_some() {
+        setup.record.rows = RowRecording::All;
+    }
     let scenario = &setup.scenario;
     setup.record.omits_file_digest = !args.json && args.case.is_none();
     let (mut outcome, outputs) = args.outputs.run(setup.clone())?;
@@ -171,7 +188,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     let mut report = Report::of_run(&setup, &outcome, &rerun_command);
     report.show_timeline = args.timeline;
     report.has_usable_case = saved_case.is_ok() && can_replay.load(Ordering::Relaxed);
-    let mut result = command_result(&report, args.json);
+    let mut result = command_result(&report, args)?;
     args.outputs.finish(&report, outputs, &mut result);
     result.record_write_error(saved_case.map(|_| ()));
     if args.ends_process {
@@ -185,10 +202,10 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
 fn explain_script(args: &RunArgs, problem: Diagnostic) -> Result<CommandResult, Diagnostic> {
     let text = files::script::explanations_only(&args.scenario, args.script.version());
     let text = text.ok_or(problem)?;
-    let has_files = args.case.is_some() || args.plan.is_some();
+    let has_files = args.case.is_some() || args.plan.is_some() || args.snapshot.is_some();
     // `--flink-version` has become a setting, which does not count.
     let has_settings = args.settings.len() > usize::from(args.script.flink_version.is_some());
-    if args.json || has_files || has_settings || !args.bugs.is_empty() {
+    if args.json || args.story || has_files || has_settings || !args.bugs.is_empty() {
         let problem = Diagnostic::new(&args.scenario, "the script has nothing to run");
         return Err(problem.help("to see its EXPLAIN, give no option but --flink-version"));
     }
@@ -217,10 +234,25 @@ pub(super) fn print_panic_location(outcome: &RunOutcome) {
     }
 }
 
-/// Renders a report as text or JSON, with the exit status of its verdict.
-pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
-    let text = if json { report.json() } else { report.page() };
-    CommandResult::new(text, exit_status(&report.outcome.verdict))
+/// Renders the report in the requested form, and compares or stores its snapshots.
+fn command_result(report: &Report<'_>, args: &RunArgs) -> Result<CommandResult, Diagnostic> {
+    let mut result = CommandResult::new(String::new(), exit_status(&report.outcome.verdict));
+    let mut diff = String::new();
+    match &args.snapshot {
+        Some(folder) if args.accept => result.record_write_error(snapshot::accept(report, folder)),
+        Some(folder) => diff = snapshot::compare(report, folder)?,
+        None => {}
+    }
+    if !diff.is_empty() {
+        result.exit = ExitStatus::Broken;
+    }
+    result.text = if args.json {
+        report.json(&diff)
+    } else {
+        let page = if args.story { story(report) } else { report.page() };
+        unless_empty("", &diff, "If this is intended, add --accept.\n\n") + &page
+    };
+    Ok(result)
 }
 
 pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {

@@ -2,17 +2,18 @@
 
 use std::process::Command;
 
+use stormglass_harness::case_file::BUILD;
+
 /// Number of hex digits of the commit hash that are shown.
 const COMMIT_DIGITS: usize = 12;
 
-/// Returns the program's name, version and, if known, commit: `stormglass 0.1.0, commit
-/// 5812b61d3c0a`.
+/// Returns the program's name, version, build and, if known, commit.
 ///
 /// The commit is known if `STORMGLASS_COMMIT` was set at build time, or if Cargo runs the program
 /// from a checkout. No build script looks it up, because that would force a rebuild after every
 /// commit.
 pub fn program() -> String {
-    let version = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
+    let version = BUILD.as_str();
     match commit() {
         Some(commit) => format!("{version}, commit {commit}"),
         None => version.to_string(),

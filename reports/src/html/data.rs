@@ -34,6 +34,10 @@ pub(super) struct ChartData {
     #[serde(flatten)]
     timeline: TimelineData,
     tasks: Vec<String>,
+    /// Per election: the winner, the term, and the times of the election and of the step-down.
+    leaders: Vec<(i32, u32, u64, i64)>,
+    /// By the number of the fault.
+    partitions: BTreeMap<usize, PartitionJson>,
     recoveries: Vec<RecoveryJson>,
     generations: Vec<GenerationJson>,
     checkpoints: Vec<CheckpointJson>,
@@ -42,6 +46,13 @@ pub(super) struct ChartData {
     /// Number of observations omitted from the page.
     #[serde(skip)]
     pub(super) omitted: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct PartitionJson {
+    text: String,
+    /// Index of each process's side; null if none of its links is cut.
+    sides: Vec<Option<usize>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -159,8 +170,17 @@ impl ChartData {
             events,
         };
         let tasks = TaskList::new(report);
+        let leaders = outcome.leaders.terms.iter().map(|led| {
+            let until = optional_micros(led.stepped_down);
+            (lanes.index_of(led.node), led.term.0, micros(led.elected), until)
+        });
         ChartData {
             timeline,
+            leaders: leaders.collect(),
+            partitions: (outcome.faults.iter())
+                .filter(|fault| !fault.partition.is_empty())
+                .map(|fault| (fault.number, partition(report, fault, &nodes)))
+                .collect(),
             recoveries: outcome
                 .recoveries
                 .iter()
@@ -266,6 +286,13 @@ pub(super) fn fault_effect(fault: &FaultOutcome) -> String {
             words
         }
     }
+}
+
+fn partition(report: &Report<'_>, fault: &FaultOutcome, nodes: &[NodeId]) -> PartitionJson {
+    let sides = text::partition::sides(fault);
+    let side_of = |node: &NodeId| sides.keys().position(|side| side.contains(&node.machine));
+    let text = text::partition::describe(report, fault);
+    PartitionJson { text, sides: nodes.iter().map(side_of).collect() }
 }
 
 fn fault(fault: &FaultOutcome) -> FaultJson {

@@ -17,6 +17,7 @@ use super::player::{self, micros};
 use crate::page::Align::{Left, Right};
 use crate::summary::{COMPONENT_COLUMNS, PHASE_IDS, PHASES, RESTART_COLUMNS, Report};
 use crate::text::lives::LifeWriter;
+use crate::text::partition::action_with_sides;
 use crate::text::recovery as text;
 use crate::text::words::{self, count, plural};
 
@@ -180,7 +181,7 @@ fn faults(report: &Report<'_>, history: &RunHistory) -> Section {
         let cells = [
             fault.number.to_string(),
             fault.at.map_or("-".to_string(), words::instant),
-            fault.planned.action.words(),
+            action_with_sides(report, fault),
             fault.target.0.clone(),
             fault_effect(fault),
         ];

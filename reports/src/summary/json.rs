@@ -10,14 +10,15 @@ use crate::text::json::OutcomeJson;
 use crate::text::json::versioned::{HazardJson, ResultJson, SinkJson};
 
 impl Report<'_> {
-    pub(crate) fn json(&self) -> String {
+    pub(crate) fn json(&self, snapshot_diff: &str) -> String {
         let (outcome, names) = (self.outcome, self.names());
         let (_, summary) = self.verdict_sentence();
         let warnings = script_notes::warnings_among(&self.warning_notes()).into_iter();
         let on_script = self.scenario.origin.script().into_iter().flat_map(script_notes::warnings);
         let result = ResultJson {
             verdict: self.verdict_label(),
-            passed: outcome.verdict == Verdict::Holds,
+            passed: outcome.verdict == Verdict::Holds && snapshot_diff.is_empty(),
+            snapshot_diff,
             summary,
             report: Report { terminal: Terminal::NONE.short(), ..*self }.short_page(),
             seed: Some(outcome.seed.to_string()),

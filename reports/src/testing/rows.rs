@@ -3,20 +3,14 @@
 use std::fmt;
 use std::ops::Deref;
 
-use stormglass_format::scenario::Guarantee;
 use stormglass_inputs::rows::{PublishedRow, RowField};
-use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::{SinkRows, VisibleChange};
-use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
 
 use super::TestRun;
 use crate::page::Terminal;
+use crate::summary::snapshot;
 use crate::text::rows;
-use crate::text::words::{count, plural};
-
-/// Maximum number of rows per sink that a snapshot lists. A fingerprint covers the rest.
-const MAX_LISTED_ROWS: usize = 50;
 
 /// Table of a sink, sorted by value. Dereferences to a slice of [`PublishedRow`].
 ///
@@ -154,37 +148,14 @@ impl TestRun {
         sink
     }
 
-    /// Returns the text for a snapshot: the verdict and the table of each sink.
-    ///
-    /// Times, faults, workers, tasks and the digest are omitted. Duplicates are omitted if the
-    /// guarantee allows them, because their number depends on fault timing. A long table is shown
-    /// as its first rows and a fingerprint of all rows.
-    pub fn redacted(&self) -> String {
-        let verdict = match &self.outcome.verdict {
-            Verdict::Holds => format!("holds: {}", self.guarantee.name()),
-            other => other.summary(),
-        };
-        let mut out =
-            format!("{verdict}\ninput: {}\n", plural(self.outcome.input.records, "record"));
-        for sink in &self.outcome.rows {
-            let (table, unit) = match self.guarantee {
-                Guarantee::ExactlyOnce => (self.rows(&sink.sink), "row"),
-                _ => (self.rows(&sink.sink).distinct(), "distinct row"),
-            };
-            out += &format!("\n{}: {}\n", sink.sink, plural(table.len() as u64, unit));
-            let (listed, others) = table.split_at(table.len().min(MAX_LISTED_ROWS));
-            if !listed.is_empty() {
-                out += &rows::table(&table.fields, listed, 2, Terminal::NONE);
-            }
-            if !others.is_empty() {
-                let lines: String = table.iter().map(PublishedRow::json).collect();
-                let (more, table_fingerprint) =
-                    (count(others.len() as u64), fingerprint(lines.as_bytes()));
-                out += &format!(
-                    "  and {more} more; fingerprint of all rows: {table_fingerprint:016x}\n"
-                );
-            }
-        }
-        out
+    /// Returns the [rows](Self::rows) of all sinks as text: sorted, one per line, as JSON.
+    pub fn rows_snapshot(&self) -> String {
+        snapshot::rows(&self.outcome)
+    }
+
+    /// Returns the text that `run --story` prints: each fault, election, restart and recovery in
+    /// order, with rounded durations, then the restored checkpoints and the verdict.
+    pub fn story_snapshot(&self) -> &str {
+        &self.story
     }
 }

@@ -40,24 +40,6 @@ fn a_page_is_what_the_command_prints() {
 }
 
 #[test]
-fn a_snapshot_follows_the_results_and_nothing_else() {
-    let snapshot = |setting| Simulation::set("word-count", &[SMALL[0], setting]).run(3).redacted();
-    let same = snapshot("topology.parallelism.count=4");
-    assert_eq!(same, snapshot("topology.parallelism.count=5"));
-    assert_eq!(same, snapshot("checkpoint.interval=1001ms"));
-    assert_eq!(same, snapshot("cluster.workers=6"));
-    assert!(!same.contains("cargo") && !same.contains("run word-count"), "{same}");
-
-    // Change the last row, which the snapshot does not list.
-    let mut run = Simulation::set("word-count", &SMALL).run(3);
-    assert_eq!(run.redacted(), same);
-    let last =
-        run.outcome.rows[0].changes.iter_mut().max_by_key(|change| change.row.clone()).unwrap();
-    last.row.values = [last.row.values[0].clone(), i64::MAX.into()].into();
-    assert_ne!(run.redacted(), same);
-}
-
-#[test]
 fn an_unknown_sink_or_field_is_named_with_the_nearest_one() {
     let run = Simulation::set("word-count", &SMALL).run(3);
     assert_eq!(run.rows("publish").len(), 5_000);

@@ -23,13 +23,22 @@ pub fn restart_reason(restart: &RestartFacts) -> String {
 
 /// Describes the state from which a job restarted.
 pub fn restore_source(restart: &RestartFacts, mechanism: RecoveryMechanism) -> String {
+    named_restore_source(restart, mechanism, restart.checkpoint.map(|id| format!("chk{id}")))
+}
+
+/// Describes that state with the given name for the restored checkpoint.
+pub(crate) fn named_restore_source(
+    restart: &RestartFacts,
+    mechanism: RecoveryMechanism,
+    checkpoint: Option<String>,
+) -> String {
     let without_checkpoint = match mechanism {
         RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication => "changelog",
         RecoveryMechanism::StatefulBolts => "empty state",
         _ if mechanism.takes_checkpoints() => "empty state",
         _ => "committed offsets",
     };
-    let state = restart.checkpoint.map_or(without_checkpoint.to_string(), |id| format!("chk{id}"));
+    let state = checkpoint.unwrap_or(without_checkpoint.to_string());
     match restart.spared {
         Some(tasks) => {
             format!("{state}, {} spared", crate::text::words::plural(tasks.get().into(), "task"))

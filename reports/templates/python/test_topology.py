@@ -15,3 +15,8 @@ COUNTS = [
 @pytest.mark.parametrize("seed", range(2))
 def test_every_word_is_counted(stormglass, seed):
     stormglass.run("topology.yaml", expected={"split-out": COUNTS}, seed=seed)
+
+
+# All rows, and each fault and recovery. After an intended change: pytest --stormglass-accept
+def test_snapshots(stormglass):
+    stormglass.run("topology.yaml", snapshot="tests/snapshots")

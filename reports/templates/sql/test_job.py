@@ -22,3 +22,8 @@ def test_revenue(stormglass, seed):
 
 def test_no_hazard(stormglass):
     stormglass.check("job.sql")
+
+
+# All rows, and each fault and recovery. After an intended change: pytest --stormglass-accept
+def test_snapshots(stormglass):
+    stormglass.run("job.sql", snapshot="tests/snapshots")

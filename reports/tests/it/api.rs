@@ -6,3 +6,4 @@ pub(crate) mod own_lookup;
 pub(crate) mod own_sink;
 pub(crate) mod own_source;
 pub(crate) mod shop;
+pub(crate) mod snapshots;

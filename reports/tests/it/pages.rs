@@ -115,3 +115,24 @@ fn what_is_gone_for_good() {
         });
     insta::assert_snapshot!(pages.join("\n\n"));
 }
+
+#[test]
+fn network_faults_name_their_sides() {
+    let folder = Folder::new("sides");
+    let partition = |shape| {
+        format!("partition = {{ who = 'worker-1', among = 'workers', shape = '{shape}', deal = 1")
+    };
+    let cut = "cut = { from = 'worker-1', to = 'worker-2', symmetric = false".to_string();
+    for (action, words) in [
+        (partition("isolate"), "separates worker-1 from worker-2, worker-3"),
+        (partition("one-way"), "blocks messages from worker-1 to worker-2, worker-3"),
+        (cut, "cut link to worker-2 one way"),
+    ] {
+        let fault = format!("fault=[{{ at = '500ms', {action}, for = '1s' }} }}]");
+        let small = ["--set", "input.words.count=1000", "--set", "cluster.workers=3"];
+        let run = ["run", "word-count", "--set", &fault, "--html", "run.html"];
+        let output = folder.run(&[&run[..], &small].concat());
+        assert!(output.out.contains(words), "{output:?}");
+        assert!(folder.read("run.html").contains(words));
+    }
+}

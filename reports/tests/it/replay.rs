@@ -88,7 +88,7 @@ fn a_timeline_does_not_change_the_run() {
 }
 
 #[test]
-fn a_case_with_a_changed_outcome_is_not_judged() {
+fn a_case_with_a_changed_outcome_names_the_difference() {
     let folder = Folder::new("changed");
     folder.run(&flights_with_bug(&["--case", "one.case.json"]));
     let case = folder.read("one.case.json");
@@ -97,13 +97,36 @@ fn a_case_with_a_changed_outcome_is_not_judged() {
     other.replace_range(at..at + 32, &"0".repeat(32));
     folder.write("digest.case.json", &other);
     let output = folder.run(&["replay", "digest.case.json"]);
-    assert_eq!(output.code, Some(2));
+    assert_eq!(output.code, Some(1));
     let page = output.out;
-    assert!(page.contains("not reproduced") && page.contains("has changed since"), "{page}");
+    assert!(page.contains("still broken: the build is the same"), "{page}");
     assert!(page.contains(&"0".repeat(32)) && page.contains(&case[at..at + 32]), "{page}");
 
-    folder.write("verdict.case.json", &case.replace("\"broken\"", "\"holds\""));
+    folder.write("verdict.case.json", &case.replace("\"legal-order\"", "\"progress\""));
     let output = folder.run(&["replay", "verdict.case.json"]);
     assert_eq!(output.code, Some(2));
     assert!(output.out.contains("has another verdict now"), "{}", output.out);
+}
+
+#[test]
+fn a_case_of_another_build_is_still_broken() {
+    let folder = Folder::new("another_build");
+    let crash = r#"fault=[{ at = "3s", crash = { who = "worker" } }]"#;
+    let run = ["run", "word-count", "--set", "input.words.count=4000", "--set", crash];
+    folder.run(&[&run[..], &BUG, &["--case", "one.case.json"]].concat());
+    let mut case: serde_json::Value = serde_json::from_str(&folder.read("one.case.json")).unwrap();
+    let (_, build) = case["program"].as_str().unwrap().split_once(", build ").unwrap();
+    assert!(u64::from_str_radix(&build[..16], 16).is_ok(), "{build}");
+    case["program"] = "stormglass 0.1.0, build 0123456789abcdef".into();
+    case["digest"] = "0".repeat(32).into();
+    let assert_broken = |case: &serde_json::Value, sentence: &str| {
+        folder.write("old.case.json", &case.to_string());
+        let output = folder.run(&["replay", "old.case.json"]);
+        assert_eq!(output.code, Some(1), "{output:?}");
+        assert!(output.out.starts_with("broken") && output.out.contains(sentence), "{output:?}");
+    };
+    assert_broken(&case, "still broken: the case is of another build");
+    // The recorded time misses the bug, because there is no checkpoint yet.
+    case["plan"]["faults"][0]["resolved"]["at"] = "1s".into();
+    assert_broken(&case, "instead of fixed times: still broken");
 }

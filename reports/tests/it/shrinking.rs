@@ -134,10 +134,11 @@ fn a_replay_reports_whether_the_same_invariant_still_breaks() {
     other.replace_range(at..at + 32, &"0".repeat(32));
     folder.write("other.json", &other);
     let output = folder.run(&["replay", "other.json"]);
-    assert_eq!(output.code, Some(2));
-    assert_contains(&output.out, &["has changed since", "the same invariant breaks (legal-order)"]);
+    assert_eq!(output.code, Some(1));
+    assert_contains(&output.out, &["still broken", "has changed since"]);
     assert_contains(&output.out, &[", by stormglass 0.1.0"]);
     folder.write("mended.json", &other.replace("\"restore-one-too-far\"", ""));
     let output = folder.run(&["replay", "mended.json"]);
+    assert_eq!(output.code, Some(2));
     assert_contains(&output.out, &["no invariant breaks: holds"]);
 }

@@ -9,13 +9,14 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
 use super::histogram::Histogram;
-use crate::outcome::LeaderFacts;
+use crate::outcome::{LeaderFacts, LeaderTerm};
 use crate::protocol_state::leadership::LeaderTracker;
 
 /// Metrics of the coordinators and of their clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaderMetrics {
     elections: u64,
+    pub(super) terms: Vec<LeaderTerm>,
     /// Newest term in which an entry was committed.
     commit_term: Option<Term>,
     /// Time at which the leader of `commit_term` was lost, if it was.
@@ -54,8 +55,15 @@ impl LeaderMetrics {
     }
 
     fn on_raft_event(&mut self, at: Stamp, point: RaftPoint, leader: Option<(NodeId, Term)>) {
+        if let RaftPoint::SteppedDown { term } = point
+            && let Some(ended) = self.terms.iter_mut().rfind(|led| led.term == term)
+        {
+            ended.stepped_down = Some(at.time);
+        }
         match point {
-            RaftPoint::Elected { .. } => {
+            RaftPoint::Elected { term } => {
+                let (node, elected) = (at.node, at.time);
+                self.terms.push(LeaderTerm { node, term, elected, stepped_down: None });
                 // A leader that no fault has hit counts as lost when its successor is elected.
                 if self.elections > 0 {
                     self.leader_lost_at.get_or_insert(at.time);
@@ -108,6 +116,7 @@ impl LeaderMetrics {
     pub(crate) fn facts(&self, leadership: &LeaderTracker) -> LeaderFacts {
         LeaderFacts {
             elections: self.elections,
+            terms: self.terms.clone(),
             changes: leadership.changes,
             leaderless: self.leaderless.quantiles(),
             operations: self.operations,

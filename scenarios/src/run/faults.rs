@@ -1,13 +1,15 @@
 //! Injects the faults of a plan into the world, and tracks their effects.
 
+use std::sync::Arc;
+
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
 use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole, Shutdown};
-use stormglass_sim::fault::{ArmedId, Fault};
-use stormglass_sim::node::NodeId;
+use stormglass_sim::fault::{ArmedId, Fault, Links};
+use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 
@@ -34,6 +36,8 @@ pub(super) struct FaultState {
     pub in_flight: u64,
     pub phases: Option<ProtocolPhases>,
     pub target_role: Option<ProtocolRole>,
+    /// The links that a partition has cut.
+    pub partition: Arc<[(MachineId, MachineId)]>,
 }
 
 /// A later step of an injected fault, or its repair.
@@ -88,7 +92,7 @@ impl FaultInjector {
             if known.target_until.is_none() && state.target_until.is_some() {
                 checkers.on_fault(&planned.action);
             }
-            *known = state;
+            *known = FaultState { partition: Arc::default(), ..state };
         }
     }
 
@@ -155,6 +159,11 @@ impl FaultInjector {
             cluster.world.post(node, Message::Console(console));
         }
         let steps = fault_steps::of_action(cluster, &action, node, context).unwrap_or_default();
+        if action.kind() == ActionKind::Partition
+            && let [(_, Fault::Cut { links: Links::Pairs(pairs), .. })] = &steps[..]
+        {
+            self.states[fault].partition = pairs.as_slice().into();
+        }
         // The machines of a domain restart one after another.
         let restart_time = |step: &Fault| match step {
             Fault::StartDomain { domain, stagger } => {
@@ -365,6 +374,7 @@ impl FaultInjector {
             part: state.target_role,
             in_flight: state.in_flight,
             messages_lost: state.messages_lost,
+            partition: state.partition.clone(),
             files_damaged: match planned.action.destroys() {
                 true => self.files_damaged(cluster, index + 1),
                 false => 0,

@@ -8,6 +8,7 @@ use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::outcome::ProtocolOutcome;
 
+use crate::case_file::BUILD;
 use crate::output;
 
 /// A case, with the result that it had when it was saved.
@@ -34,7 +35,8 @@ pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
         None if outcome.holds() => "holds",
         None => "could-not-judge",
     };
-    CaseHeader::new(outcome.digest.to_string(), verdict, check).to_json(&format!("{input:#}"))
+    let header = CaseHeader::new(outcome.digest.to_string(), verdict, check);
+    CaseHeader { program: BUILD.clone(), ..header }.to_json(&format!("{input:#}"))
 }
 
 /// # Errors

@@ -21,6 +21,7 @@ pub(crate) struct ResultJson<'a> {
     pub(crate) passed: bool,
     pub(crate) summary: String,
     pub(crate) report: String,
+    pub(crate) snapshot_diff: &'a str,
     /// A string, because many readers of JSON round large numbers.
     pub(crate) seed: Option<String>,
     pub(crate) warnings: Vec<String>,

@@ -15,6 +15,7 @@ fn each_scan_is_counted_once() {
     let metz = run.rows("publish").filter(|row| row.text("depot") == "metz");
     assert_eq!(metz.len(), 196);
     assert_eq!(metz[195], "metz, 196");
-    // The verdict and all rows. After an intended change: INSTA_UPDATE=always cargo test
-    insta::assert_snapshot!(run.redacted());
+    // All rows, and each fault and recovery. To accept a change: INSTA_UPDATE=always cargo test
+    insta::assert_snapshot!("rows", run.rows_snapshot());
+    insta::assert_snapshot!("story", run.story_snapshot());
 }

@@ -1,0 +1,111 @@
+//! The two snapshots of a run: its rows, and the story of its faults and recoveries.
+//!
+//! A small change of a job should change few lines. So no line is aligned with another, the story
+//! has an order but no instants, and its durations are rounded.
+
+use stormglass_scenarios::outcome::{FaultOutcome, RecoveryFacts, RunOutcome};
+use stormglass_sim::time::{Instant, Span};
+
+use super::recovery::PHASES;
+use super::report::Report;
+use crate::text::words::{count, unless_empty};
+use crate::text::{partition, recovery};
+
+/// Returns each row of the final table of each sink as one line, sorted by value.
+pub(crate) fn rows(outcome: &RunOutcome) -> String {
+    let mut out = String::new();
+    for sink in &outcome.rows {
+        let table = sink.table();
+        if table.is_empty() {
+            out += &format!("{} has no rows\n", sink.sink);
+        }
+        for row in table {
+            // A value that is JSON itself can have line breaks between its tokens.
+            out += &format!("{} {}\n", sink.sink, row.json().replace(['\n', '\r'], " "));
+        }
+    }
+    out
+}
+
+/// Returns the faults, operations, elections, restarts and recoveries in order, and the verdict.
+pub(crate) fn story(report: &Report<'_>) -> String {
+    let (outcome, names) = (report.outcome, report.names());
+    let mut events = Vec::new();
+    // At the same instant, an election is the trigger of a fault, and a restart is its effect.
+    for leader in &outcome.leaders.terms {
+        let text = format!("{} leads in term {}", names.node(leader.node), leader.term.0);
+        events.push((leader.elected, line("election", &text)));
+    }
+    for fault in &outcome.faults {
+        events.push((fault.at.unwrap_or(Instant::FAR), fault_line(report, fault)));
+    }
+    for planned in outcome.plan.operations.iter().filter(|planned| planned.at <= outcome.ended) {
+        events.push((planned.at, line("operation", &planned.operation.describe())));
+    }
+    for restart in &outcome.restarts {
+        let checkpoint = restart.checkpoint.map(|_| "a checkpoint".to_string());
+        let source = recovery::named_restore_source(restart, report.scenario.recovery, checkpoint);
+        let text = format!("{}; from {source}", recovery::restart_reason(restart));
+        events.push((restart.decided(), line("restart", &text)));
+    }
+    for recovery in &outcome.recoveries {
+        events.push((recovery.began + recovery.length(), recovery_line(recovery)));
+    }
+    events.sort_by_key(|(at, _)| *at);
+    let mut out = String::from_iter(events.into_iter().map(|(_, line)| line));
+    if let Some(why) = outcome.recovery_time.unknown() {
+        out += &line("recovery", &format!("time unknown: {}", recovery::unknown_reason(why)));
+    }
+    if outcome.checkpoints.triggered > 0 {
+        out += &checkpoints_line(outcome);
+    }
+    out + &line("verdict", &outcome.verdict.summary())
+}
+
+fn line(label: &str, text: &str) -> String {
+    format!("{label:<11} {text}\n")
+}
+
+fn fault_line(report: &Report<'_>, fault: &FaultOutcome) -> String {
+    let mut text = format!("{}: {}", fault.target, partition::action_with_sides(report, fault));
+    if fault.at.is_none() {
+        text += "; never triggered";
+    } else if !fault.took_effect {
+        text += "; no effect";
+    }
+    line(&format!("fault {}", fault.number), &text)
+}
+
+fn recovery_line(recovery: &RecoveryFacts) -> String {
+    let cause = recovery.fault.map_or("the restart".into(), |number| format!("fault {number}"));
+    if recovery.unknown.is_some() {
+        return line("recovery", &format!("from {cause} has no known end"));
+    }
+    let time = rounded(recovery.length()).unwrap_or("under 0.1 s".into());
+    let phases = PHASES.iter().zip(recovery.phases());
+    let phases = phases.filter_map(|((name, _), time)| Some(format!("{name} {}", rounded(time)?)));
+    let phases = unless_empty(": ", &Vec::from_iter(phases).join(", "), "");
+    line("recovery", &format!("from {cause} in {time}{phases}"))
+}
+
+/// Lists all numbers of checkpoints in one line, because one more checkpoint shifts the later ones.
+fn checkpoints_line(outcome: &RunOutcome) -> String {
+    let restored = outcome.restarts.iter().filter_map(|restart| restart.checkpoint);
+    let restored = Vec::from_iter(restored.map(|id| format!("chk{id}"))).join(", ");
+    let text = format!(
+        "{} completed, {} aborted{}",
+        count(outcome.checkpoints.completed),
+        count(outcome.aborted_checkpoints()),
+        unless_empty("; the restarts restored ", &restored, "")
+    );
+    line("checkpoints", &text)
+}
+
+/// Rounds to tenths below a second, and above to whole seconds with at most two significant digits.
+/// Returns `None` in place of zero.
+fn rounded(time: Span) -> Option<String> {
+    let millis = time.as_millis().unsigned_abs();
+    let step = if millis < 1_000 { 100 } else { 10u64.pow(millis.ilog10() - 1).max(1_000) };
+    let millis = (millis + step / 2) / step * step;
+    (millis > 0).then(|| format!("{} s", millis as f64 / 1_000.0))
+}
